@@ -1,4 +1,4 @@
-"""Certificates for tests, made by the command that users make theirs with."""
+"""Test certificates, created with the `regatta cert` command."""
 
 import ssl
 from contextlib import redirect_stdout
@@ -14,29 +14,29 @@ from testing.daemon import Certificate
 
 @dataclass(frozen=True)
 class Identified(Certificate):
-    """A node's certificate, and the directory of a client that has one, too."""
+    """A node certificate, together with the directory of a client certificate."""
 
     client: Path
 
     def client_credentials(self) -> grpc.ChannelCredentials:
-        """Return the credentials of that client."""
+        """Return the client's credentials."""
         return credentials(self.client)
 
 
 class Authority:
-    """A certificate authority in a directory of its own."""
+    """A CA in its own directory."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
         self._make("ca")
 
     def node(self, *hosts: str) -> Path:
-        """Return a directory with all files of a new node."""
+        """Create a node certificate and return the directory with its files."""
         self._make("node", *hosts)
         return self.directory / hosts[0]
 
     def client(self, name: str, *hosts: str) -> Path:
-        """Return a directory with all files of a new client."""
+        """Create a client certificate and return the directory with its files."""
         self._make("client", name, *hosts)
         return self.directory / name
 
@@ -46,13 +46,13 @@ class Authority:
 
 
 def credentials(client: Path) -> grpc.ChannelCredentials:
-    """Return what gRPC shows for a client."""
+    """Return the gRPC credentials for the certificate in the directory *client*."""
     files = (client / name for name in ("ca.crt", "client.key", "client.crt"))
     return grpc.ssl_channel_credentials(*(file.read_bytes() for file in files))
 
 
 def client_context(ca: Path, client: Path | None = None) -> ssl.SSLContext:
-    """Return the settings of a client over HTTP/1.1, with the certificate in *client* if any."""
+    """Return a TLS context for an HTTP/1.1 client, with the certificate in *client* if given."""
     context = ssl.create_default_context(cafile=ca)
     context.verify_flags |= ssl.VERIFY_X509_STRICT
     if client is not None:
@@ -61,6 +61,6 @@ def client_context(ca: Path, client: Path | None = None) -> ssl.SSLContext:
 
 
 def node_flags(node: Path) -> list[str]:
-    """Return the flags by which nodes know each other."""
+    """Return the flags that enable mutual TLS between nodes."""
     files = {"cert": "node.crt", "key": "node.key", "ca": "nodes-ca.crt"}
     return [f"--raft.tls.{kind}-filename={node / name}" for kind, name in files.items()]

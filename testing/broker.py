@@ -1,6 +1,6 @@
 """Starts, pauses and kills a real Apache Kafka broker on the loopback interface.
 
-Maven fetches the broker once and then works without a network.
+Maven downloads the broker once; later runs need no network.
 """
 
 import contextlib
@@ -36,7 +36,7 @@ NO_COORDINATOR = {
     KafkaError.NOT_COORDINATOR,
 }
 
-# Of a topic whose old values go away as soon as can be.
+# Settings of a topic that is compacted as early as possible.
 COMPACTED = {
     "cleanup.policy": "compact",
     "segment.bytes": str(1 << 20),
@@ -60,12 +60,12 @@ JAVA = (
 
 
 def missing_programs() -> list[str]:
-    """Return what a broker needs and is not there, in words."""
+    """Return descriptions of the required programs that are not installed."""
     return [words for name, words in PROGRAMS.items() if shutil.which(name) is None]
 
 
 def class_path() -> str:
-    """Return the class path of the broker, fetched if it is not here yet."""
+    """Return the class path of the broker, downloading it on first use."""
     with locked(CLASS_PATH_PATH.parent):
         if not _is_fetched():
             _fetch()
@@ -82,7 +82,7 @@ def _fetch() -> None:
         timeout=BUILD_S_MAX,
     )
     if done.returncode != 0:
-        raise ProgramError(f"Maven can't fetch the broker:\n{done.stdout}{done.stderr}")
+        raise ProgramError(f"Maven cannot fetch the broker:\n{done.stdout}{done.stderr}")
 
 
 def _is_fetched() -> bool:
@@ -93,14 +93,14 @@ def _is_fetched() -> bool:
 
 
 class Broker(Program):
-    """A cluster of one: broker and controller in one process, with data of its own.
+    """A single-node Kafka cluster: broker and controller in one process, with its own data.
 
-    Three listeners: without anything, with TLS where clients show certificates, and with a
-    password (SASL PLAIN, without TLS). The ports stay the same over all starts.
+    It has three listeners: plaintext, TLS with client certificates, and password (SASL PLAIN,
+    without TLS). The ports stay the same across restarts.
     """
 
     def __init__(self, directory: Path) -> None:
-        """Keep everything under *directory*, an existing folder."""
+        """Keep all files under *directory*, which must exist."""
         super().__init__(directory)
         self.certificates = BrokerCertificates.make(directory)
         self.port = free_port()
@@ -112,44 +112,44 @@ class Broker(Program):
 
     @property
     def address(self) -> str:
-        """The listener without TLS or password."""
+        """The address of the plaintext listener."""
         return f"127.0.0.1:{self.port}"
 
     @property
     def tls_address(self) -> str:
-        """The listener with TLS."""
+        """The address of the TLS listener."""
         return f"127.0.0.1:{self.tls_port}"
 
     @property
     def password_address(self) -> str:
-        """The listener with a password."""
+        """The address of the password listener."""
         return f"127.0.0.1:{self.password_port}"
 
     # --- The process -----------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Start the broker and return once it answers; its data are made at the first start."""
+        """Start the broker and wait until it responds. The first start formats its storage."""
         if not self._properties_path.exists():
             self._format()
         self._run("kafka.Kafka", str(self._properties_path))
         self._wait_until_it_answers()
 
     def pause(self) -> None:
-        """Let the process stand still; its connections stay open and nobody answers."""
+        """Pause the process. Its connections stay open but get no responses."""
         self.process.send_signal(signal.SIGSTOP)
 
     def resume(self) -> None:
-        """Let a paused process go on."""
+        """Resume a paused process."""
         self.process.send_signal(signal.SIGCONT)
 
     def lose_records(self, topic: str) -> None:
-        """Cut off half of what partition 0 has, as a power cut may do; the broker must be down."""
+        """Truncate partition 0 by half, as a power loss might. The broker must be stopped."""
         (segment,) = (self.directory / "data" / f"{topic}-0").glob("*.log")
         os.truncate(segment, segment.stat().st_size // 2)
 
     def recover(self) -> None:
-        """See to it that the broker runs, after a test that has failed half-way perhaps."""
-        self._admin = None  # it may have lost all brokers
+        """Make sure that the broker runs, even if the previous test failed halfway."""
+        self._admin = None  # the old client may have marked all brokers as down
         if self.is_running():
             self.resume()
         else:
@@ -177,12 +177,12 @@ class Broker(Program):
         arguments = ("format", "-t", "regatta-test-cluster-0", "-c", str(self._properties_path))
         self._run("kafka.tools.StorageTool", *arguments)
         if self.wait_for_end(TIMEOUT_S) != 0:
-            raise ProgramError(f"the broker's storage can't be made:\n{self.stderr}")
+            raise ProgramError(f"cannot format the broker's storage:\n{self.stderr}")
 
     def _wait_until_it_answers(self) -> None:
         def responds() -> bool:
             if not self.is_running():
-                raise ProgramError(f"the broker ended while starting:\n{self.stderr}")
+                raise ProgramError(f"the broker exited while starting:\n{self.stderr}")
             with contextlib.suppress(KafkaException):
                 return bool(self.admin.list_topics(timeout=0.5).brokers)
             return False
@@ -219,20 +219,20 @@ class Broker(Program):
             "log.dirs": self.directory / "data",
             "auto.create.topics.enable": "false",
             "message.max.bytes": MESSAGE_BYTES_MAX,
-            # One of everything: there are no other brokers.
+            # There are no other brokers to replicate to.
             "offsets.topic.replication.factor": 1,
             "offsets.topic.num.partitions": 1,
             "transaction.state.log.replication.factor": 1,
             "transaction.state.log.num.partitions": 1,
             "transaction.state.log.min.isr": 1,
-            # Quick to notice: members that come and go, its own restart after a kill. But a broker
-            # whose own session runs out on a busy machine tells clients that there is no broker.
+            # Detect group membership changes and a restart after a kill quickly. The broker session
+            # is longer: if it expires on a busy machine, clients are told that there is no broker.
             "group.initial.rebalance.delay.ms": 0,
             "group.min.session.timeout.ms": 100,
             "broker.session.timeout.ms": 5000,
             "broker.heartbeat.interval.ms": 200,
             "controlled.shutdown.enable": "false",
-            # Quick to clean: old values of compacted topics, deleted topics.
+            # Compact topics and remove deleted topics quickly.
             "log.cleaner.backoff.ms": 100,
             "log.cleaner.dedupe.buffer.size": 4 << 20,
             "log.segment.delete.delay.ms": 500,
@@ -246,7 +246,7 @@ class Broker(Program):
     def admin(self) -> AdminClient:
         """A client that manages topics and groups."""
         if self._admin is None:
-            # A broker that starts is asked often.
+            # Reconnect often while the broker is starting.
             quick = {"reconnect.backoff.ms": 50, "reconnect.backoff.max.ms": 100, "log_level": 0}
             self._admin = AdminClient({"bootstrap.servers": self.address, **quick})
         return self._admin
@@ -254,18 +254,18 @@ class Broker(Program):
     def create_topic(
         self, topic: str, partition_count: int = 1, config: Mapping[str, str] | None = None
     ) -> None:
-        """Make a topic with settings of its own, for example {"cleanup.policy": "compact"}."""
+        """Create a topic. *config* overrides settings, such as {"cleanup.policy": "compact"}."""
         made = NewTopic(topic, partition_count, 1, config=dict(config or {}))
         _wait_for(self.admin.create_topics([made]).values())
         self._wait_for_partitions(topic, partition_count)
 
     def add_partitions(self, topic: str, partition_count: int) -> None:
-        """Give a topic more partitions, *partition_count* in all."""
+        """Increase the number of partitions of a topic to *partition_count*."""
         _wait_for(self.admin.create_partitions([NewPartitions(topic, partition_count)]).values())
         self._wait_for_partitions(topic, partition_count)
 
     def delete_topic(self, topic: str) -> None:
-        """Delete a topic and all its records, and wait until nobody sees it."""
+        """Delete a topic and its records, and wait until it is no longer listed."""
         _wait_for(self.admin.delete_topics([topic]).values())
         wait_until(lambda: topic not in self.admin.list_topics(timeout=TIMEOUT_S).topics)
 
@@ -275,7 +275,7 @@ class Broker(Program):
         _wait_for(self.admin.delete_records([below]).values())
 
     def members(self, group_id: str) -> dict[str, set[tuple[str, int]]]:
-        """Return the members of a group, by id, and the topics and partitions of each."""
+        """Return the assigned topics and partitions of each group member, by member id."""
         described = _ask_coordinator(lambda: self.admin.describe_consumer_groups([group_id]))
         return {
             member.member_id: {
@@ -288,8 +288,8 @@ class Broker(Program):
     def committed(self, group_id: str, topic: str) -> dict[int, int]:
         """Return the offsets that a group has committed, by partition.
 
-        Asked through a consumer that never joins the group: librdkafka ends the whole process when
-        an AdminClient asks that before there is a coordinator.
+        This uses a consumer that never joins the group, because librdkafka aborts the process if
+        an AdminClient requests offsets before there is a coordinator.
         """
         metadata = self.admin.list_topics(topic, timeout=TIMEOUT_S).topics[topic]
         client = Consumer({"bootstrap.servers": self.address, "group.id": group_id, "log_level": 0})
@@ -301,7 +301,7 @@ class Broker(Program):
         return {place.partition: place.offset for place in found if place.offset >= 0}
 
     def _wait_for_partitions(self, topic: str, partition_count: int) -> None:
-        """Wait until each partition has a leader; making it is over a little earlier."""
+        """Wait until each partition has a leader, which happens shortly after its creation."""
 
         def is_there() -> bool:
             found = self.admin.list_topics(topic, timeout=TIMEOUT_S).topics[topic]
@@ -317,7 +317,7 @@ def _wait_for(futures: Iterable[Future[Any]]) -> None:
 
 
 def _ask_coordinator(question: Callable[[], dict[str, Future[Any]]]) -> Any:
-    """Ask one question, again and again while the groups' coordinator is being found or loads."""
+    """Send a request, and retry while the group coordinator is unknown or loading."""
 
     def ask() -> Future[Any] | None:
         (future,) = question().values()

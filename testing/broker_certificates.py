@@ -11,23 +11,23 @@ from regatta.server.node.certificate_authority import (
     make_authority,
 )
 
-BROKER_NAME = "broker.test"  # nobody reaches the broker under that name
+BROKER_NAME = "broker.test"  # clients never connect to this host name
 days = 1
 
 
 @dataclass(frozen=True)
 class BrokerCertificates:
-    """PEM files of a broker that asks its clients for certificates."""
+    """PEM files for a broker that requires client certificates."""
 
     authority_path: Path
     broker_path: Path  # the certificate and its key in one file
     client_path: Path
     client_key_path: Path
-    stranger_authority_path: Path  # has issued none of them
+    stranger_authority_path: Path  # an unrelated CA that signed none of these certificates
 
     @classmethod
     def make(cls, directory: Path) -> Self:
-        """Write all of them into *directory*."""
+        """Create all certificates and keys in *directory*."""
         authority = make_authority("authority", days)
         broker = issue(BROKER_NAME, [BROKER_NAME], [FOR_SERVERS], days, authority)
         client = issue("client", [], [FOR_CLIENTS], days, authority)

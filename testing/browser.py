@@ -1,4 +1,4 @@
-"""A real browser for tests, and what judges whether everybody can use a page."""
+"""A real browser for tests, and the accessibility checker axe-core."""
 
 import os
 import shutil
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from playwright.sync_api import Browser
 
 AXE = Path(__file__).parents[1] / "build/axe-4.14.1"
-# It would call its makers otherwise.
+# Keep Chromium from making network requests of its own.
 FLAGS = [
     "--disable-background-networking",
     "--disable-component-update",
@@ -28,19 +28,19 @@ FLAGS = [
 
 
 def browser_path() -> str | None:
-    """Return where Chromium is, None if it is not there."""
+    """Return the path of Chromium, or None if it is not installed."""
     return shutil.which("chromium") or shutil.which("chromium-browser")
 
 
 @contextmanager
 def running_browser() -> "Iterator[Browser]":
-    """Run Chromium without a window. Raises ProgramError if there is none."""
-    from playwright.sync_api import sync_playwright  # not every test waits for it
+    """Run headless Chromium. Raises ProgramError if it is not installed."""
+    from playwright.sync_api import sync_playwright  # slow import that most tests do not need
 
     path = browser_path()
     if path is None:
         raise ProgramError("needs Chromium")
-    # Its sandbox does not work for root.
+    # Chromium's sandbox does not work as root.
     is_root = os.geteuid() == 0
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(
@@ -51,7 +51,7 @@ def running_browser() -> "Iterator[Browser]":
 
 
 def axe_source() -> str:
-    """Return the script of axe-core, which npm fetches once. Raises ProgramError if it can't."""
+    """Return the axe-core script, downloading it on first use. Raises ProgramError on failure."""
     with locked(AXE):
         if not (AXE / "axe.min.js").exists():
             fetch_axe()
@@ -59,7 +59,7 @@ def axe_source() -> str:
 
 
 def fetch_axe() -> None:
-    """Unpack the script from the package in npm's registry."""
+    """Download the npm package of axe-core and extract the script."""
     if shutil.which("npm") is None:
         raise ProgramError("needs npm")
     package = f"axe-core@{AXE.name.rpartition('-')[2]}"
@@ -71,7 +71,7 @@ def fetch_axe() -> None:
         timeout=BUILD_S_MAX,
     )
     if done.returncode != 0:
-        raise ProgramError(f"npm can't fetch {package}: {done.stderr}")
+        raise ProgramError(f"npm cannot fetch {package}: {done.stderr}")
     with tarfile.open(AXE / done.stdout.strip()) as archive:
         script = archive.extractfile("package/axe.min.js")
         assert script is not None

@@ -1,4 +1,4 @@
-"""Compiles the benchmarks' own Cython modules, once for each state of their sources."""
+"""Compiles the Cython modules of tests and benchmarks, and caches them by source hash."""
 
 import fcntl
 import hashlib
@@ -19,11 +19,11 @@ from testing.time_limit import time_limit
 
 ROOT = Path(__file__).parents[1]
 BENCH = ROOT / "bench"
-BUILD_S_MAX = 900.0  # for one that hangs: a busy machine may take long
+BUILD_S_MAX = 900.0  # only catches a hung build; a busy machine can be slow
 LMDB, NGHTTP2 = "third_party/lmdb/lib", "third_party/nghttp2/lib"
-# What setup.py gives the daemon's modules.
+# The options that setup.py uses for the daemon's modules.
 COMPILE = ["-O2", "-g0", "-fvisibility=hidden"]
-QUICKLY = ["-O0", "-g0"]  # what tests call, but nobody measures
+QUICKLY = ["-O0", "-g0"]  # for test modules, whose speed is not measured
 DIRECTIVES = {"language_level": 3, "wraparound": False, "boundscheck": False, "cdivision": True}
 NGHTTP2_MACROS = [(name, "1") for name in (
     "NGHTTP2_STATICLIB", "HAVE_ARPA_INET_H", "HAVE_NETINET_IN_H", "HAVE_TIME_H",
@@ -33,7 +33,7 @@ NGHTTP2_MACROS = [(name, "1") for name in (
 def compiled(source: Path, *, nghttp2: bool = False, libraries: tuple[str, ...] = ()) -> ModuleType:
     """Return the module that *source*, a .pyx file, compiles to.
 
-    With *nghttp2*, the C library is compiled in; *libraries* are the system's, to link with.
+    *nghttp2* compiles that C library in. *libraries* names system libraries to link with.
     """
     name = source.stem
     folder = ROOT / "build/bench" / _digest(source)
@@ -50,9 +50,9 @@ def compiled(source: Path, *, nghttp2: bool = False, libraries: tuple[str, ...] 
 
 @contextmanager
 def locked(folder: Path) -> Iterator[None]:
-    """Keep other processes from building in *folder* meanwhile: tests run side by side.
+    """Lock *folder* so that parallel test processes do not build in it at the same time.
 
-    The time that this takes doesn't count for the test, and has a limit of its own.
+    Time spent here does not count against the test's timeout; it has a separate limit.
     """
     folder.mkdir(parents=True, exist_ok=True)
     descriptor = os.open(folder, os.O_RDONLY)

@@ -1,6 +1,6 @@
-"""Starts, kills and calls whole servers. Tests and load tools share it.
+"""Starts, kills and sends requests to server processes, for tests and load tools.
 
-Servers are separate processes, reached over TLS like any client reaches them.
+Servers run as separate processes and are reached over TLS, as in production.
 """
 
 import datetime
@@ -28,14 +28,14 @@ from regatta.pb import regatta_pb2
 from testing.program import Program, ProgramError
 from testing.waiting import wait_until
 
-PORTS = range(10_000, 32_000)  # the kernel gives those above to outgoing connections
+PORTS = range(10_000, 32_000)  # higher ports are the kernel's ephemeral range
 
 # A retry inside the client could turn one request into two writes.
 CHANNEL_OPTIONS = (
     ("grpc.enable_retries", 0),
     ("grpc.max_receive_message_length", -1),
     ("grpc.use_local_subchannel_pool", 1),
-    ("grpc.primary_user_agent", "tests"),  # so that nodes treat it as any gRPC client, not as ours
+    ("grpc.primary_user_agent", "tests"),  # so that nodes do not take it for regatta_client
 )
 
 
@@ -73,13 +73,13 @@ class Certificate:
         return made
 
     def client_credentials(self) -> grpc.ChannelCredentials:
-        """Return credentials that trust this certificate alone."""
+        """Return credentials that trust only this certificate."""
         return grpc.ssl_channel_credentials(self.certificate_path.read_bytes())
 
 
 @functools.cache
 def own_ports() -> Iterator[int]:
-    """Return ports that neither outgoing connections take nor other workers of the tests."""
+    """Return this test worker's share of the ports, as an infinite iterator."""
     worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
     share = len(PORTS) // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
     own = PORTS[worker * share : (worker + 1) * share]
@@ -88,23 +88,23 @@ def own_ports() -> Iterator[int]:
 
 
 def free_port() -> int:
-    """Return a TCP port of 127.0.0.1 on which nobody listens at the moment."""
+    """Return a TCP port of 127.0.0.1 that is currently unused."""
     for port in own_ports():
         with socket.socket() as listener, suppress(OSError):
             listener.bind(("127.0.0.1", port))
             return port
-    raise AssertionError  # they never end
+    raise AssertionError  # unreachable: own_ports() is infinite
 
 
 class Server(Program):
-    """A program that serves gRPC over TLS on 127.0.0.1; subclasses say what its command is."""
+    """A program that serves gRPC over TLS on 127.0.0.1. Subclasses define the command."""
 
     def __init__(self, directory: Path, certificate: Certificate) -> None:
-        """Keep everything of this server under *directory*, an existing folder."""
+        """Keep all files of this server under *directory*, which must exist."""
         super().__init__(directory)
         self.certificate = certificate
         self.port = free_port()
-        # Put before the command, for example ("taskset", "--cpu-list", "0").
+        # Prepended to the command, for example ("taskset", "--cpu-list", "0").
         self.command_prefix: Sequence[str] = ()
 
     def command(self) -> list[str]:
@@ -112,30 +112,30 @@ class Server(Program):
         raise NotImplementedError
 
     def wait_for_line(self, text: str) -> None:
-        """Return once *text* is in standard error, to which the log is written a little later."""
+        """Wait until *text* appears in standard error. The log is written asynchronously."""
         wait_until(lambda: text in self.stderr, lambda: f"no {text!r} in:\n{self.stderr}")
 
     def start(self) -> None:
-        """Start the server and return once its health check answers SERVING."""
+        """Start the server and wait until its health check returns SERVING."""
         self.launch()
         self.wait_until_serving()
 
     def launch(self) -> None:
         """Start the process without waiting for anything."""
-        # aiohttp would read the system's authorities, which takes a sixth of a start.
+        # aiohttp would load the system's CA certificates, which takes a sixth of the startup time.
         self.run([*self.command_prefix, *self.command()], SSL_CERT_FILE=os.devnull)
 
     def wait_until_serving(self) -> None:
-        """Return once the health check answers SERVING; raise ProgramError if the server exits."""
+        """Wait until the health check returns SERVING. Raises ProgramError if the server exits."""
         wait_until(
             lambda: not self.is_running() or self._is_serving(),
             lambda: f"the server is not healthy:\n{self.stderr}",
         )
         if not self.is_running():
-            raise ProgramError(f"the server ended while starting:\n{self.stderr}")
+            raise ProgramError(f"the server exited while starting:\n{self.stderr}")
 
     def _is_serving(self) -> bool:
-        # Knocking first is cheaper than a gRPC channel, which backs off after a refusal.
+        # Probe with TCP first: a gRPC channel backs off after a refused connection.
         try:
             socket.create_connection(("127.0.0.1", self.port), timeout=1).close()
         except OSError:
@@ -171,13 +171,13 @@ class Server(Program):
 
     def cpu_time_s(self) -> float:
         """Return the CPU time that the process used so far, all threads, user and system."""
-        # The second field, the command's name, may hold spaces; all after its ")" is plain.
+        # The second field, the command name, may contain spaces, so split after its ")".
         fields = Path(f"/proc/{self.process_id}/stat").read_text().rpartition(")")[2].split()
         user_ticks, system_ticks = int(fields[11]), int(fields[12])
         return (user_ticks + system_ticks) / os.sysconf("SC_CLK_TCK")
 
     def resident_bytes(self) -> int:
-        """Return the memory that the process holds in RAM, mapped files included."""
+        """Return the resident memory of the process, including mapped files."""
         pages = int(Path(f"/proc/{self.process_id}/statm").read_text().split()[1])
         return pages * os.sysconf("SC_PAGE_SIZE")
 
@@ -222,7 +222,7 @@ class Daemon(Server):
         ]
 
     def asking(self, *words: object) -> list[str]:
-        """Return the line of a command that asks this node, such as "status"."""
+        """Return the command line that runs a subcommand, such as "status", against this node."""
         return [
             *(sys.executable, "-m", "regatta", *map(str, words)),
             f"--address=https://localhost:{self.port}",
@@ -230,7 +230,7 @@ class Daemon(Server):
         ]
 
     def environments(self) -> list[Path]:
-        """Return the folders of the LMDB environments: the log's and the data's."""
+        """Return the directories of the two LMDB environments, for the log and the data."""
         return sorted(path.parent for path in self.directory.rglob("data.mdb"))
 
 
@@ -244,7 +244,7 @@ def unary(channel: Any, service: str, method: str, answer: type) -> Any:
 
 
 class KV:
-    """The calls of regatta.v1.KV on a channel, blocking or asyncio like the channel itself."""
+    """The RPCs of regatta.v1.KV on a blocking or asyncio channel."""
 
     def __init__(self, channel: Any) -> None:
         service = "regatta.v1.KV"

@@ -1,4 +1,4 @@
-"""Makes a data environment to measure on, by the state machine itself."""
+"""Creates a data environment for measurements, using the real state machine."""
 
 import os
 import threading

@@ -51,7 +51,7 @@ class Driver:
         network: Network | None = None,
         targets: Sequence[int] = (),
     ) -> None:
-        """Drive *nodes*, by id. Changes of members update this dictionary in place.
+        """Drive *nodes*, by id. Membership changes update this dictionary in place.
 
         Network faults need *network*. *targets* restricts faults to some nodes; an id that is
         repeated is chosen more often.
@@ -92,8 +92,8 @@ class Driver:
     ) -> None:
         """Inject random *faults* for *seconds*, then wait until all nodes serve.
 
-        At most *concurrency* faults are active. When there is room for another one, it starts after
-        a rest. Only faults that tolerate a killed node may overlap: killed, paused and partitions.
+        At most *concurrency* faults are active. When a slot is free, the next fault starts after
+        a pause. Only faults that tolerate a killed node may overlap: killed, paused and partitions.
         """
         end_s = time.monotonic() + seconds
         while time.monotonic() < end_s:
@@ -138,12 +138,12 @@ class Driver:
         """Return the id of a node that may lose its data."""
         if self._targets:
             return self.pick()
-        # Until the last lost node has been replaced, a second loss would end the quorum.
+        # Until the last lost node has been replaced, a second loss would break the quorum.
         self.wait_for_members(*self.nodes)
         return self.random.choice([number for number in self.nodes if number != SMALL_DISK_NODE])
 
     def lines_of(self, number: int) -> list[tuple[int, int]]:
-        """Return the keys of the lines from and to a node."""
+        """Return the (caller, called) keys of all network lines from and to a node."""
         return [pair for pair in self.network.lines if number in pair]
 
     def address(self, number: int) -> str:
@@ -297,7 +297,7 @@ def paused(driver: Driver) -> Iterator[str]:
 
 @contextmanager
 def reset(driver: Driver) -> Iterator[str]:
-    """Make a node discard its tables and copy them from its peers."""
+    """Make a node discard its tables and fetch snapshots from its peers."""
     number = driver.pick()
     with driver.nodes[number].channel() as channel:
         method = unary(channel, "regatta.v1.Maintenance", "Reset", ResetResponse)
@@ -313,7 +313,7 @@ def replaced(driver: Driver) -> Iterator[str]:
     old = driver.pick_to_lose()
     driver.nodes.pop(old).kill_9()
     new = driver.launch_new_node()
-    yield f"node {old} lost, and node {new} in its place"
+    yield f"node {old} lost and replaced by node {new}"
     driver.replace(old, new)
 
 
@@ -336,22 +336,22 @@ def put_back(driver: Driver) -> Iterator[str]:
     copies = {path: path.with_name(f"{path.name}-copy") for path in node.environments()}
     for directory, copy in copies.items():
         shutil.copytree(directory, copy)
-    with suppress(ProgramError):  # until it serves, it promises nothing that the copy lacks
+    with suppress(ProgramError):  # a node that never served has acknowledged nothing new
         node.start()
     time.sleep(driver.random.uniform(1.0, 4.0))
     node.kill_9()
     for directory, copy in copies.items():
         shutil.rmtree(directory)
         copy.rename(directory)
-    yield from _run_until_replaced(driver, old, "put back to an old copy")
+    yield from _run_until_replaced(driver, old, "rolled back to an old copy")
 
 
 def _run_until_replaced(driver: Driver, old: int, what: str) -> Iterator[str]:
-    """Launch a node that has lost data. Clients call it until it is replaced."""
+    """Launch a node that has lost data. Clients keep using it until it is replaced."""
     node = driver.nodes[old]
     node.launch()
     new = driver.launch_new_node()
-    yield f"node {old} {what}, and node {new} in its place"
+    yield f"node {old} {what} and replaced by node {new}"
     del driver.nodes[old]
     driver.replace(old, new)
     node.kill_9()
@@ -371,7 +371,7 @@ def blocked(driver: Driver, pairs: Sequence[tuple[int, int]], what: str) -> Iter
 def isolated(driver: Driver) -> AbstractContextManager[str]:
     """Partition a node from all others."""
     number = driver.pick()
-    return blocked(driver, driver.lines_of(number), f"node {number} cut off")
+    return blocked(driver, driver.lines_of(number), f"node {number} isolated")
 
 
 def deaf_or_mute(driver: Driver) -> AbstractContextManager[str]:
@@ -384,7 +384,7 @@ def deaf_or_mute(driver: Driver) -> AbstractContextManager[str]:
 def bridged(driver: Driver) -> AbstractContextManager[str]:
     """Partition two nodes from each other, but not from the rest."""
     one, other = driver.random.sample(list(driver.nodes), 2)
-    return blocked(driver, [(one, other), (other, one)], f"nodes {one} and {other} apart")
+    return blocked(driver, [(one, other), (other, one)], f"nodes {one} and {other} partitioned")
 
 
 @contextmanager
@@ -392,7 +392,7 @@ def slow(driver: Driver) -> Iterator[str]:
     """Delay all traffic of a node."""
     number, delay_s = driver.pick(), driver.random.uniform(0.02, 0.2)
     driver.network.do(lambda line: setattr(line, "delay_s", delay_s), *driver.lines_of(number))
-    yield f"node {number} {1000 * delay_s:.0f} ms away"
+    yield f"node {number} delayed by {1000 * delay_s:.0f} ms"
     driver.network.heal()
 
 
@@ -417,7 +417,7 @@ def slow_disk(driver: Driver) -> Iterator[str]:
     """Delay each sync of a node. Needs strace."""
     number, delay_ms = driver.pick(), driver.random.choice((20, 200, 1500))
     tracer = _inject_into_syncs(driver.nodes[number], f"delay_enter={1000 * delay_ms}")
-    yield f"node {number} has a disk that takes {delay_ms} ms"
+    yield f"node {number} has a sync latency of {delay_ms} ms"
     tracer.terminate()
     tracer.wait()
 
@@ -436,7 +436,7 @@ def broken_disk(driver: Driver) -> Iterator[str]:
 def full_disk(driver: Driver) -> Iterator[str]:
     """Fill the disk of SMALL_DISK_NODE. Needs on_small_disk()."""
     node = driver.nodes[SMALL_DISK_NODE]
-    node.wait_until_serving()  # it can't start on a full disk
+    node.wait_until_serving()  # a node cannot start on a full disk
     ballast = fill(node.directory)
     yield "a full disk"
     ballast.unlink()
@@ -458,7 +458,7 @@ def on_small_disk(node: Daemon) -> Iterator[bool]:
 
 def fill(disk: Path) -> Path:
     """Use up the free space of a mount point; return the file that occupies it."""
-    assert os.path.ismount(disk), "that would fill this machine's own disk"
+    assert os.path.ismount(disk), "not a mount point: this would fill the machine's own disk"
     ballast = disk / "ballast"
     with suppress(OSError), ballast.open("wb", buffering=0) as file:
         while file.write(bytes(1 << 20)):

@@ -1,4 +1,4 @@
-"""Fixtures that tests of the daemon and of the benchmarks share; conftest files take them in."""
+"""Fixtures shared by the daemon tests and the benchmark tests; conftest files import them."""
 
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -32,9 +32,9 @@ def daemon(stopped_daemon: Daemon) -> Daemon:
 
 
 def share_fixtures(items: Iterable[pytest.Item]) -> None:
-    """Run in one process all tests that need the same costly fixture, in their order.
+    """Run all tests that share an expensive fixture in one process, in order.
 
-    Else each process makes its own, and what a test finds in a shared node differs from run to run.
+    Otherwise each process creates the fixture, and the state of a shared node varies between runs.
     """
     for item in items:
         if isinstance(item, pytest.Function) and (name := _shared_by(item)):
@@ -42,7 +42,7 @@ def share_fixtures(items: Iterable[pytest.Item]) -> None:
 
 
 def _shared_by(item: pytest.Function) -> str:
-    """Return a name for the tests that share a fixture with this one; none if it has a group."""
+    """Return the xdist group for this test, or "" if it needs none or already has one."""
     if item.get_closest_marker("xdist_group"):
         return ""
     for name in ("broker", "shared_daemon"):
@@ -54,23 +54,23 @@ def _shared_by(item: pytest.Function) -> str:
 
 @pytest.fixture(scope="session")
 def shared_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broker]:
-    """The broker of the run; tests take ``broker``."""
+    """The broker for the whole test run. Tests use the ``broker`` fixture instead."""
     if missing := missing_programs():
         pytest.skip(f"a Kafka broker needs {' and '.join(missing)}")
     try:
         class_path()
-    except ProgramError as error:  # no network, for one
-        pytest.skip(f"a Kafka broker can't be had: {error}")
+    except ProgramError as error:  # for example, no network
+        pytest.skip(f"cannot get a Kafka broker: {error}")
     with Broker(tmp_path_factory.mktemp("broker")) as broker:
         yield broker
 
 
 @pytest.fixture
 def broker(request: pytest.FixtureRequest, shared_broker: Broker) -> Iterator[Broker]:
-    """A broker that runs, whatever the test before has done to it."""
+    """A running broker, even if the previous test paused or killed it."""
     shared_broker.recover()
     yield shared_broker
-    # Idle for the rest of the run, it would take more time than all of its tests.
+    # Left idle for the rest of the run, the broker would use more CPU time than all its tests.
     takers = [item for item in request.session.items if _takes_broker(item)]
     if request.node is takers[-1]:
         shared_broker.kill_9()

@@ -1,4 +1,4 @@
-"""Programs in Go that tests use; Go fetches and builds each once, into build/bin."""
+"""Go programs that tests use. Each is downloaded and built once, into build/bin."""
 
 import os
 import shutil
@@ -17,7 +17,7 @@ PACKAGES = {
 
 
 def go_program(name: str) -> Path:
-    """Return the path of a program. Raises ProgramError where it can't be had."""
+    """Return the path of a program. Raises ProgramError if it cannot be built."""
     with locked(BIN):
         if not (BIN / name).exists():
             run_go("install", PACKAGES[name], GOBIN=str(BIN))
@@ -25,7 +25,7 @@ def go_program(name: str) -> Path:
 
 
 def run_go(*arguments: str, directory: Path | None = None, **environment: str) -> None:
-    """Run a command of Go. Raises ProgramError with its output if it fails."""
+    """Run a `go` command. Raises ProgramError with its output if it fails."""
     if shutil.which("go") is None:
         raise ProgramError("needs Go")
     done = subprocess.run(
@@ -37,4 +37,4 @@ def run_go(*arguments: str, directory: Path | None = None, **environment: str) -
         timeout=BUILD_S_MAX,
     )
     if done.returncode != 0:
-        raise ProgramError(f"go {' '.join(arguments)} has failed:\n{done.stdout}{done.stderr}")
+        raise ProgramError(f"go {' '.join(arguments)} failed:\n{done.stdout}{done.stderr}")

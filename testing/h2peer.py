@@ -1,4 +1,4 @@
-"""A client (libnghttp2 by way of ngh2) joined to a Session without a socket."""
+"""An HTTP/2 client (libnghttp2, through ngh2) connected to a Session without a socket."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -41,7 +41,7 @@ def http_headers(method: bytes, path: bytes, *more: tuple[bytes, bytes]) -> Head
 
 
 def exchange(client: Client | _calls.Session, session: Session) -> None:
-    """Carry bytes to and fro until there are none."""
+    """Pass bytes in both directions until neither side has output."""
     while True:
         out, back = client.output(1 << 20), session.output(1 << 20)
         if out:
@@ -54,7 +54,7 @@ def exchange(client: Client | _calls.Session, session: Session) -> None:
 
 @dataclass
 class Answer:
-    """What the client has seen of one stream."""
+    """The response that the client has received on one stream."""
 
     headers: dict[bytes, bytes] = field(default_factory=dict)
     body: bytearray = field(default_factory=bytearray)
@@ -80,7 +80,7 @@ class Answer:
 
     @property
     def status(self) -> int:
-        """The gRPC status, from the trailers or from a trailers-only answer."""
+        """The gRPC status, from the trailers or from a trailers-only response."""
         return int({**self.headers, **self.trailers}[b"grpc-status"])
 
     @property
@@ -89,7 +89,7 @@ class Answer:
 
 
 class Peer:
-    """The client and the session, and what either has told."""
+    """A client and a session, with the calls, responses and events that they reported."""
 
     def __init__(
         self,
@@ -128,7 +128,7 @@ class Peer:
         return stream_id
 
     def exchange(self, bytes_max: int = 1 << 20) -> None:
-        """Carry bytes both ways until neither side has more to say."""
+        """Pass bytes in both directions until neither side has output."""
         moved = True
         while moved:
             moved = False
@@ -156,7 +156,7 @@ class Peer:
                     self.answers[stream_id].closed = True
 
     def ask(self, body: bytes = b"", headers: Headers | None = None) -> Answer:
-        """Send one whole request and return its answer."""
+        """Send one complete request and return its response."""
         stream_id = self.send(body, headers)
         self.exchange()
         return self.answers[stream_id]

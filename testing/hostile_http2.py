@@ -25,7 +25,7 @@ WOULD_BLOCK = (ssl.SSLWantReadError, ssl.SSLWantWriteError)
 
 @dataclass(frozen=True)
 class Endpoint:
-    """The port and certificate of a local server, and how long to wait if it makes no progress."""
+    """The port and certificate of a local server, and a timeout for a lack of progress."""
 
     port: int
     certificate: Path

@@ -1,7 +1,7 @@
-"""Runs a function in a process of its own, which has nothing of what other tests left in this one.
+"""Runs a function in a new process that inherits no state from earlier tests.
 
-A fork of this process would have it: clients of gRPC and Kafka whose threads are gone, for which it
-waits for ever when it cleans up.
+A fork would inherit gRPC and Kafka clients without their threads, and would wait for those
+threads forever during cleanup.
 """
 
 import multiprocessing
@@ -15,6 +15,6 @@ fresh = multiprocessing.get_context("spawn")
 
 
 def run_apart(work: Callable[..., T], *arguments: object) -> T:
-    """Return what *work* returns, a function of a module."""
+    """Run *work*, a module-level function, in a new process and return its result."""
     with ProcessPoolExecutor(1, fresh) as pool:
         return pool.submit(work, *arguments).result()

@@ -1,6 +1,6 @@
-"""What all Java programs of the tests have in common."""
+"""JVM options shared by all Java programs in the tests."""
 
-# A process that lives for seconds does not get back what a better compiler and more threads cost.
+# A process that runs for seconds does not gain from the optimizing compiler or a parallel GC.
 QUICK = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")
-# For Maven, which reads it from the environment.
+# Maven reads the options from the environment.
 MAVEN = {"MAVEN_OPTS": " ".join(QUICK)}

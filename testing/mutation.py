@@ -1,4 +1,4 @@
-"""Mutation testing: plant bugs in a copy of the source, and check that a detector finds each.
+"""Mutation testing: inject bugs into a copy of the source, and check that a detector finds each.
 
 A mutant replaces text in one or more files. The new text contains the word PLANTED, which becomes
 a condition that is true only in processes that select this mutant by an environment variable. One
@@ -52,7 +52,7 @@ class Patch(NamedTuple):
 
 
 class Mutant(NamedTuple):
-    """A planted bug, with a seed that detects it if one is known."""
+    """An injected bug, with a seed that detects it if one is known."""
 
     name: str
     patches: Sequence[Patch]
@@ -171,7 +171,7 @@ def fails(prefix: Sequence[str], test: str) -> bool:
 
 def main(sets: Sequence[MutantSet], arguments: Sequence[str] | None = None) -> int:
     """Print what detects each mutant. Return 1 if any mutant survives, else 0."""
-    parser = argparse.ArgumentParser(description="Check that each planted bug is detected.")
+    parser = argparse.ArgumentParser(description="Check that each mutant is detected.")
     parser.add_argument("--first", type=int, default=0, help="first seed after the known one")
     parser.add_argument("--seeds", type=int, default=2_000, help="seeds to try for each mutant")
     parser.add_argument("--steps", type=int, default=STEPS, help="steps per Raft simulation")

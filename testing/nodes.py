@@ -1,4 +1,4 @@
-"""A cluster of daemons on this machine, for tests and for people who want to try one."""
+"""A local cluster of daemons, for tests and for trying Regatta out."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -9,16 +9,16 @@ from google.protobuf.message import Message
 from regatta.pb.regatta_pb2 import HashRequest, HashResponse, MembersResponse
 from testing.daemon import Certificate, Daemon, unary
 
-# Half of the default election timeout. With less, a busy machine causes elections.
+# Half the default election timeout. With a shorter one, a busy machine causes elections.
 SHORT_ELECTIONS = "--raft.election-rtt=10"
 
 
 def make_nodes(
     directory: Path, count: int, *flags: str, short_elections: bool = True
 ) -> list[Daemon]:
-    """Return so many nodes that know each other, not started, with their files in *directory*.
+    """Return *count* nodes of one cluster, not yet started, with their files in *directory*.
 
-    Benchmarks and fault runs turn *short_elections* off. It also halves the time for which a call
+    Benchmarks and fault runs turn *short_elections* off. It also halves the time that a request
     waits for a leader, which is then too short for a repeated election on a busy machine.
     """
     if short_elections:
@@ -35,7 +35,7 @@ def make_nodes(
 
 
 def set_members(nodes: list[Daemon], port: Callable[[int, int], int]) -> None:
-    """Give each node the flags that name all; *port* returns where one node reaches another."""
+    """Set each node's membership flags. port(a, b) returns the port at which a reaches b."""
     numbers = range(1, len(nodes) + 1)
     for number, node in zip(numbers, nodes, strict=True):
         members = ",".join(f"{other}=127.0.0.1:{port(number, other)}" for other in numbers)
@@ -50,7 +50,7 @@ def set_members(nodes: list[Daemon], port: Callable[[int, int], int]) -> None:
 
 
 def make_joining_node(nodes: list[Daemon], number: int, *flags: str) -> Daemon:
-    """Return a node that is to join *nodes*, not started; they are numbered from 1."""
+    """Return a node, not yet started, that will join *nodes*. Their ids start at 1."""
     place = nodes[0].directory.parent / f"node-{number}"
     place.mkdir()
     node = Daemon(place, nodes[0].certificate)
@@ -62,7 +62,7 @@ def make_joining_node(nodes: list[Daemon], number: int, *flags: str) -> Daemon:
 
 
 def call_members(node: Daemon, method: str, request: Message) -> MembersResponse:
-    """Call a method of regatta.v1.Members that answers the members."""
+    """Call a method of regatta.v1.Members that returns a MembersResponse."""
     with node.channel() as channel:
         call = unary(channel, "regatta.v1.Members", method, MembersResponse)
         answer: MembersResponse = call(request, timeout=10)
@@ -70,7 +70,7 @@ def call_members(node: Daemon, method: str, request: Message) -> MembersResponse
 
 
 def hash_of(node: Daemon, timeout_s: float = 10.0) -> int:
-    """Return the hash of all that a node has."""
+    """Return the hash of all data on a node."""
     with node.channel() as channel:
         call = unary(channel, "regatta.v1.Maintenance", "Hash", HashResponse)
         value: int = call(HashRequest(), timeout=timeout_s).hash
@@ -79,7 +79,7 @@ def hash_of(node: Daemon, timeout_s: float = 10.0) -> int:
 
 @contextmanager
 def running(nodes: list[Daemon]) -> Iterator[None]:
-    """Start nodes, and end them; all serve when it begins."""
+    """Start the nodes and wait until all serve. Kill them on exit."""
     try:
         for node in nodes:
             node.launch()

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The broker that the tests start; Maven fetches it and tells its class path. -->
+<!-- The Kafka broker that the tests start. Maven downloads it and reports its class path. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>regatta.tests</groupId>

@@ -1,4 +1,4 @@
-"""What some tests need and a machine may lack. They are skipped there, with a way to have it."""
+"""Optional prerequisites. Tests that lack one are skipped, with a hint on how to install it."""
 
 import shutil
 import subprocess
@@ -16,17 +16,17 @@ OPENSSL_HEADERS = Path("/usr/include/openssl/ssl.h")
 
 
 def can_trace() -> bool:
-    """Return whether strace is there and may be used."""
+    """Return whether strace is installed and permitted."""
     strace = shutil.which("strace")
     return bool(strace) and not subprocess.call([strace, "-o", "/dev/null", "true"])
 
 
 needs_curl = pytest.mark.skipif(shutil.which("curl") is None, reason="needs curl")
 needs_promtool = pytest.mark.skipif(shutil.which("promtool") is None, reason="needs promtool")
-needs_tracing = pytest.mark.skipif(not can_trace(), reason="needs strace, and the right to use it")
+needs_tracing = pytest.mark.skipif(not can_trace(), reason="needs strace and permission to use it")
 needs_openssl = pytest.mark.skipif(not OPENSSL_HEADERS.exists(), reason="needs OpenSSL's headers")
 
-# By what a reason says: whether it is there, and the package of Debian that has it.
+# Maps a word in a skip reason to whether it is installed, and to its Debian package.
 PACKAGES = {
     "curl": (shutil.which("curl"), "curl"),
     "promtool": (shutil.which("promtool"), "prometheus"),
@@ -49,7 +49,7 @@ PACKAGES = {
 
 
 def grpcurl_path() -> Path:
-    """Return where grpcurl is, made if it isn't there; skip the test if it can't be had."""
+    """Return the path of grpcurl, building it if necessary. Skip the test if that fails."""
     if found := shutil.which("grpcurl"):
         return Path(found)
     try:
@@ -59,7 +59,7 @@ def grpcurl_path() -> Path:
 
 
 def summary(reasons: Iterable[str]) -> list[str]:
-    """Return a line for each reason why tests were skipped, and one on what would have run them."""
+    """Return one line per skip reason, and a command that installs the missing packages."""
     counts = Counter(reasons)
     lines = [f"SKIPPED {count:4}  {reason}" for reason, count in counts.most_common()]
     packages, helped = [], 0

@@ -12,29 +12,29 @@ def cpu_s(process_id: int) -> float:
 
 
 def thread_cpu_s(process_id: int) -> dict[tuple[int, str], float]:
-    """Return the same for each thread that runs, by its id and its name."""
+    """Return the CPU time of each running thread, by thread id and name."""
     found = {}
     for path in Path(f"/proc/{process_id}/task").iterdir():
         try:
             name, used_s = _cpu_s(path / "stat")
-        except OSError:  # it has just ended
+        except OSError:  # the thread has just exited
             continue
         found[int(path.name), name] = used_s
     return found
 
 
 def peak_bytes(process_id: int) -> int:
-    """Return the most memory that a process has had in RAM, pages of mapped files included."""
+    """Return the peak resident memory of a process, including mapped files."""
     return _status_bytes(process_id, "VmHWM")
 
 
 def own_bytes(process_id: int) -> int:
-    """Return what it has in RAM now that is no page of a file."""
+    """Return the resident anonymous memory of a process."""
     return _status_bytes(process_id, "RssAnon")
 
 
 def voluntary_switches(process_id: int) -> int:
-    """Return the number of voluntary context switches of its threads."""
+    """Return the number of voluntary context switches of all threads of a process."""
     count = 0
     for path in Path(f"/proc/{process_id}/task").glob("*/status"):
         for line in path.read_text().splitlines():
@@ -44,23 +44,23 @@ def voluntary_switches(process_id: int) -> int:
 
 
 def tree_cpu_s(process_id: int) -> float:
-    """Return the CPU time of a process and its children, to the nanosecond where it runs on."""
+    """Return the CPU time of the live threads of a process tree, with nanosecond precision."""
     return sum(_exact_cpu_s(member) for member in tree(process_id))
 
 
 def tree_own_bytes(process_id: int) -> int:
-    """Return what a process and its children have in RAM that is no page of a file."""
+    """Return the resident anonymous memory of a process and its descendants."""
     return sum(own_bytes(member) for member in tree(process_id))
 
 
 def tree_resident_bytes(process_id: int) -> int:
-    """Return what they have in RAM, shared pages of files counted once."""
+    """Return the resident memory of a process tree, counting shared file pages once."""
     members = tree(process_id)
     return tree_own_bytes(process_id) + max(_status_bytes(each, "RssFile") for each in members)
 
 
 def tree(process_id: int) -> list[int]:
-    """Return the process and all below it that run."""
+    """Return the ids of a process and all its running descendants."""
     found = [process_id]
     for path in Path(f"/proc/{process_id}/task").glob("*/children"):
         for child in path.read_text().split():
@@ -69,7 +69,7 @@ def tree(process_id: int) -> list[int]:
 
 
 def _exact_cpu_s(process_id: int) -> float:
-    # The scheduler's own count, for stat's is in hundredths of a second; it knows no ended threads.
+    # schedstat is exact, whereas stat counts hundredths of a second. It omits exited threads.
     paths = Path(f"/proc/{process_id}/task").glob("*/schedstat")
     return sum(int(path.read_text().split()[0]) for path in paths) / 1e9
 
@@ -82,7 +82,7 @@ def _status_bytes(process_id: int, field: str) -> int:
 
 
 def _cpu_s(path: Path) -> tuple[str, float]:
-    # The second field, the name, may hold spaces; all after its ")" is plain.
+    # The second field, the name, may contain spaces, so split after its ")".
     head, _, rest = path.read_text().rpartition(")")
     fields = rest.split()
     return head.partition("(")[2], (int(fields[11]) + int(fields[12])) / TICKS_PER_S

@@ -1,4 +1,4 @@
-"""Another program that runs beside the tests, and its output."""
+"""An external program that runs alongside the tests, and its output."""
 
 import asyncio
 import contextlib
@@ -12,15 +12,15 @@ from testing.waiting import TIMEOUT_S
 
 
 class ProgramError(Exception):
-    """A program ended by itself, or did not do in time what it was asked to."""
+    """A program exited unexpectedly or did not respond in time."""
 
 
 async def output_of(*command: str | Path) -> bytes:
-    """Run a command to its end beside the event loop, and return what it prints.
+    """Run a command in a thread, and return its standard output.
 
-    asyncio.create_subprocess_exec is nothing for a process that has run other tests: uvloop forks
-    it, and runs Python in the fork. If garbage is collected there, an old client of gRPC waits for
-    ever for its thread, which only the original has, and the original waits for the fork in C.
+    asyncio.create_subprocess_exec is unsafe after other tests have run: uvloop forks and runs
+    Python in the child. If the child collects an old gRPC client, it waits forever for a thread
+    that only exists in the parent, and the parent waits for the child in C.
     """
     done = await asyncio.to_thread(
         subprocess.run, command, stdout=subprocess.PIPE, check=True, timeout=TIMEOUT_S
@@ -29,17 +29,17 @@ async def output_of(*command: str | Path) -> bytes:
 
 
 class Program:
-    """A program that may be started again and again; all its output goes to one file."""
+    """A program that can be restarted. All its output goes to one file."""
 
     def __init__(self, directory: Path) -> None:
-        """Run it in *directory*, an existing folder."""
+        """Keep the program's files in *directory*, which must exist."""
         self.directory = directory
         self.stderr_path = directory / "stderr.log"
         self._process: subprocess.Popen[bytes] | None = None
 
     @property
     def process(self) -> "subprocess.Popen[bytes]":
-        """The process that runs. Raises ProgramError if there is none."""
+        """The running process. Raises ProgramError if there is none."""
         if self._process is None:
             raise ProgramError(f"{type(self).__name__} is not running")
         return self._process
@@ -55,9 +55,9 @@ class Program:
         return self.stderr_path.read_text(errors="replace") if self.stderr_path.exists() else ""
 
     def run(self, command: Sequence[str], directory: Path | None = None, **variables: str) -> None:
-        """Start *command* without waiting for anything, with more *variables*."""
+        """Start *command* with additional environment *variables*, without waiting."""
         if self._process is not None:
-            raise ProgramError(f"{type(self).__name__} is running already")
+            raise ProgramError(f"{type(self).__name__} is already running")
         with self.stderr_path.open("ab") as stderr:
             self._process = subprocess.Popen(
                 command,
@@ -69,7 +69,7 @@ class Program:
             )
 
     def is_running(self, patience_s: float = 0) -> bool:
-        """Tell whether the process is there after *patience_s*, if it doesn't end before."""
+        """Wait up to *patience_s* for the process to exit, and return whether it still runs."""
         if self._process is None:
             return False
         with contextlib.suppress(subprocess.TimeoutExpired):
@@ -77,7 +77,7 @@ class Program:
         return self._process.poll() is None
 
     def wait_for_end(self, timeout_s: float = TIMEOUT_S) -> int:
-        """Wait until the process ends; return its exit code, negative for a signal."""
+        """Wait until the process exits; return its exit code, negative for a signal."""
         code = self.process.wait(timeout_s)
         self._process = None
         return code
@@ -89,7 +89,7 @@ class Program:
             return self.wait_for_end()
         except subprocess.TimeoutExpired:
             self.kill_9()
-            raise ProgramError(f"it did not stop in time:\n{self.stderr}") from None
+            raise ProgramError(f"the process did not stop in time:\n{self.stderr}") from None
 
     def kill_9(self) -> None:
         """Kill the process with SIGKILL, if there is one, and wait until it is gone."""

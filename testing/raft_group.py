@@ -1,6 +1,6 @@
-"""A group in memory, carried out as a daemon does it: storage writes are asynchronous.
+"""An in-memory Raft group that uses asynchronous storage writes, as the daemon does.
 
-Here they are done at once and in order, and no message is lost: what goes wrong, callers add.
+Writes complete immediately and in order, and no message is lost. Callers inject their own faults.
 """
 
 from collections.abc import Callable, Iterable
@@ -20,11 +20,11 @@ from regatta.raft import (
 )
 from testing.raft_storage import MemoryStorage
 
-FIRST_INDEX, FIRST_TERM = 10, 1  # of the snapshot that replicas begin with
+FIRST_INDEX, FIRST_TERM = 10, 1  # of the replicas' initial snapshot
 
 
 class GroupMember:
-    """A core and what it has stored and applied."""
+    """A Raft core with its storage and its count of applied entries."""
 
     def __init__(self, node: int, voters: Iterable[int], **options: Any) -> None:
         self.storage = MemoryStorage(Snapshot(FIRST_INDEX, FIRST_TERM, ConfState(voters)))
@@ -39,20 +39,20 @@ class GroupMember:
         self.applied_count = 0
 
     def append(self, message: Message) -> None:
-        """Store what a message to the storage thread asks for."""
+        """Store the snapshot and entries of a message to the storage thread."""
         if message.snapshot is not None:
             self.storage.apply_snapshot(message.snapshot)
         self.storage.append(message.entries)
 
 
 class Group:
-    """Some replicas, and what they send to each other."""
+    """A set of replicas that exchange messages."""
 
     def __init__(self, nodes: Iterable[int] = (1, 2, 3), **options: Any) -> None:
-        """Make replicas of all *nodes*, with *options* for their Config."""
+        """Create a replica for each of *nodes*, with *options* for its Config."""
         members = tuple(nodes)
         self.replicas = {node: GroupMember(node, members, **options) for node in members}
-        # What is done with messages to other nodes and with committed entries.
+        # Hooks for messages to other nodes and for committed entries.
         self.send: Callable[[Message], None] = self.deliver
         self.apply: Callable[[GroupMember, list[Entry]], None] = self.count
 
@@ -65,15 +65,15 @@ class Group:
         return core
 
     def deliver(self, message: Message) -> None:
-        """Step a message where it is for."""
+        """Deliver a message to its recipient."""
         self.replicas[message.to].core.step(message)
 
     def count(self, replica: GroupMember, entries: list[Entry]) -> None:
-        """Apply entries to nothing."""
+        """Count entries instead of applying them."""
         replica.applied_count += len(entries)
 
     def run(self) -> None:
-        """Go on until no replica has anything to do."""
+        """Run until no replica has work left."""
         busy = True
         while busy:
             busy = False
@@ -83,7 +83,7 @@ class Group:
                     busy = True
 
     def carry_out(self, replica: GroupMember, ready: Ready) -> None:
-        """Store, send and apply what a core asks for."""
+        """Store, send and apply the contents of a Ready."""
         for message in ready.messages:
             if message.to == APPEND_THREAD:
                 replica.append(message)

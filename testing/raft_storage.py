@@ -1,34 +1,34 @@
-"""A log in memory, and the applied states as they followed each other."""
+"""An in-memory Raft log, with the history of applied states."""
 
 from regatta.raft import Compacted, ConfState, Entry, EntryUnavailable, HardState, Snapshot, Storage
 
 
 class SnapshotTooOld(Exception):
-    """There is a snapshot at this index or behind it already."""
+    """A snapshot at this index or a later one already exists."""
 
     def __init__(self) -> None:
         super().__init__("requested index is older than the existing snapshot")
 
 
 class MemoryStorage(Storage):
-    """All that one node keeps."""
+    """The persistent state of one node, kept in memory."""
 
     def __init__(self, snapshot: Snapshot | None = None) -> None:
-        """Begin with *snapshot* both as log and as the applied state, or with nothing."""
+        """Start empty, or with *snapshot* as both the log and the applied state."""
         self.hard_state = HardState()
         self._stored = snapshot or Snapshot()
-        # The entries behind the one at _compacted_index, whose term alone is known.
+        # The entries after _compacted_index. Of the entry at that index only the term is kept.
         self._entries: list[Entry] = []
         self._compacted_index, self._compacted_term = self._stored.index, self._stored.term
-        # One for each applied entry, after what it began with.
+        # The initial state, followed by one state per applied entry.
         self.history = [self._stored]
 
     def initial_state(self) -> tuple[HardState, ConfState]:
-        """Return what a core begins with."""
+        """Return the hard state and membership that a core starts with."""
         return self.hard_state, self._stored.conf_state
 
     def first_index(self) -> int:
-        """Return the index of the first entry that is there, or would be."""
+        """Return the index of the first entry, or of the next one if the log is empty."""
         return self._compacted_index + 1
 
     def last_index(self) -> int:
@@ -36,7 +36,7 @@ class MemoryStorage(Storage):
         return self._compacted_index + len(self._entries)
 
     def term(self, index: int) -> int:
-        """Return the term of an entry that is there, or of the last one that was compacted."""
+        """Return the term of a stored entry, or of the last compacted entry."""
         if index < self._compacted_index:
             raise Compacted
         if index > self.last_index():
@@ -46,7 +46,7 @@ class MemoryStorage(Storage):
         return self._entries[index - self.first_index()].term
 
     def entries(self, low: int, high: int, bytes_max: int) -> list[Entry]:
-        """Return entries from *low* until before *high*; at least one, then up to *bytes_max*."""
+        """Return the entries in [low, high), limited to *bytes_max* but at least one."""
         if low <= self._compacted_index:
             raise Compacted
         if not self._entries or high > self.last_index() + 1:
@@ -64,7 +64,7 @@ class MemoryStorage(Storage):
         return self.history[-1]
 
     def append(self, entries: list[Entry]) -> None:
-        """Add entries, in place of those from the first one's index on."""
+        """Append entries, replacing any stored entries from the first new index on."""
         entries = [entry for entry in entries if entry.index > self._compacted_index]
         if not entries:
             return
@@ -89,11 +89,11 @@ class MemoryStorage(Storage):
         self._compacted_index, self._compacted_term = index, term
 
     def all_entries(self) -> list[Entry]:
-        """Return all entries that are there."""
+        """Return all stored entries."""
         return list(self._entries)
 
     def applied(self, entry: Entry, update: bytes, conf_state: ConfState | None) -> None:
-        """Note that an entry was applied, which added *update* and made *conf_state* if given."""
+        """Record an applied entry, which appended *update* and set *conf_state* if given."""
         before = self.history[-1]
         conf_state = before.conf_state if conf_state is None else conf_state
         self.history.append(Snapshot(entry.index, entry.term, conf_state, before.data + update))

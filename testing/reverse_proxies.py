@@ -28,8 +28,8 @@ class ReverseProxy(Program):
     """
 
     name: str  # of the program
-    file_name: str  # in docs/proxies
-    tls_settings: str  # a pattern for all that a proxy without TLS leaves out
+    file_name: str  # in deploy/proxies
+    tls_settings: str  # a pattern for the settings that a proxy without TLS omits
 
     def __init__(self, directory: Path, nodes: Sequence[Daemon], *, has_tls: bool = True) -> None:
         """Serve up to three *nodes*, with their certificate. Files go below *directory*."""
@@ -46,7 +46,7 @@ class ReverseProxy(Program):
 
     @classmethod
     def path(cls) -> str | None:
-        """Return where the program is, or None if it is not installed."""
+        """Return the path of the program, or None if it is not installed."""
         return shutil.which(cls.name) or shutil.which(cls.name, path="/usr/sbin")
 
     @property
@@ -67,7 +67,7 @@ class ReverseProxy(Program):
         return HTTPSConnection("localhost", self.port, timeout=TIMEOUT_S, context=context)
 
     def start(self) -> None:
-        """Start the proxy, and return once it answers. Raises ProgramError if it exits."""
+        """Start the proxy, and wait until it responds. Raises ProgramError if it exits."""
         self.launch()
         wait_until(lambda: not self.is_running() or self._is_serving(), lambda: self.stderr)
         if not self.is_running():
@@ -81,13 +81,13 @@ class ReverseProxy(Program):
         self.run([path, *self._arguments()], self.directory)
 
     def reload(self) -> None:
-        """Make the proxy load its configuration again, without waiting for that."""
+        """Make the proxy reload its configuration, without waiting for it to finish."""
         raise NotImplementedError
 
     def kill_9(self) -> None:
         """Kill the proxy and its workers, and wait until its port is closed."""
         if self.is_running():
-            self.process.send_signal(signal.SIGSTOP)  # it would replace its workers
+            self.process.send_signal(signal.SIGSTOP)  # or it would replace the killed workers
             for worker in tree(self.process_id)[1:]:
                 with suppress(ProcessLookupError):
                     os.kill(worker, signal.SIGKILL)
@@ -123,7 +123,7 @@ class ReverseProxy(Program):
             return probe.connect_ex(("127.0.0.1", self.port)) == 0
 
     def _is_serving(self) -> bool:
-        """Return whether a request gets another response than the errors of a starting proxy."""
+        """Return whether a request gets a response other than a proxy's startup errors."""
         connection = self.connection()
         try:
             connection.request("GET", "/v1/kv/range")
@@ -162,7 +162,7 @@ class Nginx(ReverseProxy):
     def _arguments(self) -> list[str]:
         kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
         (self.directory / "main.conf").write_text(
-            # Workers of root would run as a user who cannot enter the test's folders.
+            # Under root, workers would run as a user who cannot enter the test's directories.
             f"{'user root;' if os.geteuid() == 0 else ''}\n"
             "daemon off; pid nginx.pid; events { worker_connections 768; }\n"
             f"http {{ access_log off; {' '.join(f'{kind}_temp_path temp;' for kind in kinds)}\n"

@@ -1,4 +1,4 @@
-"""Three nodes on this machine that hold the same tables: `make run-cluster`, until Ctrl-C."""
+"""Runs a local three-node cluster until Ctrl-C: `make run-cluster`."""
 
 import signal
 import sys
@@ -12,22 +12,22 @@ from testing.nodes import cluster
 
 flags = ("--log-level=WARN", "--api.reflection-api")
 USAGE = """\
-three nodes serve, and each holds every table; all that they keep is in {folder}
+Three nodes are running, each with a replica of every table. Their data is in {folder}
 
 {list}
 
-Write through one, and read from another:
+Write to one node, and read from another:
 
   curl --cacert {certificate} https://localhost:{first}/v1/kv/put \\
     -d '{{"table_text": "t", "key_text": "k", "value_text": "v"}}'
   curl --cacert {certificate} 'https://localhost:{second}/v1/kv/range?text=1' \\
     -d '{{"table_text": "t", "key_text": "k"}}'
 
-Ctrl-C stops all of them and deletes what they hold."""
+Ctrl-C stops all nodes and deletes their data."""
 
 
 def describe(nodes: Sequence[Daemon], folder: str) -> str:
-    """Return how to talk to each node."""
+    """Return the addresses of the nodes and example requests."""
     lines = [
         f"node {number}  https://localhost:{node.port}  "
         f"metrics http://localhost:{node.rest_port}/metrics"
@@ -43,7 +43,7 @@ def describe(nodes: Sequence[Daemon], folder: str) -> str:
 
 
 def main() -> int:
-    """Run them, and say how to talk to each."""
+    """Run the cluster, and print how to reach each node."""
     stopped = threading.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: stopped.set())

@@ -13,7 +13,7 @@ QUICK_MARKS = "smoke or not long"
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Add the option of `make test`."""
-    text = "leave out long tests and most property examples, unless other arguments choose tests"
+    text = "skip long tests and most property examples, unless other arguments select tests"
     parser.addoption("--quick", action="store_true", help=text)
 
 
@@ -31,7 +31,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def _are_tests_chosen(config: pytest.Config) -> bool:
-    """Return whether the arguments ask for certain tests. Leaving some out does not count."""
+    """Return whether the arguments select specific tests. Exclusions do not count."""
     expressions = (config.option.keyword, config.option.markexpr)
     return (
         config.args_source is pytest.Config.ArgsSource.ARGS
@@ -53,7 +53,7 @@ def examples(full_count: int) -> int:
 
 
 def mostly_long(values: Iterable[object], quick_count: int = 1) -> list[object]:
-    """Return parameters, such as seeds, of which only the first run in `make test`."""
+    """Return parameters, such as seeds, of which `make test` runs the first *quick_count*."""
     return [
         value if number < quick_count else pytest.param(value, marks=pytest.mark.long)
         for number, value in enumerate(values)

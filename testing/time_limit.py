@@ -1,7 +1,7 @@
-"""How long a test may take, and how long its process then has to clean up.
+"""Time limits for a test and for its cleanup.
 
-pytest-timeout raises an error in a test after its time, with a timer of the process. That can't end
-a test that waits in C, or whose clean-up waits in turn: for these the process ends.
+pytest-timeout uses a process timer to raise an error in a test that runs too long. That cannot
+interrupt a test that blocks in C, or whose cleanup also blocks. In those cases the process exits.
 """
 
 import faulthandler
@@ -10,28 +10,28 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TextIO
 
-GRACE_S = 60.0  # for what a test does after the error
+GRACE_S = 60.0  # for cleanup after the timeout error
 _trace: TextIO | None = None
 
 
 def write_trace_to(trace: TextIO) -> None:
-    """Let this process end after the limits, and write to a file where it was. Faults do, too."""
+    """Enable the hard limit. On a timeout or a crash, write the stack traces to *trace*."""
     global _trace
     _trace = trace
     faulthandler.enable(trace)
 
 
 def end_process_after(limit_s: float) -> None:
-    """End this process some time after the test's limit, if it may end so."""
+    """Exit the process GRACE_S after the test's limit, if the hard limit is enabled."""
     if _trace is not None:
         faulthandler.dump_traceback_later(limit_s + GRACE_S, file=_trace, exit=True)
 
 
 @contextmanager
 def time_limit(limit_s: float) -> Iterator[None]:
-    """Give a test this time for what it makes for others, too; its own limit doesn't count that."""
+    """Suspend the test's timeout during shared setup work, and apply *limit_s* instead."""
     left_s, _ = signal.setitimer(signal.ITIMER_REAL, 0)
-    if left_s == 0:  # no test runs
+    if left_s == 0:  # no test is running
         yield
         return
     _limit(limit_s)

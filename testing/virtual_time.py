@@ -35,9 +35,9 @@ def advance(seconds: float) -> None:
     if not _is_frozen():
         raise RuntimeError("the clock is running: use the fixture frozen_time, or frozen()")
     if seconds < 0:
-        raise ValueError(f"the clock can't go back: {seconds} s")
+        raise ValueError(f"the clock cannot go back: {seconds} s")
     if clock.monotonic() + seconds > YEARS_MAX * 365 * 86_400:
-        raise TimeoutError(f"{YEARS_MAX} years of virtual time have passed: a wait has no end")
+        raise TimeoutError(f"{YEARS_MAX} years of virtual time have passed: a wait never ends")
     clock.set_virtual(clock.monotonic_ns() + math.ceil(seconds * 1e9))
 
 
@@ -134,13 +134,13 @@ class JumpingSelector(selectors.DefaultSelector):
 
 def are_asleep(thread_ids: list[int | None]) -> bool:
     """Return whether all these threads wait, and none of them was about to wake another one."""
-    if None in thread_ids:  # it is starting
+    if None in thread_ids:  # a thread is starting
         return False
     try:
         before = [cpu_time_ns(each) for each in thread_ids]
         is_waiting = all(state(each) == b"S" for each in thread_ids)
         return is_waiting and before == [cpu_time_ns(each) for each in thread_ids]
-    except OSError:  # it is ending
+    except OSError:  # a thread is exiting
         return False
 
 
@@ -151,5 +151,5 @@ def state(thread_id: int) -> bytes:
 
 
 def cpu_time_ns(thread_id: int) -> int:
-    """Return the CPU time of a thread. Unlike pthread_getcpuclockid(), it may have ended."""
+    """Return a thread's CPU time. Unlike pthread_getcpuclockid(), this is safe after it exits."""
     return time.clock_gettime_ns(~thread_id << 3 | 6)

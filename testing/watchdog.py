@@ -1,6 +1,6 @@
-"""A plugin of pytest with which each run of the tests ends, whatever one of them does.
+"""A pytest plugin that makes sure a test run finishes, even if a test hangs or crashes.
 
-A test in which a process ends has failed: it hung, or there was a fault in C. Others run the rest.
+A test fails if its worker exits, after a hang or a crash in C. Other workers run the rest.
 """
 
 import faulthandler
@@ -26,14 +26,14 @@ TOLD = pytest.StashKey[list[dict[str, Any]]]()
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:
-    """Have a process that runs tests for pytest-xdist write where it ended."""
+    """Make a pytest-xdist worker write its stack traces to a file if it dies."""
     if told := getattr(session.config, "workerinput", None):
         time_limit.write_trace_to(trace_path(told).open("w"))
         keep_pipe_from_forks(session.config)
 
 
 def keep_pipe_from_forks(config: pytest.Config) -> None:
-    """Let the end of this process be noticed while a fork of it lives, which has its pipe, too."""
+    """Close the worker's pipe in forks, so that its exit is noticed even if a fork survives."""
     interactor = next(
         plugin for plugin in config.pluginmanager.get_plugins() if hasattr(plugin, "torun")
     )
@@ -43,38 +43,38 @@ def keep_pipe_from_forks(config: pytest.Config) -> None:
 
 
 def pytest_unconfigure(config: pytest.Config) -> None:
-    """Remove the file of a process that has come to its end."""
+    """Remove the trace file of a worker that exits normally."""
     if told := getattr(config, "workerinput", None):
         trace_path(told).unlink(missing_ok=True)
 
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_configure_node(node: WorkerController) -> None:
-    """Remember a process that will run tests."""
+    """Remember a new worker."""
     node.config.stash.setdefault(TOLD, []).append(node.workerinput)
 
 
 def pytest_sessionfinish(session: pytest.Session) -> None:
-    """Say where processes have ended whose end went unnoticed, as a fork of theirs lives on."""
+    """Print the traces of workers whose exit went unnoticed because a fork survived."""
     for told in session.config.stash.get(TOLD, []):
         if trace := take_trace(told):
             print(f"\nENDED {summary(trace)}", flush=True)
 
 
 def pytest_timeout_set_timer(item: pytest.Item, settings: Any) -> None:
-    """Limit the time of the process when pytest-timeout limits that of a test."""
+    """Set the hard limit whenever pytest-timeout sets a test's timeout."""
     item.stash[SETTINGS] = settings
     time_limit.end_process_after(settings.timeout)
 
 
 def pytest_timeout_cancel_timer() -> None:
-    """Take that back together with the test's limit."""
+    """Cancel the hard limit together with the test's timeout."""
     faulthandler.cancel_dump_traceback_later()
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_teardown(item: pytest.Item) -> None:
-    """Limit the time of the clean-up as well: once a test has failed, it has no limit any more."""
+    """Set a timeout for the teardown, too: pytest-timeout cancels its timer when a test fails."""
     if settings := item.stash.get(SETTINGS, None):
         item.ihook.pytest_timeout_set_timer(item=item, settings=settings)
 
@@ -86,10 +86,10 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> LoadGroupSch
 
 
 class RunsOnce(LoadGroupScheduling):
-    """Never runs a test again in which a process ended: with its base, each process ends there."""
+    """Never reruns a test that killed its worker. The base class would, killing every worker."""
 
     def remove_node(self, node: WorkerController) -> str | None:
-        """Give others what a process had yet to do, and return the test in which it ended."""
+        """Reassign a dead worker's remaining tests, and return the test that it was running."""
         for unit in self.assigned_work[node].values():
             for test, is_done in unit.items():
                 if not is_done:
@@ -101,7 +101,7 @@ class RunsOnce(LoadGroupScheduling):
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_handlecrashitem(crashitem: str, report: pytest.TestReport) -> None:
-    """Say where the process ended, at once and among the failures."""
+    """Report where the worker died, both immediately and in the failure report."""
     trace = take_trace(report.node.workerinput)  # type: ignore[attr-defined]
     report.longrepr = f"{report.longrepr}\n{trace}"
     # .ci/run repeats these lines at its end.
@@ -109,7 +109,7 @@ def pytest_handlecrashitem(crashitem: str, report: pytest.TestReport) -> None:
 
 
 def summary(trace: str) -> str:
-    """Return the reason and the innermost frames of the test from what faulthandler has written."""
+    """Return the reason and the test's innermost frames from faulthandler's output."""
     reason, *threads = re.split(r"^(?=Current thread |Thread )", trace, flags=re.MULTILINE)
     # The main thread, which runs the tests, comes last.
     thread = next((each for each in threads if each.startswith("Current")), (threads or [""])[-1])
@@ -121,7 +121,7 @@ def summary(trace: str) -> str:
 
 
 def take_trace(told: dict[str, Any]) -> str:
-    """Return what a process has written when it ended, without the frames of pytest."""
+    """Return and delete the trace of a dead worker, without pytest's own frames."""
     path = trace_path(told)
     trace = path.read_text(errors="replace") if path.exists() else ""
     path.unlink(missing_ok=True)
@@ -129,5 +129,5 @@ def take_trace(told: dict[str, Any]) -> str:
 
 
 def trace_path(told: dict[str, Any]) -> Path:
-    """Return the file of the process that pytest-xdist has told this."""
+    """Return the trace file of the worker whose workerinput is *told*."""
     return Path(tempfile.gettempdir()) / f"trace-{told['testrunuid']}-{told['workerid']}"

@@ -1,4 +1,4 @@
-"""What all tests stand on."""
+"""Hooks and fixtures for all tests."""
 
 import gc
 import os
@@ -19,8 +19,8 @@ register_profiles()
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Refuse to test another build than the one that was asked for, by its folder."""
-    # What a shell runs in the background, or nohup, ignores these. So would all that tests start.
+    """Set up the test process, and reject a build outside the directory REGATTA_TESTED."""
+    # Background jobs and nohup ignore these signals, and child processes would inherit that.
     for number in (signal.SIGHUP, signal.SIGQUIT):
         if signal.getsignal(number) is signal.SIG_IGN:
             signal.signal(number, lambda *_: None)
@@ -28,16 +28,16 @@ def pytest_configure(config: pytest.Config) -> None:
         signal.signal(signal.SIGINT, signal.default_int_handler)
     config.pluginmanager.register(watchdog)
     if hasattr(config, "workerinput"):
-        # Where pytest finds these it shows all of a difference, which takes hours for large values.
+        # With these variables set, pytest prints full diffs, which takes hours for large values.
         for name in ("CI", "BUILD_NUMBER"):
             os.environ.pop(name, None)
     wanted = os.environ.get("REGATTA_TESTED")
     if wanted and not Path(_session.__file__).is_relative_to(wanted):
-        raise pytest.UsageError(f"{_session.__file__} is tested, which is not in {wanted}")
+        raise pytest.UsageError(f"the imported build {_session.__file__} is not in {wanted}")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Let tests that run at once share what is costly. With a broker or a browser all are long."""
+    """Group tests that share expensive fixtures. Mark tests with a broker or browser as long."""
     share_fixtures(items)
     for item in items:
         if {"broker", "browser"}.intersection(getattr(item, "fixturenames", ())):
@@ -45,16 +45,16 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """Keep the garbage collector off all that was imported and collected.
+    """Exclude imported modules and collected tests from garbage collection.
 
-    It would look at it again in each test that counts what is left over.
+    Otherwise every test that checks for leaked objects would scan them again.
     """
     gc.collect()
     gc.freeze()
 
 
 def pytest_runtest_setup() -> None:
-    """Keep the memory that a connection is said to hold from depending on the tests before."""
+    """Empty the buffer pool, so that a connection's memory does not depend on earlier tests."""
     _stream.empty_pool()
 
 
@@ -67,7 +67,10 @@ def frozen_time() -> Iterator[None]:
 
 @pytest.fixture(autouse=True)
 def _require_mark_for_own_daemon(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Keep `make test` quick: a start costs as much as a hundred tests. Shared daemons are free."""
+    """Keep `make test` quick: starting a daemon costs as much as a hundred tests.
+
+    Shared daemons are exempt.
+    """
     with pytest.MonkeyPatch.context() as patch:
         if not any(map(request.node.get_closest_marker, ("long", "smoke"))):
             message = "use a shared daemon, or mark the test `long` or `smoke`; see tests/README.md"
@@ -76,7 +79,7 @@ def _require_mark_for_own_daemon(request: pytest.FixtureRequest) -> Iterator[Non
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Print the tables that tests have filled, and once for each reason what was skipped."""
+    """Print the tables that tests have recorded, and a summary of the skip reasons."""
     tables: dict[str, list[str]] = {}
     for report in terminalreporter.getreports("passed") + terminalreporter.getreports("failed"):
         for title, line in report.user_properties:

@@ -1,4 +1,4 @@
-"""Run all sets of planted bugs, and exit with 1 if any bug survives: `make mutants`."""
+"""Run all mutant sets, and exit with 1 if any mutant survives: `make mutants`."""
 
 import sys
 

@@ -1,11 +1,11 @@
-"""Feed a target with inputs that follow from their numbers.
+"""Run fuzz targets on numbered, reproducible inputs.
 
     python -m tests.fuzz http2 --inputs 1000000
 
-Input 4711 is the same in each run with the same --seed; a finding is looked into with
-`--first 4711 --inputs 1`, or from the beginning of its block where what came before matters.
-Blocks run in processes of their own, so that one survives what kills the other. The exit code
-is 1 if there was any finding: a death, a hang, an exception, or memory that was not given back.
+Input 4711 is the same in every run with the same --seed. Reproduce a finding with
+`--first 4711 --inputs 1`, or from the start of its block if earlier inputs matter. Each block runs
+in its own process, so a crash does not end the run. The exit code is 1 if there was any finding:
+a crash, a hang, an exception or a memory leak.
 """
 
 import argparse
@@ -27,19 +27,19 @@ from random import Random
 
 from tests.fuzz.targets import TARGETS
 
-BLOCK = 50_000  # inputs in one process
+BLOCK = 50_000  # inputs per process
 HANG_S = 60
 FINDINGS_MAX = 10
-WARM_SHARE = 0.2  # of a block, after which its memory is measured first
+WARM_SHARE = 0.2  # the part of a block that runs before the baseline memory is measured
 LEAK_BYTES_AN_INPUT_MAX = 2
-# Buffers that are shared, caches, and tables that double grow now and then, but not for ever.
+# Shared buffers, caches and hash tables grow in occasional steps, but not without limit.
 STEPS_BYTES_MAX = 256 << 10
 
 fork = multiprocessing.get_context("fork")
 
 
 def heap_meter() -> Callable[[], int] | None:
-    """Return what tells the bytes that are allocated, which only AddressSanitizer's heap does."""
+    """Return a function that counts allocated bytes, or None without AddressSanitizer."""
     try:
         count = ctypes.CDLL(None).__sanitizer_get_current_allocated_bytes
     except AttributeError:
@@ -54,7 +54,7 @@ def heap_meter() -> Callable[[], int] | None:
 
 
 def work(name: str, first: int, last: int, seed: int, directory: Path, current: c_uint64) -> None:
-    """Run inputs *first* to *last*, the latter left out, in a process of their own."""
+    """Run the inputs in [first, last), then exit. This is the body of a child process."""
     measure, warm, before = heap_meter(), first + int((last - first) * WARM_SHARE), 0
     try:
         with TARGETS[name](directory) as run:
@@ -73,13 +73,13 @@ def work(name: str, first: int, last: int, seed: int, directory: Path, current: 
 
 
 def check_memory(grown_bytes: int, inputs: int) -> None:
-    """Fail if inputs leave memory behind, beyond what grows in steps."""
+    """Fail if memory grew by more than the allowance for buffers and caches."""
     bytes_max = STEPS_BYTES_MAX + LEAK_BYTES_AN_INPUT_MAX * inputs
     assert grown_bytes < bytes_max, f"{grown_bytes:,} bytes leaked by {inputs:,} inputs"
 
 
 def run_block(name: str, first: int, last: int, seed: int) -> tuple[int, str]:
-    """Run a block; return the number after the last input that was run, and what was found."""
+    """Run a block; return the number of the next input, and the finding if there is one."""
     current = RawValue(c_uint64, first)
     memory = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
     with tempfile.TemporaryDirectory(prefix="regatta-fuzz-", dir=memory) as directory:
@@ -97,7 +97,7 @@ def run_block(name: str, first: int, last: int, seed: int) -> tuple[int, str]:
             seen = current.value
     if process.exitcode == 0:
         return last, ""
-    return current.value + 1, f"ends the process with {process.exitcode}"
+    return current.value + 1, f"exits with code {process.exitcode}"
 
 
 def fuzz(name: str, first: int, inputs: int, seed: int) -> int:
@@ -126,14 +126,14 @@ def fuzz(name: str, first: int, inputs: int, seed: int) -> int:
 def main() -> int:
     """Run the command."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("targets", nargs="*", metavar="target", help=f"of {', '.join(TARGETS)}")
-    parser.add_argument("--inputs", type=int, default=20_000, help="for each target")
+    parser.add_argument("targets", nargs="*", metavar="target", help=f"any of {', '.join(TARGETS)}")
+    parser.add_argument("--inputs", type=int, default=20_000, help="inputs per target")
     parser.add_argument("--first", type=int, default=0, help="number of the first input")
     parser.add_argument("--seed", type=int, default=1)
     arguments = parser.parse_args()
     unknown = set(arguments.targets) - set(TARGETS)
     if unknown:
-        parser.error(f"no target is called {', '.join(unknown)}")
+        parser.error(f"unknown target: {', '.join(unknown)}")
     watched = "with" if heap_meter() else "WITHOUT"
     print(f"{watched} AddressSanitizer", flush=True)
     names = arguments.targets or list(TARGETS)

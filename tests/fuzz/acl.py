@@ -1,4 +1,4 @@
-"""Authorization headers, whole and damaged, in sessions whose rights change between calls."""
+"""Valid and corrupt authorization headers, in sessions whose permissions change between calls."""
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -30,7 +30,7 @@ SCHEMES = (b"Bearer", b"Bearer", b"bearer", b"BEARER", b"Basic", b"")
 
 
 def number(value: int) -> bytes:
-    """Return a length as HPACK has it (RFC 7541, 5.1), with a prefix of seven bits."""
+    """Encode a length as an HPACK integer with a 7-bit prefix (RFC 7541, 5.1)."""
     if value < 127:
         return bytes([value])
     found, value = bytearray([127]), value - 127
@@ -41,7 +41,7 @@ def number(value: int) -> bytes:
 
 
 def head(headers: Sequence[tuple[bytes, bytes]]) -> bytes:
-    """Return a block of headers in the plainest form."""
+    """Return a header block of plain literals."""
     return b"".join(
         b"\0" + number(len(name)) + name + number(len(value)) + value for name, value in headers
     )
@@ -59,7 +59,7 @@ CALL = head(
 
 
 def any_grants(chance: Random) -> list[Grant]:
-    """Return what somebody may be granted."""
+    """Return a random list of grants."""
     return [
         (
             1 + below(chance, 7),
@@ -72,7 +72,7 @@ def any_grants(chance: Random) -> list[Grant]:
 
 
 def any_header(chance: Random) -> bytes:
-    """Return what an authorization header may hold, mostly a token."""
+    """Return a random authorization header, usually with a token."""
     header = (
         pick(chance, SCHEMES) + pick(chance, (b" ", b" ", b" ", b"  ", b"")) + pick(chance, TOKENS)
     )
@@ -80,7 +80,7 @@ def any_header(chance: Random) -> bytes:
 
 
 class Model:
-    """The same rights in plain Python."""
+    """A reference model of the permissions in plain Python."""
 
     def __init__(self, chance: Random) -> None:
         self.names = {name: any_grants(chance) for name in NAMES[1:2]}
@@ -91,12 +91,12 @@ class Model:
         )
 
     def give(self, access: Access) -> None:
-        """Have *access* hold them, by dictionaries that are gone when others take their place."""
+        """Install the permissions in *access*, as copies that are freed when they are replaced."""
         names, tokens = self._native
         access.replace(dict(names), dict(tokens))
 
     def allows(self, name: bytes, header: bytes, request: RangeRequest) -> bool:
-        """Say whether a caller may read what a request selects."""
+        """Return whether a caller may read the keys that a request selects."""
         scheme, _, token = header.partition(b" ")
         grants = self.names.get(name)
         if scheme.lower() == b"bearer" and len(header) <= limits.authorization_bytes_max:
@@ -110,7 +110,7 @@ class Model:
         return all(any(key.startswith(one) for one in prefixes) for key in selected(request))
 
 
-# Where prefixes and ends like those above leave a gap, it begins with one of these.
+# If the prefixes above do not cover a range, the uncovered part starts with one of these keys.
 WITNESSES = [
     *KEYS,
     *(b"ac", b"a\0", b"ab\0", b"b\0", b"\xff\0", b"\xff\xff", b"aa", b"\1", b"c", b"a\xff"),
@@ -128,7 +128,7 @@ def selected(request: RangeRequest) -> list[bytes]:
 
 @contextmanager
 def headers(directory: Path) -> Iterator[Callable[[Random], None]]:
-    """Calls in a session, which must be answered or left to the router as the model says."""
+    """Fuzz authorization: the native path must serve or decline each call as the model says."""
     environment = dataset.make(directory, "table", [b"a", b"b"], b"value")
     leaders = Leaders()
     leaders.set(1000, 1, 1)
@@ -139,7 +139,7 @@ def headers(directory: Path) -> Iterator[Callable[[Random], None]]:
     models = [Model(Random(number)) for number in range(MODELS)]
 
     def any_model(chance: Random) -> Model:
-        # Nobody else keeps the rights of a new one when others take their place.
+        # A new model has no other references, so its permissions are freed when replaced.
         return Model(chance) if chance.random() < 0.05 else pick(chance, models)
 
     def run(chance: Random) -> None:
@@ -160,10 +160,10 @@ def headers(directory: Path) -> Iterator[Callable[[Random], None]]:
             request.range_end = pick(chance, ENDS)
             ask(session, stream, header, request)
             frames, _ = parse_frames(session.output(1 << 20))
-            is_refused = any(frame.kind == 3 for frame in frames)  # the header is none at all
+            is_refused = any(frame.kind == 3 for frame in frames)  # not a valid HTTP/2 header
             if declined:
                 kept = dict(reversed(declined.pop().headers)).get(b"authorization", b"")
-                is_short = len(kept) <= limits.authorization_bytes_max  # others are never native
+                is_short = len(kept) <= limits.authorization_bytes_max  # longer: never native
                 allowed = model.allows(session.client_name, kept, request)
                 assert not (is_short and allowed), "declined"
             elif not is_refused:
@@ -176,7 +176,7 @@ def headers(directory: Path) -> Iterator[Callable[[Random], None]]:
 
 
 def ask(session: Session, stream: int, header: bytes, request: RangeRequest) -> None:
-    """Send one call."""
+    """Send one Range request."""
     block = CALL + head([(b"authorization", header)])
     body = message(request.SerializeToString())
     headers = Frame(HEADERS, END_HEADERS, stream, block).encode()

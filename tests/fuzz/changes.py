@@ -1,4 +1,4 @@
-"""Log entries with records of what they did, as watchers are told them."""
+"""Fuzzes the encoding of log entries and their outcome records as watch responses."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -20,7 +20,7 @@ MARKS = (b"", b"\1", b"\2", b"\3\1\0k", b"\4", b"\0\1", b"\0\0\3\2\0ke")
 
 
 def deletions(chance: Random) -> bytes:
-    """Return notes about deleted keys, mostly proper ones."""
+    """Return a record of deleted keys, which may be corrupt."""
     notes = b""
     for _ in range(below(chance, 4)):
         keys = [
@@ -33,7 +33,7 @@ def deletions(chance: Random) -> bytes:
 
 @contextmanager
 def changes(directory: Path) -> Iterator[Callable[[Random], None]]:
-    """Any entry with any record gives proper responses, or is reported as damaged."""
+    """Check that any entry and record yield valid responses, or are reported as corrupt."""
     with running(StateMachine, directory / "changes") as machine:
         applier = Applier(machine, messages.TABLE)
         table, environment = applier.state(), machine.environment

@@ -1,4 +1,4 @@
-"""Whatever a server sends to the Python client's compiled modules."""
+"""Fuzzes the Python client's compiled modules with arbitrary server output."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -22,14 +22,14 @@ BEGIN = [(b":status", b"200"), (b"content-type", b"application/grpc")]
 
 
 def begun() -> tuple[Session, list[Call], bytes]:
-    """Return a session with calls, and what it has sent."""
+    """Return a session with open calls, and the bytes that it has sent."""
     session = Session(HEADERS, ANSWER_BYTES_MAX)
     calls = [session.begin("/test/Call", request, 5.0, ()) for request in REQUESTS]
     return session, calls, session.output(1 << 20)
 
 
 def recorded() -> list[frames.Frame]:
-    """Return what a server answers to those calls."""
+    """Return a server's response frames for the calls of begun()."""
     server = ngh2.Connection(ngh2.Role.SERVER)
     server.initiate_connection({})
     server.receive_data(begun()[2])
@@ -47,7 +47,7 @@ def recorded() -> list[frames.Frame]:
 
 @contextmanager
 def conversations(_: Path) -> Iterator[Callable[[Random], None]]:
-    """Each call ends once, and has an answer only if it has succeeded."""
+    """Check that each call ends once, and has a response only if it succeeded."""
     seeds = [recorded()]
 
     def run(chance: Random) -> None:
@@ -71,7 +71,7 @@ def conversations(_: Path) -> Iterator[Callable[[Random], None]]:
 
 @contextmanager
 def answers(_: Path) -> Iterator[Callable[[Random], None]]:
-    """Sound answers are decoded as protobuf does, and others do no harm."""
+    """Check that valid responses decode as with protobuf, and invalid ones fail cleanly."""
 
     def run(chance: Random) -> None:
         pair = {"key": pick(chance, messages.KEYS), "value": pick(chance, messages.VALUES)}
@@ -89,7 +89,7 @@ def answers(_: Path) -> Iterator[Callable[[Random], None]]:
 
 
 def facts(found: object) -> object:
-    """Return pairs with their deadlines, which comparisons ignore."""
+    """Return the fields of key-value pairs, including the expiry time, which == ignores."""
     if isinstance(found, list):
         return [facts(one) for one in found]
     return found and (type(found), *found, found.deadline_ms)

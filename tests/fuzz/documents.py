@@ -1,4 +1,4 @@
-"""JSON bodies of the REST routes, and what fuzzing makes of them."""
+"""Generates and mutates JSON bodies for the REST routes."""
 
 import json
 from random import Random
@@ -34,7 +34,7 @@ SCALARS = (
     *("", "AA==", "AA", "A", "=", "a b", "a\nb==", "-_-_", "\ud800", "\x00", "1", "-1", "1e3"),
     *("1e999999999", "0x10", "NaN", "CLUSTER", "NODE", "no such name", "é", "A" * 400),
 )
-# Put in place of a part of the text.
+# Fragments that replace a part of the text.
 TOKENS = (
     *(b"NaN", b"Infinity", b"-", b"1e999", b"01", b"1e-999999999", b"[" * 40, b'{"a":' * 40),
     *(b'"\\ud800"', b'"\\u0000"', b"\xff", b"\xef\xbb\xbf", b"/*", b",", b":", b"}", b"]", b"\0"),
@@ -43,7 +43,7 @@ TOKENS = (
 
 
 def any_value(chance: Random, depth: int = 2) -> Any:
-    """Return any JSON value."""
+    """Return a random JSON value."""
     turn = chance.random()
     if not depth or turn < 0.7:
         return pick(chance, SCALARS)
@@ -68,7 +68,7 @@ def change(chance: Random, value: Any) -> Any:
 
 
 def document(chance: Random) -> bytes:
-    """Return the bytes of a body: proper, with wrong values in it, or broken as text."""
+    """Return a body that is valid, has invalid values, or is not well-formed JSON."""
     value: Any = pick(chance, BODIES)
     for _ in range(below(chance, 4)):
         value = change(chance, value)

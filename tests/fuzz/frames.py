@@ -1,4 +1,4 @@
-"""HTTP/2 conversations of a client, recorded once, and what fuzzing makes of them."""
+"""Records the client side of HTTP/2 conversations, and mutates it."""
 
 import dataclasses
 import gzip
@@ -30,7 +30,7 @@ TXN = TxnRequest(
 
 @dataclass
 class Frame:
-    """One frame; *length* is what its head claims, when that is not the payload's."""
+    """One frame. *length*, if set, overrides the payload length in the frame header."""
 
     kind: int
     flags: int
@@ -68,7 +68,7 @@ PACK: dict[bytes, Callable[[bytes], bytes]] = {
 
 
 class Recorder:
-    """A client that nobody answers; it keeps what it would send."""
+    """A client without a server, which records the frames that it would send."""
 
     def __init__(self, settings: dict[int, int] | None = None) -> None:
         self.client = ngh2.Connection(
@@ -84,7 +84,7 @@ class Recorder:
     def http(
         self, method: bytes, path: bytes, body: bytes, *more: tuple[bytes, bytes], end: bool = True
     ) -> int:
-        """Send any request."""
+        """Send an HTTP request."""
         pseudo = ((b":method", method), (b":scheme", b"https"))
         place = ((b":authority", b"localhost"), (b":path", path))
         stream: int = self.client.send_request([*pseudo, *place, *more])
@@ -92,7 +92,7 @@ class Recorder:
         return stream
 
     def frames(self) -> list[Frame]:
-        """Return all that was sent, without the preface."""
+        """Return all frames sent, without the preface."""
         data = b""
         while piece := self.client.data_to_send():
             data += piece
@@ -103,7 +103,7 @@ class Recorder:
 
 
 def conversations() -> list[list[Frame]]:
-    """Return what clients of every kind send: the seeds of all inputs."""
+    """Return conversations of several kinds of client: the seed corpus."""
     kv = b"/regatta.v1.KV/"
     plain, odd, busy, broken = Recorder(), Recorder({1: 0, 4: 100}), Recorder(), Recorder()
     packed = Recorder({4: 1 << 20})
@@ -137,7 +137,7 @@ def conversations() -> list[list[Frame]]:
 
 
 SEEDS = conversations()
-READING_SEEDS = SEEDS[:1]  # nothing in them that could make a table
+READING_SEEDS = SEEDS[:1]  # these contain no request that could create a table
 ALL_FRAMES = [frame for frames in SEEDS for frame in frames]
 PAYLOADS = (
     b"",
@@ -150,7 +150,7 @@ PAYLOADS = (
 
 
 def any_frame(chance: Random) -> Frame:
-    """Return a frame of any kind, or one of another conversation."""
+    """Return a random frame, or a frame from the seed corpus."""
     if chance.random() < 0.5:
         return dataclasses.replace(pick(chance, ALL_FRAMES))
     stream = pick(chance, (0, 1, 1, 3, 5, 7, 2, 2**31 - 1, 2**31))
@@ -159,7 +159,7 @@ def any_frame(chance: Random) -> Frame:
 
 
 def change_frame(chance: Random, frames: list[Frame], at: int) -> None:
-    """Change one frame's head or payload, or split it."""
+    """Mutate the header or payload of one frame, or split the frame."""
     frame = dataclasses.replace(frames[at])
     frames[at] = frame
     turn = below(chance, 8)
@@ -182,7 +182,7 @@ def change_frame(chance: Random, frames: list[Frame], at: int) -> None:
 
 
 def changed_conversation(chance: Random, seeds: Sequence[list[Frame]] = SEEDS) -> bytes:
-    """Return a client's bytes, with some changes to its frames or to the bytes themselves."""
+    """Return the bytes of a conversation, mutated at the frame or byte level."""
     frames = list(pick(chance, seeds))
     for _ in range(1 + below(chance, 4)):
         if frames and chance.random() < 0.6:
@@ -194,5 +194,5 @@ def changed_conversation(chance: Random, seeds: Sequence[list[Frame]] = SEEDS) -
 
 
 def encode(frames: Iterable[Frame]) -> bytes:
-    """Return a whole conversation, preface and all."""
+    """Encode a whole conversation, including the preface."""
     return PREFACE + b"".join([frame.encode() for frame in frames])

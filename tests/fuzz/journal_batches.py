@@ -1,4 +1,4 @@
-"""Batches of the journal whose checksums are right, and whose content may make no sense."""
+"""Generates journal batches with valid checksums and possibly invalid contents."""
 
 import struct
 from random import Random
@@ -11,7 +11,7 @@ BLOCK_DATA_BYTES = 488
 
 
 def item(chance: Random) -> bytes:
-    """Return a piece of work for the log, which may make no sense."""
+    """Return one work item for the log, which may be invalid."""
     kind = 1 + below(chance, 6 if chance.random() < 0.98 else 9)
     data = chance.randbytes(48 if kind > 1 and chance.random() < 0.98 else below(chance, 600))
     numbers = (below(chance, 3), 1 + below(chance, 3), below(chance, 20), below(chance, 4))
@@ -19,7 +19,7 @@ def item(chance: Random) -> bytes:
 
 
 def batch(items: bytes, epoch: int, size: int | None = None) -> bytes:
-    """Return the first batch of an epoch as the journal has it, which may tell another *size*."""
+    """Encode the first journal batch of an epoch. *size* overrides its length field."""
     content = struct.pack("<Q", len(items) if size is None else size) + items
     content += bytes(-len(content) % (8 * BLOCK_DATA_BYTES))
     blocks = b""

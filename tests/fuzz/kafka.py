@@ -1,4 +1,4 @@
-"""Polls of Kafka records, held to the model that the tests have."""
+"""Fuzzes the encoding of polled Kafka records against the reference model of the tests."""
 
 from random import Random
 
@@ -27,7 +27,7 @@ TOPICS, PARTITIONS, POSITIONS = (
 
 
 def message(chance: Random) -> Message:
-    """Return a record, now and then an event."""
+    """Return a random record, or occasionally an end-of-partition event."""
     if chance.random() < 0.02:
         return event(KafkaError._PARTITION_EOF)
     value = pick(chance, VALUES) if chance.random() < 0.2 else chance.randbytes(below(chance, 200))
@@ -36,7 +36,7 @@ def message(chance: Random) -> Message:
 
 
 def check_batches(chance: Random) -> None:
-    """Encode a poll, whole or in small batches, and see that it comes to what the model says."""
+    """Encode a poll, whole or in small batches, and compare the result with the model."""
     assignment = [
         Cursor(topic, part, pick(chance, POSITIONS), chance.randbytes(below(chance, 17)))
         for topic in TOPICS

@@ -1,4 +1,4 @@
-"""Protobuf messages: proper ones of a few keys and tables, and what fuzzing makes of them."""
+"""Generates valid protobuf messages over a few keys and tables, and mutates them."""
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -27,7 +27,7 @@ Field = tuple[int, int, bytes]
 
 
 def varint(value: int, excess: int = 0) -> bytes:
-    """Return *value* as a varint, *excess* bytes longer than need be."""
+    """Encode *value* as a varint that is *excess* bytes longer than necessary."""
     found = bytearray()
     while value > 0x7F:
         found.append(value & 0x7F | 0x80)
@@ -40,7 +40,7 @@ def varint(value: int, excess: int = 0) -> bytes:
 
 
 def split(message: bytes) -> list[Field]:
-    """Take a proper message of varints and bytes apart."""
+    """Split a valid message of varint and bytes fields into its fields."""
     fields, at = [], 0
 
     def number() -> int:
@@ -64,7 +64,7 @@ def split(message: bytes) -> list[Field]:
 
 
 def join(fields: Sequence[Field], excess: int = 0) -> bytes:
-    """Put fields together; *excess* makes lengths of bytes longer than need be."""
+    """Encode fields as a message. *excess* pads the length prefixes of bytes fields."""
     found = []
     for number, kind, content in fields:
         length = varint(len(content), excess) if kind == BYTES else b""
@@ -87,7 +87,7 @@ def any_field(chance: Random) -> Field:
 
 
 def change_fields(chance: Random, message: bytes, depth: int = 3) -> bytes:
-    """Return *message* with some fields added, lost, moved, of another type or changed inside."""
+    """Return *message* with some fields added, dropped, moved, retyped or mutated."""
     fields = split(message)
     for _ in range(1 + below(chance, 3)):
         if not fields or chance.random() < 0.5:
@@ -105,7 +105,7 @@ def change_fields(chance: Random, message: bytes, depth: int = 3) -> bytes:
 
 
 def looks_whole(content: bytes) -> bool:
-    """Tell whether bytes may be a message of the kind that split() takes apart."""
+    """Return whether *content* could be a message that split() can parse."""
     try:
         fields = split(content)
     except IndexError:
@@ -124,7 +124,7 @@ def changed(chance: Random, message: bytes) -> bytes:
 
 
 def range_request(chance: Random) -> bytes:
-    """Return a proper RangeRequest."""
+    """Return a well-formed RangeRequest."""
     request = RangeRequest(table=TABLE if chance.random() < 0.9 else b"none")
     request.key = pick(chance, KEYS)
     if chance.random() < 0.3:
@@ -168,7 +168,7 @@ def transaction(chance: Random) -> Txn:
 
 
 def command(chance: Random, depth: int = 2, *, sourced: bool = False) -> Command:
-    """Return a command of any type; *sourced*: it is within one that has a source."""
+    """Return a random command. *sourced* means that an enclosing command has a source."""
     kinds = (0, 0, 0, 1, 1, 2, 3, 4, 5, 5, 5, 6 if depth else 0)
     found = Command(table=TABLE, type=pick(chance, kinds))  # type: ignore[arg-type]
     if found.type in (Command.PUT, Command.DELETE):
@@ -195,7 +195,7 @@ def command(chance: Random, depth: int = 2, *, sourced: bool = False) -> Command
 
 
 def restore(chance: Random) -> Command.Restore:
-    """Return what makes a command a part of a restore, so that it follows on now and then."""
+    """Return the restore field of a command, which sometimes continues the previous one."""
     return Command.Restore(
         id=pick(chance, (b"1" * 16, b"1" * 16, b"2" * 16)),
         previous=below(chance, 3),
@@ -219,7 +219,7 @@ def meta_command(chance: Random) -> Command:
 
 
 def source(chance: Random) -> Command.Source:
-    """Return where a batch came from, so that it is its turn now and then."""
+    """Return the Kafka source of a batch, which sometimes matches the stored position."""
     return Command.Source(
         topic=pick(chance, TOPICS),
         partition=pick(chance, (0, 0, 1, (1 << 31) - 1)),

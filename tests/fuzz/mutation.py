@@ -1,4 +1,4 @@
-"""Changes to bytes and lists, drawn from a Random: the same seed makes the same input."""
+"""Random mutations of bytes and lists. The same seed produces the same input."""
 
 from collections.abc import Callable, Sequence
 from random import Random
@@ -6,7 +6,7 @@ from typing import TypeVar
 
 T = TypeVar("T")
 
-# What counters, lengths and flags go wrong at.
+# Boundary values for counters, lengths and flags.
 BOUNDARIES = (0, 1, 2, 7, 0x3F, 0x40, 0x7F, 0x80, 0xFE, 0xFF)
 
 
@@ -16,7 +16,7 @@ def pick(chance: Random, items: Sequence[T]) -> T:
 
 
 def below(chance: Random, limit: int) -> int:
-    """Return a number from 0 to *limit*, itself left out; 0 when *limit* is."""
+    """Return a random integer in [0, limit), or 0 if *limit* is 0."""
     return int(chance.random() * limit)
 
 
@@ -60,7 +60,7 @@ def mutate_bytes(chance: Random, data: bytes, changes_max: int = 4) -> bytes:
 
 
 def shuffle_some(chance: Random, items: list[T], spare: Callable[[], T]) -> None:
-    """Drop, repeat, move or insert one of *items*; what is inserted comes from *spare*."""
+    """Drop, repeat, move or insert one item. *spare* supplies the item to insert."""
     at = below(chance, len(items))
     turn = below(chance, 4)
     if turn == 0 or not items:

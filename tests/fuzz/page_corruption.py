@@ -1,4 +1,4 @@
-"""Damages pages of a file that is open, and has all who look for damage look at it."""
+"""Corrupts pages of an open LMDB file, and runs every integrity check on it."""
 
 import os
 from contextlib import suppress
@@ -15,12 +15,12 @@ from tests.unit.storage.storage import GROUP, META_GROUP, Command, KeyValue, del
 
 PAGE_BYTES = 4096
 TABLES = 3
-STEPS_MAX = 1000  # of a round; each damaged page takes two
-HEAD_BYTES = 60  # of a page, and the beginning of its list of nodes
+STEPS_MAX = 1000  # per scrub pass; each corrupt page takes two steps
+HEAD_BYTES = 60  # the page header and the start of its node list
 
 
 def fill(machine: StateMachine) -> None:
-    """Make tables with small and large pairs, and free pages."""
+    """Create tables with small and large values, and some free pages."""
     for number in range(TABLES):
         made = Command(kv=KeyValue(key=b"t%d" % number)).SerializeToString()
         machine.apply(META_GROUP, [Entry(1, number + 1, data=made)])
@@ -37,7 +37,7 @@ def fill(machine: StateMachine) -> None:
 
 
 class Wreck:
-    """One open environment, which is whole between two inputs."""
+    """An open environment that each input corrupts and then repairs."""
 
     def __init__(self, environment: Environment) -> None:
         self._path = Path(environment.path)
@@ -46,7 +46,7 @@ class Wreck:
         self._scrub = Scrub(environment)
 
     def check(self, chance: Random) -> None:
-        """Damage some places, look, mend them, and look again."""
+        """Corrupt random bytes, run the checks, repair the bytes, and scrub again."""
         descriptor = os.open(self._file, os.O_RDWR)
         places = [self._place(chance) for _ in range(chance.randint(1, 8))]
         try:
@@ -61,7 +61,7 @@ class Wreck:
             for at in places:
                 os.pwrite(descriptor, self._content[at : at + 2], at)
             os.close(descriptor)
-        self._round()  # whose beginning was that of the one before
+        self._round()  # this pass began while the file was still corrupt
         assert self._round() == []
 
     def _place(self, chance: Random) -> int:
@@ -77,4 +77,4 @@ class Wreck:
                 found.append(finding)
             if is_last:
                 return found
-        raise AssertionError("a round without an end")
+        raise AssertionError("the scrub pass does not finish")

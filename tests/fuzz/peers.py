@@ -1,4 +1,4 @@
-"""What nodes of a cluster send each other: frames of messages, and pieces of tables."""
+"""Generates traffic between nodes: frames of Raft messages, and snapshot chunks."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -19,7 +19,7 @@ INCARNATION = b"i" * 16
 
 
 def conversation(chance: Random) -> bytes:
-    """Return what a peer says on one connection."""
+    """Return the bytes that a peer sends on one connection."""
     frames = [frame(0, HANDSHAKE)]
     for _ in range(below(chance, 4)):
         parts = [
@@ -31,7 +31,7 @@ def conversation(chance: Random) -> bytes:
 
 
 def hear(chance: Random) -> None:
-    """Take a conversation with faults; only what is no frame may end it."""
+    """Parse a mutated conversation. Only an invalid frame or handshake may end it."""
     data = conversation(chance)
     if chance.random() < 0.9:
         data = mutate_bytes(chance, data)
@@ -51,7 +51,7 @@ def hear(chance: Random) -> None:
 
 
 def take(encoded: bytes) -> Message | None:
-    """Return a message, None if it is none."""
+    """Decode a message; return None if it is malformed."""
     try:
         return decode_message(encoded)
     except MalformedMessage:
@@ -59,7 +59,7 @@ def take(encoded: bytes) -> Message | None:
 
 
 def piece(chance: Random, after: int, keys: list[bytes]) -> bytes:
-    """Return a piece that follows on entry *after* and brings some of *keys*."""
+    """Return a snapshot chunk that follows the entry *after* and contains *keys*."""
     index = after + below(chance, 4) + (after == 0)
     entries = []
     for number in range(after + 1, index + 1) if after else ():
@@ -70,12 +70,12 @@ def piece(chance: Random, after: int, keys: list[bytes]) -> bytes:
     body = b"".join(entries)
     flags = IS_LAST * (chance.random() < 0.3)
     head = HEAD.pack(after, index, 1, 0, len(keys), 0, INCARNATION, flags, len(body))
-    # The field of the pairs is that of a response's header: both are messages.
+    # The key-value pairs are encoded as field 1, like the header of a response.
     return head + body + b"".join(encoded_pair(one) for one in pairs)
 
 
 def encoded_pair(pair: KeyValue) -> bytes:
-    """Return a pair as field 1 of a message."""
+    """Encode a key-value pair as field 1 of a message."""
     content = pair.SerializeToString()
     assert len(content) < 0x4000
     return bytes([0x0A, len(content) & 0x7F | 0x80, len(content) >> 7]) + content
@@ -83,5 +83,5 @@ def encoded_pair(pair: KeyValue) -> bytes:
 
 @contextmanager
 def conversations(_: Path) -> Iterator[object]:
-    """Frames and messages."""
+    """Fuzz the parsing of peer frames and messages."""
     yield hear

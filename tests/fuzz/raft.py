@@ -1,4 +1,4 @@
-"""Raft's messages: proper ones, and what fuzzing makes of them."""
+"""Generates and mutates Raft messages."""
 
 from collections.abc import Callable, Sequence
 from random import Random
@@ -21,9 +21,9 @@ from tests.fuzz.messages import changed
 from tests.fuzz.mutation import below, pick
 from tests.unit.raft import reference
 
-Enum = Sequence[Any]  # protobuf's stubs know no more
+Enum = Sequence[Any]  # protobuf's stubs have no more precise type
 
-# Small ones are what a young group has; the others are where arithmetic goes wrong.
+# Small values occur in a new group; the large ones provoke overflows.
 TERMS = (*(0, 1, 1, 2, 2, 3, 4), 1 << 63, (1 << 64) - 1)
 INDEXES = (*range(12), *range(12), 1 << 32, (1 << 63) - 1, (1 << 64) - 2, (1 << 64) - 1)
 NODES = (*(1, 2, 3), *(1, 2, 3), 0, 4, (1 << 64) - 2, (1 << 64) - 1)
@@ -35,13 +35,13 @@ TRANSITIONS: Enum = pb.ConfChangeV2.Transition.values()
 
 
 def conf_change(chance: Random) -> pb.ConfChange:
-    """Return a change of the older form."""
+    """Return a membership change in the v1 format."""
     kind, node = pick(chance, CHANGE_KINDS), pick(chance, NODES)
     return pb.ConfChange(kind=kind, node=node, context=pick(chance, DATA[:2]))
 
 
 def conf_change_v2(chance: Random) -> pb.ConfChangeV2:
-    """Return a change of the newer form."""
+    """Return a membership change in the v2 format."""
     made = pb.ConfChangeV2(transition=pick(chance, TRANSITIONS), context=pick(chance, DATA[:2]))
     for _ in range(below(chance, 4)):
         made.changes.add(kind=pick(chance, CHANGE_KINDS), node=pick(chance, NODES))
@@ -49,7 +49,7 @@ def conf_change_v2(chance: Random) -> pb.ConfChangeV2:
 
 
 def entry(chance: Random) -> pb.Entry:
-    """Return an entry of any kind; one in ten changes of the membership holds something else."""
+    """Return a random entry. One in ten membership changes has invalid data."""
     made = pb.Entry(term=pick(chance, TERMS), index=pick(chance, INDEXES))
     made.kind = pick(chance, ENTRY_KINDS)
     if made.kind == pb.Entry.NORMAL or chance.random() < 0.1:
@@ -68,13 +68,13 @@ def hard_state(chance: Random) -> pb.HardState:
 
 
 def members(chance: Random) -> list[int]:
-    """Return ids, mostly in order."""
+    """Return random node ids, usually sorted."""
     found = [pick(chance, NODES) for _ in range(below(chance, 4))]
     return sorted(set(found) - {0}) if chance.random() < 0.9 else found
 
 
 def conf_state(chance: Random) -> pb.ConfState:
-    """Return a membership, whether or not a group could have it."""
+    """Return a random membership, which may be invalid."""
     made = pb.ConfState(voters=members(chance), auto_leave=chance.random() < 0.2)
     if chance.random() < 0.3:
         made.learners.extend(members(chance))
@@ -94,7 +94,7 @@ def snapshot(chance: Random) -> pb.Snapshot:
 
 
 def message(chance: Random, depth: int = 1) -> pb.Message:
-    """Return a message of any type; what it carries need not fit it."""
+    """Return a random message, whose fields need not match its type."""
     made = pb.Message(type=pick(chance, TYPES), to=pick(chance, NODES), sender=pick(chance, NODES))
     made.term = pick(chance, TERMS)
     made.index, made.log_term = pick(chance, INDEXES), pick(chance, TERMS)
@@ -129,7 +129,7 @@ CASES: tuple[Case, ...] = (
 
 
 def outcome(decode: Callable[[bytes], object], data: bytes) -> object:
-    """Return what *data* is decoded to, None if it is refused."""
+    """Return the decoded *data*, or None if it is rejected."""
     try:
         return decode(data)
     except MalformedMessage:
@@ -137,7 +137,7 @@ def outcome(decode: Callable[[bytes], object], data: bytes) -> object:
 
 
 def check_decoders(chance: Random) -> None:
-    """See that a decoder makes of an input what the protobuf package makes of it."""
+    """Check that a decoder agrees with the protobuf package on a mutated input."""
     kind, make, decode = pick(chance, CASES)
     data = changed(chance, make(chance).SerializeToString())
     assert outcome(decode, data) == outcome(lambda data: reference.read(kind, data), data)

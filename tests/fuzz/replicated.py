@@ -1,4 +1,4 @@
-"""What a leader's cluster sends, as a follower applies it and passes it on."""
+"""Fuzzes how a follower cluster applies and forwards the entries of its leader cluster."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -22,7 +22,7 @@ OTHER_TYPES = Command.TOUCH, Command.EXPIRE, Command.INCREMENT, Command.REPLICAT
 
 
 def entries(chance: Random, revision: int) -> bytes:
-    """Return some entries after a revision, with any outcomes."""
+    """Return a few entries after *revision*, with random outcomes."""
     sequence = [messages.command(chance) for _ in range(below(chance, 4))]
     for number, entry in enumerate(sequence, revision + 1):
         entry.leader_index, entry.marks = number, pick(chance, MARKS)
@@ -35,7 +35,7 @@ def entries(chance: Random, revision: int) -> bytes:
 
 @contextmanager
 def commands(directory: Path) -> Iterator[Callable[[Random], None]]:
-    """Any batch is applied or refused, and one that is refused changes nothing."""
+    """Check that any batch is applied or rejected, and that a rejected one changes nothing."""
     with running(StateMachine, directory / "replicated") as machine:
         applier = followed(machine, messages.TABLE)
 
@@ -45,7 +45,7 @@ def commands(directory: Path) -> Iterator[Callable[[Random], None]]:
             sent = entries(chance, revision)
             try:
                 check_entries(sent)
-            except FailedPrecondition:  # a follower would not propose them
+            except FailedPrecondition:  # a follower cluster would not propose these entries
                 return
             payload = batch(revision, revision + 3, sent)
             ((code, _, _),) = applier.apply(payload)

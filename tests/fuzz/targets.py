@@ -1,4 +1,4 @@
-"""What is fuzzed. Each target takes a Random, makes one input of it and checks what comes back."""
+"""The fuzz targets. Each takes a Random, generates one input from it, and checks the result."""
 
 import asyncio
 import json
@@ -51,17 +51,17 @@ from tests.fuzz import (
     acl,
     changes,
     client,
+    config_files,
     documents,
-    heads,
-    hostile,
+    file_headers,
     journal_batches,
     kafka,
     messages,
     page_corruption,
     peers,
     raft,
+    raft_forgery,
     replicated,
-    saved,
     txns,
     writes,
 )
@@ -87,12 +87,12 @@ META_GROUP, GROUP = 1000, 10001
 
 
 def nothing() -> None:
-    """Take the notice that there is output; we ask anyway."""
+    """Ignore the notification that output is ready; the targets poll for it."""
 
 
 @contextmanager
 def read_handler(directory: Path) -> Iterator[ReadHandler]:
-    """Provide the handler of a daemon whose one table holds all the messages' keys but the last."""
+    """Yield a read handler for one table that contains all of messages.KEYS except the last."""
     keys = list(messages.KEYS[:-1])
     environment = dataset.make(directory, messages.TABLE.decode(), keys, VALUE)
     leaders = Leaders()
@@ -102,11 +102,11 @@ def read_handler(directory: Path) -> Iterator[ReadHandler]:
     environment.close()
 
 
-# HTTP/2: whatever a client sends, frames come back and nothing is left over.
+# HTTP/2: any client input yields valid frames and leaks no streams.
 
 
 def answer(call: Call) -> None:
-    """Answer a call in the manner that its path's length says."""
+    """Echo a request. The length of its path determines the gRPC status."""
 
     def go_on() -> None:
         if not call.is_grpc:
@@ -127,7 +127,7 @@ def answer(call: Call) -> None:
 
 
 def drain(session: Session, bytes_max: int) -> bytes:
-    """Return all output there is now."""
+    """Return all pending output."""
     pieces = []
     while piece := session.output(bytes_max):
         pieces.append(piece)
@@ -135,7 +135,7 @@ def drain(session: Session, bytes_max: int) -> bytes:
 
 
 def check_output(output: bytes) -> None:
-    """See that a server's bytes are whole frames, none too large, settings first."""
+    """Check that server output consists of whole frames of legal size, starting with SETTINGS."""
     frames, rest = parse_frames(output)
     assert not rest, f"{len(rest)} bytes of an unfinished frame"
     assert all(len(frame.payload) <= FRAME_BYTES_MAX for frame in frames)
@@ -144,7 +144,7 @@ def check_output(output: bytes) -> None:
 
 @contextmanager
 def http2(directory: Path) -> Iterator[Run]:
-    """Conversations with faults in a session, with the native paths behind it."""
+    """Fuzz a session and its native handlers with mutated HTTP/2 conversations."""
     with read_handler(directory) as reads:
         kept = writes.Writes(Leaders())
         handler = NodeHandler(reads, kept.handler)
@@ -172,16 +172,16 @@ def http2(directory: Path) -> Iterator[Run]:
         yield run
 
 
-# Protobuf, the read path: held to the protobuf package.
+# Protobuf, the read path: compared with the protobuf package.
 
 
 def literal(name: bytes, value: bytes) -> bytes:
-    """Return a header in HPACK's plainest form."""
+    """Return a header as a plain HPACK literal."""
     return bytes([0, len(name)]) + name + bytes([len(value)]) + value
 
 
 def call(method: bytes, body: bytes) -> bytes:
-    """Return a client's bytes that call one method of regatta.v1.KV."""
+    """Return the bytes that a client sends to call one method of regatta.v1.KV."""
     headers = b"".join(
         literal(*pair)
         for pair in (
@@ -207,7 +207,7 @@ def call(method: bytes, body: bytes) -> bytes:
 
 @contextmanager
 def reads_of_keys(directory: Path) -> Iterator[Run]:
-    """Transactions that read keys: what the read path answers of them is right."""
+    """Check the native read path's responses to transactions that read single keys."""
     with read_handler(directory) as handler:
 
         def run(chance: Random) -> None:
@@ -231,7 +231,7 @@ def reads_of_keys(directory: Path) -> Iterator[Run]:
 
 
 def is_native(body: bytes) -> bool:
-    """Tell whether the read path should answer a request, as the protobuf package reads it."""
+    """Return whether the native path should serve a request, as parsed by the protobuf package."""
     try:
         request = RangeRequest.FromString(body)
     except DecodeError:
@@ -250,14 +250,14 @@ def is_native(body: bytes) -> bool:
 
 
 def is_plain(body: bytes) -> bool:
-    """Tell whether a message has no field twice and no groups; others may always be declined."""
+    """Return whether a message has no duplicate fields or groups, which may always be declined."""
     return messages.looks_whole(body) and len(
         {number for number, _, _ in messages.split(body)}
     ) == len(messages.split(body))
 
 
 def expected_answer(body: bytes, revision: int) -> RangeResponse | None:
-    """Return what a native request is answered; None for a table that is not there."""
+    """Return the expected response to a native request, or None if the table does not exist."""
     request = RangeRequest.FromString(body)
     if request.table != messages.TABLE:
         return None
@@ -283,7 +283,7 @@ def expected_answer(body: bytes, revision: int) -> RangeResponse | None:
 
 @contextmanager
 def ranges(directory: Path) -> Iterator[Run]:
-    """RangeRequests in a session; the answers are those that the protobuf package makes."""
+    """Check native Range responses against responses built with the protobuf package."""
     with read_handler(directory) as handler:
 
         def run(chance: Random) -> None:
@@ -295,9 +295,9 @@ def ranges(directory: Path) -> Iterator[Run]:
             session.close()
             answered = [frame.payload for frame in frames if frame.kind == DATA]
             if declined:
-                assert not (is_plain(body) and is_native(body)), "declined for no reason"
+                assert not (is_plain(body) and is_native(body)), "declined a request it must serve"
                 return
-            assert is_native(body), "answered what it must not"
+            assert is_native(body), "served a request it must decline"
             expected = expected_answer(body, revision=1)
             if expected is None:
                 assert answered == []
@@ -307,7 +307,7 @@ def ranges(directory: Path) -> Iterator[Run]:
         yield run
 
 
-# Protobuf, the write path: held to the protobuf package and to what the handlers propose.
+# Protobuf, the write path: compared with the protobuf package and the Python handlers' proposals.
 
 
 METHODS = {PutRequest: b"Put", DeleteRangeRequest: b"DeleteRange", TxnRequest: b"Txn"}
@@ -315,7 +315,7 @@ METHODS = {PutRequest: b"Put", DeleteRangeRequest: b"DeleteRange", TxnRequest: b
 
 @contextmanager
 def native_writes(directory: Path) -> Iterator[Run]:
-    """Requests that write, in a session."""
+    """Fuzz the native handler of write requests."""
     kept = writes.Writes(Leaders())
 
     def ask(kind: type[writes.Request], body: bytes) -> Session:
@@ -330,13 +330,13 @@ def native_writes(directory: Path) -> Iterator[Run]:
     yield run
 
 
-# Protobuf, the state machine: a log of anything does no harm, and the counts stay right.
+# Protobuf, the state machine: no log entry crashes it, and its counts stay correct.
 
 CODES = (Code.OK, Code.RESOURCE_EXHAUSTED, Code.ABORTED, Code.INTERNAL)
 
 
 class Applier:
-    """A state machine with its thread; each command is applied by itself."""
+    """A state machine and its thread. Commands are applied one at a time."""
 
     def __init__(self, directory: Path) -> None:
         self.environment = Environment(directory, checkpointed=True)
@@ -349,7 +349,7 @@ class Applier:
         self.make_table()
 
     def make_table(self) -> None:
-        """Make the table, in the place of the one there is."""
+        """Create the table, replacing the existing one."""
         gone = KeyValue(key=messages.TABLE, value=struct.pack(">QQ", self._group, self._index))
         new = KeyValue(key=messages.TABLE)
         for command in (Command(type=Command.DELETE, kv=gone), Command(kv=new)):
@@ -374,7 +374,7 @@ class Applier:
         return result
 
     def add_piece(self, piece: bytes) -> tuple[int, bool, bytes]:
-        """Add a piece to the copy of the table, and return its result."""
+        """Apply a snapshot chunk to the table, and return the result."""
         self.machine.add_piece(self._group, piece)
         self.machine.flush()
         while self.machine.committed < self.machine.queued:
@@ -384,7 +384,7 @@ class Applier:
         return result
 
     def check_counts(self) -> None:
-        """See that the catalogue's counts are those of the stored pairs, and all is readable."""
+        """Check that all data is readable and matches the counts in the catalogue."""
         snapshot = ReadSnapshot(self.environment)
         state = snapshot.find(messages.TABLE)
         assert state is not None
@@ -402,7 +402,7 @@ class Applier:
             assert 1 <= len(position.topic) <= 249
 
     def close(self) -> None:
-        """End the thread."""
+        """Stop the thread and close the environment."""
         self.machine.close()
         self._thread.join()
         self.environment.close()
@@ -411,7 +411,7 @@ class Applier:
 
 @contextmanager
 def commands(directory: Path) -> Iterator[Run]:
-    """Commands in the log, and transactions that only read."""
+    """Fuzz the state machine with log commands and read-only transactions."""
     applier = Applier(directory)
 
     def run(chance: Random) -> None:
@@ -424,7 +424,7 @@ def commands(directory: Path) -> Iterator[Run]:
         payload = messages.changed(chance, proper)
         code, _, result = applier.apply(payload)
         if code in (Code.UNAVAILABLE, Code.FAILED_PRECONDITION, Code.UNIMPLEMENTED):
-            # The table is closed or followed, or has stopped at an unknown command.
+            # The table is closed or follows a leader cluster, or stopped at an unknown command.
             applier.make_table()
             return
         assert code in CODES
@@ -445,7 +445,7 @@ def commands(directory: Path) -> Iterator[Run]:
 
 @contextmanager
 def pieces(directory: Path) -> Iterator[Run]:
-    """Pieces of a copied table: what does not fit ends the copy, and nothing else."""
+    """Fuzz snapshot chunks. An invalid chunk must abort the transfer and do nothing else."""
     applier = Applier(directory)
     index = 0
 
@@ -470,7 +470,7 @@ def pieces(directory: Path) -> Iterator[Run]:
 
 @contextmanager
 def backups(directory: Path) -> Iterator[Run]:
-    """What comes as a backup of a table: it makes commands, or is refused."""
+    """Fuzz the backup stream of a table. It must yield commands or be rejected."""
 
     def run(chance: Random) -> None:
         stream = RecordReader(bytes(16), 0, 0)
@@ -492,7 +492,7 @@ def backups(directory: Path) -> Iterator[Run]:
 
 
 def read(chance: Random, environment: Environment) -> None:
-    """Run a transaction whose operations are all ranges; changed bytes may not make it write."""
+    """Run a mutated transaction on a read snapshot, unless the mutation made it write."""
     transaction = messages.transaction(chance)
     for operations in (transaction.success, transaction.failure):
         for operation in list(operations):
@@ -514,7 +514,7 @@ def read(chance: Random, environment: Environment) -> None:
         assert code or CommandResult.FromString(result) is not None
 
 
-# JSON: the codec by itself, and the routes with a whole engine behind them.
+# JSON: the codec alone, and the routes with a complete engine.
 
 REQUESTS = (RangeRequest, PutRequest, DeleteRangeRequest, TxnRequest, ResetRequest)
 PATHS = (*ROUTES, "/v1/kv/range?x=%00", "/v1/kv/range?text=1&defaults=1", "/", "/v1/kv")
@@ -522,7 +522,7 @@ GOOD_STATUSES = {200, 400, 404, 405, 429}
 
 
 def check_codec(chance: Random, body: bytes) -> None:
-    """See that a body is refused or read, and that what was read survives a round trip."""
+    """Check that a body is either rejected, or decodes to a request that survives a round trip."""
     request_class = pick(chance, REQUESTS)
     request = request_class()
     try:
@@ -536,7 +536,7 @@ def check_codec(chance: Random, body: bytes) -> None:
 
 @contextmanager
 def json_bodies(directory: Path) -> Iterator[Run]:
-    """Bodies for the codec and for the routes."""
+    """Fuzz the JSON codec and the REST routes."""
     loop = asyncio.new_event_loop()
     stores = open_stores(directory / "log", directory / "data")
     failures: list[str] = []
@@ -576,27 +576,27 @@ def json_bodies(directory: Path) -> Iterator[Run]:
     loop.close()
 
 
-# Raft: what a peer sends.
+# Raft: messages from peers.
 
 
 @contextmanager
 def raft_messages(directory: Path) -> Iterator[Run]:
-    """Messages, held to the protobuf package; some are sent to a group."""
+    """Compare the Raft decoders with the protobuf package, and send some messages to a group."""
 
     def run(chance: Random) -> None:
         if chance.random() < 0.9:
             raft.check_decoders(chance)
         else:
-            hostile.check_group(chance)
+            raft_forgery.check_group(chance)
 
     yield run
 
 
-# Snappy: held to the library's decoder.
+# Snappy: compared with the library's decoder.
 
 
 def snappy_input(chance: Random) -> bytes:
-    """Return what the library's encoder makes, and what changes make of that."""
+    """Return the output of the library's encoder, usually mutated."""
     pieces = [
         mutate_bytes(chance, b"value") * below(chance, 1 + pick(chance, (3, 30, 3000)))
         for _ in range(below(chance, 6))
@@ -604,7 +604,7 @@ def snappy_input(chance: Random) -> bytes:
     packed = bytes(cramjam.snappy.compress(b"".join(pieces)))
     if chance.random() < 0.2:
         return packed
-    if chance.random() < 0.5:  # behind the heads, where the elements are
+    if chance.random() < 0.5:  # mutate only the elements after the headers
         at = min(len(packed), 18)
         return packed[:at] + mutate_bytes(chance, packed[at:])
     return mutate_bytes(chance, packed)
@@ -612,7 +612,7 @@ def snappy_input(chance: Random) -> bytes:
 
 @contextmanager
 def snappy(directory: Path) -> Iterator[Run]:
-    """Framed snappy, whole and damaged; what is decoded is what the library decodes."""
+    """Check that valid and corrupt framed snappy decodes as it does with the library."""
 
     def run(chance: Random) -> None:
         data = snappy_input(chance)
@@ -627,30 +627,30 @@ def snappy(directory: Path) -> Iterator[Run]:
     yield run
 
 
-# Kafka: what a topic holds.
+# Kafka: the records of a topic.
 
 
 @contextmanager
 def kafka_batches(directory: Path) -> Iterator[Run]:
-    """Polls of records, held to a model."""
+    """Compare the encoding of polled records with a model."""
     yield kafka.check_batches
 
 
-# Transactions as bytes.
+# Serialized transactions.
 
 
 @contextmanager
 def transactions(directory: Path) -> Iterator[Run]:
-    """Requests and answers of transactions, held to the protobuf package."""
+    """Compare the handling of transaction requests and responses with the protobuf package."""
     yield txns.check
 
 
-# Pages of the store: those that are whole are searched rightly, and no others are read outside of.
+# Storage pages: lookups in valid pages are correct, and corrupt ones cause no out-of-bounds read.
 
 
 @contextmanager
 def pages_of_keys(directory: Path) -> Iterator[Run]:
-    """Trees of pages, some of them with damage, in which keys are looked for."""
+    """Look up keys in valid and corrupt page trees."""
     find = pages.lookups().find
 
     def run(chance: Random) -> None:
@@ -662,7 +662,7 @@ def pages_of_keys(directory: Path) -> Iterator[Run]:
         assert found == [dict(pairs).get(key) for key in keys]
         damaged = bytearray(data)
         for _ in range(1 + below(chance, 8)):
-            # A page's head and its list of nodes most of the time, else anything.
+            # Usually hit the page header and its node list, otherwise any byte.
             start = pages.PAGE_BYTES * (2 + below(chance, len(data) // pages.PAGE_BYTES - 2))
             at = start + below(chance, pick(chance, (60, 60, pages.PAGE_BYTES)))
             damaged[at : at + 2] = chance.randbytes(2)
@@ -674,7 +674,7 @@ def pages_of_keys(directory: Path) -> Iterator[Run]:
 
 @contextmanager
 def pages_of_files(directory: Path) -> Iterator[Run]:
-    """A file with damaged pages, at which the check and the scrub go on to the end."""
+    """Check that the page check and the scrub run to completion on a corrupt file."""
     with running(StateMachine, directory / "pages") as machine:
         page_corruption.fill(machine)
     environment = Environment(directory / "pages")
@@ -690,7 +690,7 @@ def pages_of_files(directory: Path) -> Iterator[Run]:
 
 @contextmanager
 def journals(directory: Path) -> Iterator[Run]:
-    """Turns in the journal of a log, which a start takes in or refuses."""
+    """Fuzz the journal of the Raft log. Startup must replay or reject each batch."""
     limits.journal_bytes = journal.bytes_min = 256 * limits.KIB
     path = directory / "journal"
     path.mkdir()
@@ -731,14 +731,14 @@ TARGETS = {
     "lookup": pages_of_keys,
     "pages": pages_of_files,
     "journal": journals,
-    "heads": heads.heads,
+    "heads": file_headers.heads,
     "peer": peers.conversations,
     "piece": pieces,
     "backup": backups,
     "changes": changes.changes,
     "replicated": replicated.commands,
     "authorization": acl.headers,
-    "files": saved.files,
+    "files": config_files.files,
     "keys": reads_of_keys,
     "client": client.conversations,
     "answers": client.answers,

@@ -1,4 +1,4 @@
-"""Transactions as bytes, held to the protobuf package and to the rules written in Python."""
+"""Compares the native transaction codec with the protobuf package and with rules in Python."""
 
 from collections.abc import Callable
 from random import Random
@@ -27,7 +27,7 @@ HEADER = ResponseHeader(shard_id=10001, revision=1 << 40)
 
 
 def check_rules(request: TxnRequest) -> None:
-    """Raise what is wrong first with a transaction."""
+    """Raise the first validation error of a transaction."""
     if not request.table:
         raise Refusal(INVALID, "table must be set")
     for compare in request.compare:
@@ -41,7 +41,7 @@ def check_rules(request: TxnRequest) -> None:
 
 
 def answer_bytes(operation: RequestOp) -> int:
-    """Return the most that one operation answers."""
+    """Return the maximum response size of one operation."""
     kind = operation.WhichOneof("request")
     if kind == "request_put":
         return pair_bytes_max if operation.request_put.prev_kv else 0
@@ -70,7 +70,7 @@ def fault_of(check: Callable[[], object]) -> tuple[str, str] | None:
 
 
 def check_request(body: bytes) -> None:
-    """Hold what is made of the bytes of a TxnRequest to what protobuf makes of them."""
+    """Check that TxnBytes parses a TxnRequest as the protobuf package does."""
     try:
         request = TxnRequest.FromString(body)
     except DecodeError:
@@ -89,7 +89,7 @@ def check_request(body: bytes) -> None:
     assert found.answer_bytes_max == min(max(sizes), limits.txn_answer_bytes_max)
     assert fault_of(found.check) == fault_of(lambda: check_rules(request))
     txn = Txn(compare=request.compare, success=request.success, failure=request.failure)
-    # Parts are copied as they came, which need not be how protobuf would write them.
+    # Fields are copied verbatim and may be encoded non-canonically, so compare parsed messages.
     assert Txn.FromString(found.txn()) == txn
     assert Command.FromString(found.command(0)) == Command(
         table=request.table, type=Command.TXN, txn=txn
@@ -98,7 +98,7 @@ def check_request(body: bytes) -> None:
 
 
 def check_count(body: bytes, count: int) -> None:
-    """See that so many operations are counted, before anything is made of them."""
+    """Check that the operation limit accepts *count* operations, and no more."""
     TxnBytes(body, count)
     if count:
         fault = fault_of(lambda: TxnBytes(body, count - 1))
@@ -107,7 +107,7 @@ def check_count(body: bytes, count: int) -> None:
 
 
 def check_answers(chance: Random) -> None:
-    """Hold the answers that are made of bytes to those that protobuf makes."""
+    """Check that natively assembled responses equal those built with protobuf."""
     pairs = [KeyValue(key=pick(chance, messages.KEYS)) for _ in range(below(chance, 4))]
     deletion = ResponseOp.DeleteRange(deleted=below(chance, 3), prev_kvs=pairs)
     responses = [ResponseOp(response_delete_range=deletion)]
@@ -126,7 +126,7 @@ def check_answers(chance: Random) -> None:
 
 
 def check(chance: Random) -> None:
-    """Check one request and one answer."""
+    """Check one request and one response."""
     txn = messages.transaction(chance)
     proper = TxnRequest(
         table=messages.TABLE, compare=txn.compare, success=txn.success, failure=txn.failure

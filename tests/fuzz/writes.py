@@ -1,4 +1,4 @@
-"""Writes that come over HTTP/2: into a group that only keeps them, and answered by chance."""
+"""Fuzzes native writes over HTTP/2, with a fake group that completes them at random."""
 
 import time
 from collections.abc import Callable
@@ -32,7 +32,7 @@ RESULTS = (
 
 
 class Log:
-    """Stands where a table's group stands."""
+    """A fake Raft group that only collects proposals."""
 
     id = GROUP
 
@@ -42,7 +42,7 @@ class Log:
 
 
 class Writes:
-    """A handler for writes, and what came of them."""
+    """A write handler and the writes that it has proposed."""
 
     def __init__(self, leaders: Leaders, table: bytes = messages.TABLE) -> None:
         self.log = Log()
@@ -52,11 +52,11 @@ class Writes:
         self.handler = WriteHandler(self.queue, groups, frozenset(), lambda group: None, 1, leaders)
 
     def reserve_room(self, size: int, count: int, _adds_data: object) -> bool:
-        """Say that there is room on the disk for *count* commands."""
+        """Report that the disk has space for *count* commands."""
         return size > 0 and count > 0
 
     def answer_some(self, chance: Random) -> None:
-        """Answer writes that wait, some of them, in any order and in every way."""
+        """Complete some pending writes, in random order and with random outcomes."""
         waiting = self.log.proposed
         while waiting and chance.random() < 0.9:
             write = waiting.pop(below(chance, len(waiting)))
@@ -73,14 +73,14 @@ class Writes:
             check_deadlines(waiting, time.monotonic_ns())
 
     def forget(self) -> None:
-        """Drop what was not answered."""
+        """Drop the pending writes."""
         self.log.proposed.clear()
         for queue in (self.queue, self.log.backlog):
             queue.count = queue.bytes = queue.work_us = 0
 
 
 def proper_request(chance: Random, kind: type[Request]) -> Request:
-    """Return a request of one kind."""
+    """Return a well-formed request of the given kind."""
     key, value = pick(chance, messages.KEYS), pick(chance, messages.VALUES)
     flag = chance.random() < 0.1
     if kind is PutRequest:
@@ -97,7 +97,7 @@ def proper_request(chance: Random, kind: type[Request]) -> Request:
 
 
 def expected_command(kind: type[Request], body: bytes) -> Command | None:
-    """Return what must be proposed if anything is; None if nothing may be."""
+    """Return the command that a request may propose, or None if it must propose nothing."""
     try:
         request = kind.FromString(body)
         if request.table != messages.TABLE:
@@ -126,7 +126,7 @@ def expected_command(kind: type[Request], body: bytes) -> Command | None:
 
 
 def is_for_the_router(kind: type[Request], body: bytes) -> bool:
-    """Say whether a request's answer may hold pairs, or take several steps, or is to be logged."""
+    """Return whether a request needs Python: it may return values, take steps, or be logged."""
     request = kind.FromString(body)
     if isinstance(request, DeleteRangeRequest) and request.range_end:
         return True
@@ -146,7 +146,7 @@ def is_for_the_router(kind: type[Request], body: bytes) -> bool:
 
 
 def check(writes: Writes, ask: Callable[[type[Request], bytes], Session], chance: Random) -> None:
-    """Send one request by *ask*, hold what is proposed to the protobuf package, and answer it."""
+    """Send one request with *ask*, compare its proposal with the model, and complete it."""
     kind = pick(chance, REQUESTS)
     proper = proper_request(chance, kind).SerializeToString()
     body = messages.changed(chance, proper)
@@ -154,11 +154,11 @@ def check(writes: Writes, ask: Callable[[type[Request], bytes], Session], chance
     proposed = [write.command for write in writes.log.proposed]
     expected = expected_command(kind, body)
     if proposed:
-        assert expected is not None, "proposed what it must not"
+        assert expected is not None, "proposed an invalid request"
         assert [Command.FromString(command) for command in proposed] == [expected]
         assert not is_for_the_router(kind, body)
     elif body == proper and expected is not None:
-        assert is_for_the_router(kind, body), "declined for no reason"
+        assert is_for_the_router(kind, body), "declined a request it must serve"
     writes.answer_some(chance)
     session.output(65_536)
     session.close()

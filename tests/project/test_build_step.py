@@ -1,4 +1,4 @@
-"""What a user sees of a step of the build: one line, unless it fails."""
+"""A build step prints one line, unless it fails."""
 
 import os
 import signal
@@ -25,7 +25,7 @@ STEP = Path(__file__).parents[2] / ".ci/step"
         ),
     ],
 )
-def test_only_a_failure_has_more_to_say(script: str, shown: str) -> None:
+def test_step_prints_details_only_on_failure(script: str, shown: str) -> None:
     environment = {"PATH": os.environ["PATH"]}
     done = subprocess.run(
         [STEP, "Compiling", "sh", "-c", script],
@@ -40,7 +40,7 @@ def test_only_a_failure_has_more_to_say(script: str, shown: str) -> None:
     assert (done.returncode == 0) is (shown == "")
 
 
-def test_an_interrupted_step_shows_no_trace() -> None:
+def test_interrupted_step_prints_no_traceback() -> None:
     process = subprocess.Popen(
         [STEP, "Compiling", "sh", "-c", "echo Traceback; sleep 9"],
         stdout=subprocess.PIPE,

@@ -1,4 +1,4 @@
-"""What tests need to have compiled first."""
+"""Compilation of the modules that tests need."""
 
 import signal
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 from testing.compiled import BUILD_S_MAX, locked
 
 
-def test_building_takes_no_time_of_the_test(tmp_path: Path) -> None:
+def test_build_time_does_not_count_against_test_timeout(tmp_path: Path) -> None:
     before_s, _ = signal.getitimer(signal.ITIMER_REAL)
     with locked(tmp_path):
         assert before_s < signal.getitimer(signal.ITIMER_REAL)[0] <= BUILD_S_MAX

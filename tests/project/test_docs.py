@@ -1,4 +1,4 @@
-"""The documents keep up with the code, and what they say to type works."""
+"""The documentation matches the code, and its commands work."""
 
 import os
 import re
@@ -37,9 +37,9 @@ PAGES = [
 LINK = re.compile(r"\]\(([^)#:]*)(?:#([^)]*))?\)")
 HEADING = re.compile(r"^#+ (.*)$", re.MULTILINE)
 MAKEFILE = "".join(path.read_text() for path in [ROOT / "Makefile", *ROOT.glob("tools/make/*.mk")])
-# A piece of a page, and the name of the file that it is meant for.
+# A code block of a page, optionally preceded by the name of the file that it belongs in.
 PIECE = re.compile(r"(?:^`(\S+)`:\n\n)?^```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-COLOUR = re.compile(r"\x1b\[[\d;]*m")  # which Maven sets and ends
+COLOUR = re.compile(r"\x1b\[[\d;]*m")  # ANSI colour codes, which Maven prints
 READY = re.compile(r"gRPC and REST on https://[\w.]+:(\d+)")
 
 
@@ -51,24 +51,24 @@ def row(flag: Flag) -> str:
 
 
 def blocks(page: str, heading: str, language: str = "sh") -> list[str]:
-    """Return the pieces of code in *language* under a heading of a page."""
+    """Return the code blocks in *language* under a heading of a page."""
     text = (ROOT / page).read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
     return re.findall(rf"^```{language}\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
 
 
 def anchor(heading: str) -> str:
-    """Return the name by which links find a heading."""
+    """Return the link anchor of a heading."""
     return re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
 
 
 def shell(directory: Path, command: str) -> None:
-    """Run a command of a page as it stands."""
+    """Run a command from a page verbatim."""
     subprocess.run(["bash", "-ec", command], cwd=directory, check=True, timeout=20)
 
 
 @contextmanager
 def node(directory: Path, command: str) -> Iterator[int]:
-    """Run a node as a page says, on a free port, which is yielded once it serves."""
+    """Start a node with a documented command on a free port; yield the port once it serves."""
     environment = {
         "HOME": str(directory),
         "PATH": os.environ["PATH"],
@@ -99,7 +99,7 @@ def node(directory: Path, command: str) -> Iterator[int]:
 
 
 def shake_hands(port: int, authority: Path) -> None:
-    """Connect as strictly as the newest Python does."""
+    """Complete a TLS handshake with the strict verification of the latest Python."""
     context = ssl.create_default_context(cafile=authority)
     context.verify_flags |= ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
     address = ("localhost", port)
@@ -110,14 +110,14 @@ def shake_hands(port: int, authority: Path) -> None:
         pass
 
 
-def test_configuration_lists_every_flag_as_it_is() -> None:
+def test_configuration_page_matches_flags() -> None:
     lines = (ROOT / "docs/configuration.md").read_text().splitlines()
     listed = [line for line in lines if line.startswith("| `--")]
     assert listed == [row(flag) for flag in FLAGS.by_name.values()]
 
 
 def tables(document: str) -> dict[str, list[list[str]]]:
-    """Return the tables of a document by the first words of their heads, as rows of cells."""
+    """Return a document's tables as rows of cells, keyed by the start of their headers."""
     return tables_of((ROOT / "docs" / document).read_text())
 
 
@@ -129,12 +129,12 @@ def name_of(message: Any) -> str:
 
 
 def is_map_entry(message: Any) -> bool:
-    """Tell whether a message stands for the pairs of a map."""
+    """Return whether a message is the entry type of a map field."""
     return message is not None and bool(message.GetOptions().map_entry)
 
 
 def type_of(field: Any) -> str:
-    """Return a field's type as the .proto file has it."""
+    """Return a field's type as written in the .proto file."""
     kinds = {field.TYPE_BYTES: "bytes", field.TYPE_BOOL: "bool", field.TYPE_STRING: "string"}
     kinds |= {field.TYPE_INT64: "int64", field.TYPE_UINT64: "uint64", field.TYPE_UINT32: "uint32"}
     if is_map_entry(field.message_type):
@@ -146,14 +146,14 @@ def type_of(field: Any) -> str:
     return f"repeated {name}" if field.is_repeated else name
 
 
-def test_the_api_lists_every_route() -> None:
+def test_api_page_lists_every_route() -> None:
     expected = [[f"`{path}`", f"`{route.grpc_path[1:]}`"] for path, route in ROUTES.items()]
     assert tables("api.md")["route"] == expected
 
 
-def test_the_api_describes_every_method_and_field() -> None:
+def test_api_page_describes_every_method_and_field() -> None:
     text, found = (ROOT / "docs/api.md").read_text(), tables("api.md")
-    # Parts of a transaction have one row each, with their fields.
+    # Each operation of a transaction has one row that lists its fields.
     parts = {kind: fields for _, kind, fields in found["RequestOp"] + found["ResponseOp"]}
     services = regatta_pb2.DESCRIPTOR.services_by_name.values()
     for method in [method for service in services for method in service.methods]:
@@ -167,7 +167,7 @@ def test_the_api_describes_every_method_and_field() -> None:
                 assert [row[:2] for row in found[name]] == listed
 
 
-def test_the_api_describes_backups() -> None:
+def test_api_page_describes_backups() -> None:
     text, found = (ROOT / "docs/api.md").read_text(), tables("api.md")
     for message in (
         *(maintenance_pb2.BackupRequest, maintenance_pb2.RestoreInfo),
@@ -179,19 +179,19 @@ def test_the_api_describes_backups() -> None:
         assert f"\n### {method}\n" in text
 
 
-def test_the_api_has_all_errors_with_their_numbers_and_status() -> None:
+def test_api_page_lists_every_error_code_with_http_status() -> None:
     listed = {Code[name.strip("`")]: rest for name, *rest in tables("api.md")["code"]}
     assert listed.keys() == {Code.CANCELLED, *(kind.code for kind in RegattaError.__subclasses__())}
     for code, (number, status, *_) in listed.items():
         assert (int(number), int(status)) == (code, HTTP_STATUS[code])
 
 
-def test_the_api_tells_by_which_text_a_refused_write_is_known() -> None:
+def test_api_page_quotes_overload_error_text() -> None:
     assert f"`{TOO_BUSY}`" in (ROOT / "docs/api.md").read_text()
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_links_flags_and_targets_lead_somewhere(page: Path) -> None:
+def test_links_flags_and_make_targets_exist(page: Path) -> None:
     text = page.read_text()
     for name in re.findall(r"(?:`|^)make ([a-z0-9-]+)", text, re.MULTILINE):
         assert re.search(rf"^{name}:.* ## ", MAKEFILE, re.MULTILINE), name
@@ -204,7 +204,7 @@ def test_links_flags_and_targets_lead_somewhere(page: Path) -> None:
         assert name in FLAGS.by_name, name
 
 
-def test_make_help_lists_ten_targets_and_help_all_the_others() -> None:
+def test_make_help_lists_ten_targets_and_help_all_lists_all() -> None:
     def listed(target: str) -> set[str]:
         output = subprocess.check_output(["make", "-s", target], cwd=ROOT, text=True)
         return set(re.findall(r"^  (\S+) ", output, re.MULTILINE))
@@ -214,24 +214,24 @@ def test_make_help_lists_ten_targets_and_help_all_the_others() -> None:
     assert listed("help-all") == documented - {"help", "help-all"}
 
 
-def test_the_index_has_every_page() -> None:
+def test_readme_links_to_every_page() -> None:
     linked = {target for target, _ in LINK.findall((ROOT / "README.md").read_text())}
     pages = {f"docs/{path.name}" for path in (ROOT / "docs").glob("*.md")} - {"docs/package.md"}
     assert pages <= linked
 
 
-def test_the_page_of_the_package_has_no_links_that_are_dead_elsewhere() -> None:
+def test_package_page_has_no_relative_links() -> None:
     assert not LINK.search((ROOT / "docs/package.md").read_text())
 
 
-def test_the_changelog_begins_with_the_version_that_the_command_tells() -> None:
+def test_changelog_starts_with_current_version() -> None:
     first = re.search(r"^## (\S+)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
     assert first is not None
     assert first[1] == __version__
 
 
 @pytest.mark.long
-def test_a_node_keeps_its_data_where_the_page_says(tmp_path: Path) -> None:
+def test_node_stores_data_in_documented_directory(tmp_path: Path) -> None:
     make_certificate, start = blocks("docs/install.md", "Keep your data")
     shell(tmp_path, make_certificate.replace("regatta cert", f"{sys.executable} -m regatta cert"))
     assert start.startswith("regatta ")
@@ -241,7 +241,7 @@ def test_a_node_keeps_its_data_where_the_page_says(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_node_in_production_starts_as_it_is_configured(tmp_path: Path) -> None:
+def test_node_starts_with_documented_production_configuration(tmp_path: Path) -> None:
     for command in blocks("docs/production.md", "Certificate"):
         shell(tmp_path, command.replace("regatta cert", f"{sys.executable} -m regatta cert"))
     (tmp_path / "kv.example.com").rename(tmp_path / "tls")
@@ -254,7 +254,7 @@ def test_a_node_in_production_starts_as_it_is_configured(tmp_path: Path) -> None
 
 @cache
 def packages_can_be_had() -> bool:
-    """Tell whether there is a way to the registries of packages."""
+    """Return whether the package registries are reachable."""
     command = [sys.executable, "-m", "pip", "index", "versions", "grpcio-tools"]
     return subprocess.run(command, capture_output=True, check=False).returncode == 0
 
@@ -269,13 +269,11 @@ def packages_can_be_had() -> bool:
     ],
 )
 @pytest.mark.long
-def test_the_quick_start_works_as_it_stands(
-    tmp_path: Path, heading: str, programs: list[str]
-) -> None:
+def test_quick_start_works_verbatim(tmp_path: Path, heading: str, programs: list[str]) -> None:
     if missing := [program for program in programs if shutil.which(program) is None]:
         pytest.skip(f"needs {' and '.join(missing)}")
     if not packages_can_be_had():
-        pytest.skip("needs a network where packages can be had")
+        pytest.skip("needs access to the package registries")
     (checkout := tmp_path / "regatta").mkdir()
     for folder in ("proto", "clients", "docs/examples"):
         shutil.copytree(ROOT / folder, checkout / folder)
@@ -293,7 +291,7 @@ def test_the_quick_start_works_as_it_stands(
 
 
 def write_protoc(directory: Path) -> None:
-    """Make a command protoc of the one in grpcio-tools."""
+    """Create a `protoc` command that wraps the one in grpcio-tools."""
     directory.mkdir()
     (directory / "protoc").write_text(
         f'#!/bin/sh\nexec {sys.executable} -m grpc_tools.protoc "$@"\n'
@@ -302,7 +300,7 @@ def write_protoc(directory: Path) -> None:
 
 
 def follow(directory: Path, section: str, programs: Path) -> None:
-    """Make the files of a section, run its commands, and look for the outputs that it shows."""
+    """Create the files of a section, run its commands, and check the documented output."""
     pieces = PIECE.findall(section)
     for name, _, text in pieces:
         if name:

@@ -25,12 +25,12 @@ def test_every_mutant_applies(mutants: MutantSet) -> None:
         ("class Simulation:", "class Other:", "lacks PLANTED"),
     ],
 )
-def test_an_invalid_patch_is_refused(old: str, new: str, message: str) -> None:
+def test_invalid_patch_is_rejected(old: str, new: str, message: str) -> None:
     stale = Mutant("stale", [Patch("tests/unit/tables/expiry/simulation.py", old, new)])
     with pytest.raises(PatchError, match=f"stale: .*simulation.py {message}"):
         replace(EXPIRY, mutants=[stale]).sources()
 
 
 @pytest.mark.parametrize(("failure", "status"), [("a violation", 0), ("", 1)])
-def test_the_exit_status_reports_a_survivor(failure: str, status: int) -> None:
+def test_exit_status_reports_surviving_mutant(failure: str, status: int) -> None:
     assert main([replace(EXPIRY, detector=lambda *_: failure)], ["--only=tolerance"]) == status

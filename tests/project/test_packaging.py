@@ -1,4 +1,4 @@
-"""What is said to be needed is what is needed, and is pinned."""
+"""The declared dependencies match the imports, and are pinned."""
 
 import ast
 import re
@@ -24,7 +24,7 @@ PIN = re.compile(r"^([\w.-]+)==(\S+)(.*?)(?=^[\w]|\Z)", re.MULTILINE | re.DOTALL
 
 
 def imports() -> Iterator[str]:
-    """Yield the dotted name of all that the packages import, also what only some commands need."""
+    """Yield the dotted name of every import in the packages, including lazy imports."""
     for folder in PROJECT["tool"]["setuptools"]["packages"]["find"]["where"]:
         for package in OURS:
             for path in (ROOT / folder / package).rglob("*.py"):
@@ -38,7 +38,7 @@ def imports() -> Iterator[str]:
 
 
 def distribution_of(name: str, distributions: dict[str, list[str]]) -> str:
-    """Return the distribution that has a module; google is in several, and protobuf's here."""
+    """Return the distribution of a module. The shared namespace `google` counts as protobuf."""
     top = name.partition(".")[0]
     return "protobuf" if top == "google" else canonicalize_name(distributions[top][0])
 
@@ -52,7 +52,7 @@ def test_every_import_is_a_dependency_and_every_dependency_is_imported() -> None
 
 
 @pytest.mark.parametrize("name", ["tools/requirements/runtime.txt", "tools/requirements/dev.txt"])
-def test_versions_are_pinned_with_hashes_and_fit(name: str) -> None:
+def test_pins_have_hashes_and_satisfy_requirements(name: str) -> None:
     pins = PIN.findall((ROOT / name).read_text())
     assert all("--hash=sha256:" in rest for _, _, rest in pins)
     versions = {canonicalize_name(name): version for name, version, _ in pins}
@@ -61,9 +61,9 @@ def test_versions_are_pinned_with_hashes_and_fit(name: str) -> None:
 
 
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="needs systemd")
-def test_systemd_understands_the_unit(tmp_path: Path) -> None:
+def test_systemd_accepts_unit_file(tmp_path: Path) -> None:
     unit = (ROOT / "deploy/systemd/regatta.service").read_text()
-    program = "/opt/regatta/bin/regatta"  # which has to be there
+    program = "/opt/regatta/bin/regatta"  # systemd-analyze requires the program to exist
     assert f"ExecStart={program}\n" in unit
     (tmp_path / "regatta.service").write_text(unit.replace(program, sys.executable))
     done = subprocess.run(
@@ -75,6 +75,6 @@ def test_systemd_understands_the_unit(tmp_path: Path) -> None:
     assert (done.returncode, done.stderr) == (0, "")
 
 
-def test_the_client_comes_with_the_same_licence() -> None:
-    # A copy: builds refuse a link that leads out of their folder.
+def test_client_has_same_licence_as_server() -> None:
+    # The file is a copy, because builds reject a symlink that points outside their directory.
     assert (ROOT / "clients/python/LICENSE").read_text() == (ROOT / "LICENSE").read_text()

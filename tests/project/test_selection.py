@@ -1,4 +1,4 @@
-"""`make test` leaves out the long tests, unless its arguments ask for them."""
+"""`make test` skips the long tests, unless its arguments select them."""
 
 import os
 import re
@@ -48,18 +48,18 @@ def run_quick(folder: Path, arguments: str) -> set[str]:
 @pytest.mark.parametrize(
     "arguments", mostly_long(["", "-n1", "--ignore tests/other", "-k 'not x'"])
 )
-def test_long_tests_are_left_out(tmp_path: Path, arguments: str) -> None:
+def test_long_tests_are_deselected(tmp_path: Path, arguments: str) -> None:
     assert run_quick(tmp_path, arguments) == QUICK
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("arguments", ["./test_suite.py", "-n1 .", "-ksuite", "-k suite"])
-def test_chosen_tests_run_in_full(tmp_path: Path, arguments: str) -> None:
+def test_selected_tests_run_in_full(tmp_path: Path, arguments: str) -> None:
     assert run_quick(tmp_path, arguments) == FULL
 
 
 @pytest.mark.long
-def test_a_long_test_that_failed_last_runs_again(tmp_path: Path) -> None:
+def test_last_failed_reruns_long_test(tmp_path: Path) -> None:
     assert run_quick(tmp_path, "--lf") == set()
     assert run_quick(tmp_path, "-m long") == {"test_long"}
     assert run_quick(tmp_path, "--lf") == {"test_long"}

@@ -68,7 +68,7 @@ IMPORT = re.compile(
     re.MULTILINE,
 )
 RELATIVE_IMPORT = re.compile(r"^[ \t]*from \.\S* c?import .*", re.MULTILINE)
-# Somebody may set the time of day. Certificates, deadlines and what topics drop go by it.
+# The wall clock can jump. Only uses such as certificates, key expiry and topic retention need it.
 TIME_OF_DAY = re.compile(
     r"\btime\.time(?:_ns)?\b|\b(?:unix_time|unix_ns|CLOCK_REALTIME|gettimeofday|datetime)\b"
 )
@@ -84,7 +84,7 @@ GO_BY_IT = {
     "ext/regatta/base/clock.pyx",
     "ext/regatta/cluster/replica/_cluster_clock.pyx",
 }
-# Virtual time does not reach what reads the system's clock itself.
+# Virtual time does not affect code that reads the system clock directly.
 SYSTEM_CLOCK = re.compile(
     r"\btime\.(?:monotonic|perf_counter|time\b|time_ns)|\bimport monotonic|\bclock_gettime"
 )
@@ -109,7 +109,7 @@ SKIPPED = {"third_party", "build", "dist", "hack", "__pycache__"}
 
 
 def files_of_the_project() -> list[Path]:
-    """Return every text file that people write, relative to the root."""
+    """Return every text file outside build and vendor directories, relative to the root."""
     found = []
     for folder, folders, names in os.walk(ROOT):
         folders[:] = filter(is_written, folders)
@@ -173,11 +173,11 @@ def is_allowed(layer: str, target: str) -> bool:
 
 
 def faults_of(rule: Callable[[Path], Iterable[str]], paths: Iterable[Path]) -> list[str]:
-    """Return all that *rule* says of files. A test a file would take longer to list than to run."""
+    """Return all violations of *rule*. One test per file would take longer to collect than run."""
     return [f"{path}{fault}" for path in paths for fault in rule(path)]
 
 
-def test_imports_point_down():
+def test_imports_follow_layer_order():
     def wrong_imports(path: Path) -> Iterator[str]:
         layer = layer_of(module_of(path))
         if layer is None and path.stem != "__init__":
@@ -215,7 +215,7 @@ def test_python_modules_have_no_import_cycles():
     assert set(TopologicalSorter(graph).static_order()) >= set(paths)  # raises CycleError
 
 
-def test_class_names_of_the_server_are_unique():
+def test_server_class_names_are_unique():
     modules = defaultdict(set)
     for path in MODULES:
         for name in re.findall(r"^(?:cdef )?class ([A-Z]\w*)", (ROOT / path).read_text(), re.M):
@@ -251,7 +251,7 @@ def test_upward_imports_are_rejected():
     assert is_allowed("server.api", "regatta.tables.engine")
 
 
-def test_nothing_imports_a_test_file_and_the_kit_imports_no_tests() -> None:
+def test_nothing_imports_test_files_and_testing_imports_no_tests() -> None:
     def wrong_imports(path: Path) -> Iterator[str]:
         for line in re.findall(r"^\s*(?:from|import) .*", (ROOT / path).read_text(), re.MULTILINE):
             if re.search(r"\btests\b" if path.parts[0] == "testing" else r"\btest_\w", line):
@@ -260,7 +260,7 @@ def test_nothing_imports_a_test_file_and_the_kit_imports_no_tests() -> None:
     assert faults_of(wrong_imports, CODE) == []
 
 
-def test_files_are_short_enough_to_read():
+def test_files_do_not_exceed_line_limit():
     def excess(path: Path) -> Iterator[str]:
         line_count = len((ROOT / path).read_text().splitlines())
         if line_count > lines_max:
@@ -269,7 +269,7 @@ def test_files_are_short_enough_to_read():
     assert faults_of(excess, CODE) == []
 
 
-def test_nothing_is_left_unfinished_or_tied_to_one_machine():
+def test_no_todo_markers_or_machine_specific_paths():
     def left(path: Path) -> Iterator[str]:
         text = (ROOT / path).read_bytes().decode(errors="replace")
         for number, line in enumerate(text.splitlines(), start=1):
@@ -279,12 +279,12 @@ def test_nothing_is_left_unfinished_or_tied_to_one_machine():
     assert faults_of(left, (path for path in WRITTEN if path.name != "test_source.py")) == []
 
 
-def test_little_goes_by_the_time_of_day() -> None:
+def test_only_listed_modules_use_wall_clock() -> None:
     found = {str(path) for path in MODULES if TIME_OF_DAY.search((ROOT / path).read_text())}
     assert found == GO_BY_IT
 
 
-def test_timeouts_use_the_injectable_clock() -> None:
+def test_timeouts_use_injectable_clock() -> None:
     sources = [*MODULES, *CLIENT]
     found = {str(path) for path in sources if SYSTEM_CLOCK.search((ROOT / path).read_text())}
     assert found == READ_THE_SYSTEM_CLOCK
@@ -293,7 +293,7 @@ def test_timeouts_use_the_injectable_clock() -> None:
 Definition = ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef
 
 
-# What a class of ours takes over from these is described there.
+# Methods that override these base classes need no docstring of their own.
 INHERITED = {
     name
     for base in (asyncio.BufferedProtocol, asyncio.Protocol, logging.LoggerAdapter, logging.Handler)
@@ -302,7 +302,7 @@ INHERITED = {
 
 
 def is_overload(node: Definition) -> bool:
-    """Tell whether a definition only gives types; the one behind it has the docstring."""
+    """Return whether a definition is an @overload. Its implementation has the docstring."""
     return any(isinstance(one, ast.Name) and one.id == "overload" for one in node.decorator_list)
 
 
@@ -331,8 +331,8 @@ def test_everything_public_has_a_docstring():
     assert faults_of(undescribed, [*PYTHON, *(one for one in CLIENT if one.suffix == ".py")]) == []
 
 
-# A definition of Cython that Python can see, up to the end of its signature. What only Cython
-# sees is described by comments in the .pxd.
+# A Cython definition that is visible from Python, up to the end of its signature. Cython-only
+# definitions are documented by comments in the .pxd file.
 CYTHON_DEFINITION = re.compile(
     r"^[ \t]*(?:def|class)[ \t]+([a-zA-Z]\w*)[^\n:]*(?:\([^)]*\))?[^\n]*:[ \t]*(?:#[^\n]*)?\n"
     r"(\s*\"\"\")?",
@@ -351,7 +351,7 @@ def test_everything_public_in_cython_has_a_docstring():
         for match in CYTHON_DEFINITION.finditer(text):
             if not match[2] and match[1] not in described:
                 line = text.count("\n", 0, match.start()) + 1
-                yield f":{line}: {match[1]} has no docstring, nor has its stub"
+                yield f":{line}: {match[1]} has no docstring here or in its stub"
 
     assert faults_of(undescribed, CYTHON) == []
 
@@ -366,7 +366,7 @@ def described_in_stub(path: Path) -> set[str]:
     return {node.name for node in definitions if ast.get_docstring(node)}
 
 
-def test_cython_definitions_of_every_form_are_seen():
+def test_cython_definitions_of_every_form_are_recognized():
     text = (
         "cdef class A:\n"
         "    def put(self, bytes key):\n"
@@ -381,7 +381,7 @@ def test_cython_definitions_of_every_form_are_seen():
     assert found == [("put", False), ("get", True)]
 
 
-def test_architecture_lists_the_packages_in_import_order() -> None:
+def test_architecture_page_lists_packages_in_import_order() -> None:
     text = (ROOT / "docs/architecture.md").read_text().partition("\n## Packages\n")[2]
     listed = re.findall(r"^\| `([\w/]+)` \|", text, re.MULTILINE)
     assert listed == [layer.replace(".", "/") for layer in LAYERS[:-2]]

@@ -1,4 +1,4 @@
-"""Each stage of continuous integration ends, and the last lines say why it has failed."""
+"""Each CI stage has a time limit, and the last lines of the output say why it failed."""
 
 import signal
 import subprocess
@@ -36,7 +36,7 @@ def start(limit_s: int, script: str) -> "subprocess.Popen[str]":
         ("echo begun; sleep 600", " (not done after 5 s)\nbegun\n"),
     ],
 )
-def test_the_last_lines_say_what_has_failed(script: str, told: str) -> None:
+def test_last_lines_report_failure(script: str, told: str) -> None:
     process = start(5 if "sleep" in script else 600, script)
     output, errors = process.communicate(timeout=TIMEOUT_S)
     assert errors == f"=== FAILED: bash -c {script}{told}"
@@ -44,7 +44,7 @@ def test_the_last_lines_say_what_has_failed(script: str, told: str) -> None:
     assert process.returncode == 1
 
 
-def test_a_run_that_is_stopped_names_its_stage() -> None:
+def test_terminated_run_names_current_stage() -> None:
     process = start(600, "echo begun; sleep 600")
     assert process.stdout is not None
     while process.stdout.readline() != "begun\n":
@@ -56,7 +56,7 @@ def test_a_run_that_is_stopped_names_its_stage() -> None:
 
 
 @pytest.mark.parametrize("status", [0, 3])
-def test_a_background_stage_runs_beside_others_and_is_reported_last(tmp_path, status) -> None:
+def test_background_stage_runs_concurrently_and_is_reported_last(tmp_path, status) -> None:
     script = f"""set -euo pipefail
         finally() {{ :; }}
         . "$0"
@@ -72,7 +72,7 @@ def test_a_background_stage_runs_beside_others_and_is_reported_last(tmp_path, st
     assert done.returncode == bool(status)
 
 
-def test_stages_that_are_done_are_counted() -> None:
+def test_completed_stages_are_counted() -> None:
     output, errors = start(600, "echo second").communicate(timeout=TIMEOUT_S)
     assert output.endswith("second\n2 stages\ncleaned up\n")
     assert errors == ""

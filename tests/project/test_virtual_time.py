@@ -32,14 +32,14 @@ def test_all_clocks_advance_together() -> None:
     virtual_time.run(run())
 
 
-def test_the_real_time_returns_after_a_failure() -> None:
+def test_real_time_is_restored_after_failure() -> None:
     with pytest.raises(TimeoutError):
         virtual_time.run(asyncio.wait_for(asyncio.Event().wait(), 3600))
     assert time.monotonic_ns() <= clock.monotonic_ns() <= time.monotonic_ns()
     assert regatta_client.clock.sleep is not virtual_time.advance
 
 
-def test_no_time_passes_while_a_job_or_a_thread_works() -> None:
+def test_no_time_passes_while_job_or_thread_is_busy() -> None:
     def compute(sender: socket.socket) -> None:
         sum(number * number for number in range(500_000))
         sender.send(b"done")
@@ -58,7 +58,7 @@ def test_no_time_passes_while_a_job_or_a_thread_works() -> None:
 
 @pytest.mark.parametrize("earlier_days", [0, 195, 3650])
 @pytest.mark.parametrize("seconds", [0, 1e-7, 0.1, 0.7, 2.2, 86_400.1])
-def test_a_sleep_is_never_too_short(earlier_days: int, seconds: float) -> None:
+def test_sleep_is_never_too_short(earlier_days: int, seconds: float) -> None:
     async def run() -> None:
         virtual_time.advance(earlier_days * 86_400)
         loop, begun_s = asyncio.get_running_loop(), clock.monotonic()
@@ -70,19 +70,19 @@ def test_a_sleep_is_never_too_short(earlier_days: int, seconds: float) -> None:
     virtual_time.run(run())
 
 
-def test_an_endless_wait_fails_and_shows_the_task(capsys, monkeypatch) -> None:
+def test_infinite_wait_fails_and_prints_task(capsys, monkeypatch) -> None:
     async def wait_forever() -> None:
         await asyncio.sleep(math.inf)
 
     monkeypatch.setattr(virtual_time, "YEARS_MAX", 1)
-    with pytest.raises(TimeoutError, match="a wait has no end"):
+    with pytest.raises(TimeoutError, match="a wait never ends"):
         virtual_time.run(wait_forever())
     assert "in wait_forever" in capsys.readouterr().err
 
 
-def test_only_a_stopped_clock_can_be_advanced_and_only_forward() -> None:
+def test_advance_requires_frozen_clock_and_rejects_negative_time() -> None:
     with pytest.raises(RuntimeError, match="frozen_time"):
         virtual_time.advance(5)
     assert time.monotonic_ns() <= clock.monotonic_ns() <= time.monotonic_ns()
-    with virtual_time.frozen(), pytest.raises(ValueError, match="can't go back"):
+    with virtual_time.frozen(), pytest.raises(ValueError, match="cannot go back"):
         virtual_time.advance(-5)

@@ -1,4 +1,4 @@
-"""A run of the tests ends, and names those that have ended their process."""
+"""A test run always finishes, and names the tests that killed their worker."""
 
 import os
 import re
@@ -53,7 +53,7 @@ def test_after(): pass
 """
 
 
-def test_what_ends_its_process_has_failed_and_the_others_run(tmp_path: Path) -> None:
+def test_hung_or_crashed_test_fails_and_other_tests_run(tmp_path: Path) -> None:
     (tmp_path / "conftest.py").write_text(CONFTEST)
     (tmp_path / "test_suite.py").write_text(SUITE)
     command = [sys.executable, "-m", "pytest", f"--rootdir={tmp_path}", "-n1", "--dist=loadgroup"]
@@ -64,7 +64,7 @@ def test_what_ends_its_process_has_failed_and_the_others_run(tmp_path: Path) -> 
         try:
             assert run.wait(TIMEOUT_S) == 1
         finally:
-            os.killpg(run.pid, signal.SIGKILL)  # the fork
+            os.killpg(run.pid, signal.SIGKILL)  # kill the surviving fork
     output = (tmp_path / "output").read_text()
     ended = r"^ENDED .*::(\w+)@all: (Timeout|Fatal Python error).* (\w+) \(.*test_suite.py:\d+\)$"
     assert re.findall(ended, output, re.MULTILINE) == [

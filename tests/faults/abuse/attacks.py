@@ -1,4 +1,4 @@
-"""Known attacks on HTTP/2 servers. Each function runs one and describes what the daemon did."""
+"""Known attacks on HTTP/2 servers. Each function runs one and describes the daemon's reaction."""
 
 import socket
 import time
@@ -23,11 +23,11 @@ connect = partial(Connection, acknowledges=False)
 
 @dataclass(frozen=True)
 class Attack:
-    """An attack: its name in the table, how it should end, and what it may cost."""
+    """An attack with its display name, expected outcome and memory limit."""
 
     name: str
     run: Callable[[Endpoint], str]
-    expected: str  # in the outcome
+    expected: str  # a substring of the outcome
     growth_bytes_max: int
 
 
@@ -38,7 +38,7 @@ def flood(
     reads: bool = True,
     duration_s: float = TIMEOUT_S,
 ) -> str:
-    """Send pieces until the daemon closes the connection or the time is over."""
+    """Send chunks until the daemon closes the connection or *duration_s* has passed."""
     deadline_s = time.monotonic() + duration_s
     count = 0
     with connection:
@@ -159,7 +159,7 @@ ATTACKS = [
     Attack("3,000 streams at once", too_many_streams, "2,000 of 3,000 streams refused", 32 * MIB),
     Attack("window of zero", zero_window, " 0 bytes sent", 32 * MIB),
     Attack("window updates of 1 byte", tiny_window_updates, "stays open", 32 * MIB),
-    # On a quick machine its resets pass the limit that ends a connection, on a slow one not.
+    # The resets exceed the limit that closes a connection on a fast machine, but not on a slow one.
     Attack("reset of large responses", reset_large_responses, "responses of 2 MiB", 48 * MIB),
     Attack("slow readers", slow_readers, "10 connections asked", 10 * 16 * MIB),
     Attack("slow senders", slow_senders, "stays open", 96 * MIB),
@@ -168,7 +168,7 @@ ATTACKS = [
 
 
 def watch(daemon: Daemon, attack: Attack) -> tuple[str, Watch]:
-    """Run one attack while another client calls; return what the daemon did, and the watch."""
+    """Run one attack alongside a normal client; return the outcome and the measurements."""
     with Watch(daemon) as watched:
         outcome = attack.run(Endpoint.of(daemon))
     return outcome, watched

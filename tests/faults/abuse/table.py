@@ -1,4 +1,4 @@
-"""Prints what each attack does to a daemon: memory before, at most and after, and the outcome.
+"""Prints the outcome of each attack, and the daemon's memory before, at its peak and after.
 
 python -m tests.faults.abuse.table
 """
@@ -13,13 +13,13 @@ from tests.faults.abuse.watch import prepared_daemon
 
 
 def main() -> int:
-    """Run all attacks; return 1 if one cost too much memory or failed another client's call."""
+    """Run all attacks; return 1 if one used too much memory or made another client fail."""
     held = True
     with (
         tempfile.TemporaryDirectory() as name,
         prepared_daemon(Path(name), "--log-level=WARN") as daemon,
     ):
-        print("memory in MiB: before, at most, after; other client: responses, slowest\n")
+        print("memory in MiB: before, peak, after; other client: responses, slowest\n")
         for attack in ATTACKS:
             outcome, watched = watch(daemon, attack)
             within = watched.peak_bytes - watched.before_bytes <= attack.growth_bytes_max

@@ -1,4 +1,4 @@
-"""Each attack costs the daemon bounded memory, and fails no call of another client."""
+"""Each attack costs the daemon bounded memory, and no request of another client fails."""
 
 from collections.abc import Iterator
 
@@ -17,7 +17,9 @@ def daemon(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Daemon]:
 
 @pytest.mark.parametrize("attack", ATTACKS, ids=[attack.name for attack in ATTACKS])
 @pytest.mark.long
-def test_attack_is_bounded_and_others_are_served(daemon: Daemon, attack: Attack) -> None:
+def test_attack_uses_bounded_memory_and_other_clients_are_served(
+    daemon: Daemon, attack: Attack
+) -> None:
     outcome, watched = watch(daemon, attack)
     assert watched.peak_bytes - watched.before_bytes <= attack.growth_bytes_max, outcome
     assert watched.failures == []

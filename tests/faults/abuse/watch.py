@@ -1,4 +1,4 @@
-"""Observes a daemon during an attack: its memory, and the calls of another client."""
+"""Observes a daemon's memory and another client's requests during an attack."""
 
 import threading
 import time
@@ -32,7 +32,7 @@ def prepared_daemon(folder: Path, *flags: str) -> Iterator[Daemon]:
 
 
 class Watch:
-    """A context that calls the daemon and samples its memory in the background."""
+    """A context manager that reads from the daemon and samples its memory in the background."""
 
     def __init__(self, daemon: Daemon) -> None:
         self.daemon = daemon

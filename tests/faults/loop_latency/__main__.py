@@ -1,9 +1,9 @@
-"""Print how long the largest request of every kind holds the event loop and the data thread.
+"""Print how long the largest request of each kind blocks the event loop and the data thread.
 
     python -m tests.faults.loop_latency
 
-Of the loop it is the longest callback, in time of its thread; of the data thread the mean of its
-transactions meanwhile.
+For the event loop, this is the CPU time of the longest callback. For the data thread, it is the
+mean duration of its transactions during the request.
 """
 
 import asyncio
@@ -23,12 +23,12 @@ def tell(held: Held) -> None:
     print(
         f"{kind.name:44} {kind.size:>9,} {1000 * held.loop_s:>8.1f} {1000 * held.loop_most_s:>8.1f}"
         f" {1000 * held.writer_most_s:>8.1f}  {held.what[:100] if held.loop_most_s > 0.01 else ''}"
-        f"{'' if held.answer == kind.good else f'  answered {held.answer}'}",
+        f"{'' if held.answer == kind.good else f'  returned {held.answer}'}",
         flush=True,
     )
 
 
 sys.setswitchinterval(0.0005)
-print(f"{'ms held':44} {'bytes':>9} {'loop':>8} {'at most':>8} {'writer':>8}")
+print(f"{'ms blocked':44} {'bytes':>9} {'loop':>8} {'at most':>8} {'writer':>8}")
 with tempfile.TemporaryDirectory(prefix="regatta-held-") as directory:
     asyncio.run(measure(Path(directory), largest.kinds(), TIMES, tell))

@@ -1,4 +1,4 @@
-"""A client that blocks, for a thread of its own: one call at a time over HTTP/2, gRPC or REST."""
+"""A blocking HTTP/2 client for a separate thread. Sends one gRPC or REST request at a time."""
 
 import socket
 
@@ -8,13 +8,13 @@ from testing.waiting import TIMEOUT_S
 
 
 class Client:
-    """Connections to a port without TLS."""
+    """Opens a plaintext connection for each request."""
 
     def __init__(self, port: int) -> None:
         self._port = port
 
     def grpc(self, path: str, message: bytes, coding: str = "") -> int:
-        """Make a call, and return its code."""
+        """Send a gRPC request, and return its status code."""
         headers = [(b"content-type", b"application/grpc"), (b"te", b"trailers")]
         if coding:
             headers += [
@@ -24,7 +24,7 @@ class Client:
         return self._ask(path, headers, body, b"grpc-status")
 
     def rest(self, path: str, body: bytes) -> int:
-        """Send a request of REST over HTTP/2, and return its status."""
+        """Send a REST request over HTTP/2, and return its status."""
         return self._ask(path, [], body, b":status")
 
     def _ask(self, path: str, more: list[tuple[bytes, bytes]], body: bytes, told_by: bytes) -> int:
@@ -47,7 +47,7 @@ class Client:
             if data := made.data_to_send():
                 plug.sendall(data)
             received = plug.recv(1 << 20)
-            assert received, "the node has ended the connection"
+            assert received, "the node closed the connection"
             made.receive_data(received)
             for event in made.events():
                 if isinstance(event, ngh2.ResponseReceived | ngh2.TrailersReceived):

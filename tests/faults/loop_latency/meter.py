@@ -1,4 +1,4 @@
-"""How long each turn of the event loop takes its thread, in time of the processor."""
+"""Measures the CPU time of each event loop callback."""
 
 import asyncio
 import time
@@ -7,26 +7,26 @@ from contextlib import contextmanager
 
 from regatta.server.net._protocol import Connection
 
-# uvloop tells by the methods what takes its input in a buffer of its own, asyncio by the class.
+# uvloop recognizes a buffered protocol by its methods, but asyncio calls isinstance().
 asyncio.protocols.BufferedProtocol = (asyncio.BufferedProtocol, Connection)  # type: ignore
 
 
 class Meter:
-    """The callbacks of a loop; what other threads take of the machine does not count."""
+    """Tracks the longest callback of a loop. CPU time of other threads does not count."""
 
     def __init__(self) -> None:
         self.longest_s = 0.0
         self.what = ""
 
     def note(self, handle: asyncio.Handle, taken_s: float) -> None:
-        """Note one callback."""
+        """Record the duration of one callback."""
         if taken_s > self.longest_s:
             self.longest_s, self.what = taken_s, repr(handle)
 
 
 @contextmanager
 def metered() -> Iterator[Meter]:
-    """Measure the callbacks of asyncio's own loop meanwhile."""
+    """Measure the callbacks of the standard asyncio loop while the context is active."""
     meter, run = Meter(), asyncio.Handle._run  # type: ignore[attr-defined]
 
     def measured(handle: asyncio.Handle) -> None:

@@ -1,4 +1,4 @@
-"""A node in this process, on asyncio's own loop, and what each kind of request holds of it."""
+"""An in-process node on the standard asyncio loop, to measure how long requests block it."""
 
 import asyncio
 from collections.abc import Callable, Iterable
@@ -24,18 +24,18 @@ from tests.unit.cluster.replica import nodes
 
 
 class Held(NamedTuple):
-    """What one kind of request has held, in seconds; medians and the most of all times."""
+    """Blocking times of one kind of request, in seconds: median and maximum over all runs."""
 
     kind: Kind
     answer: int
     loop_s: float
     loop_most_s: float
-    writer_most_s: float  # the data thread, in one turn, or the mean of those it took
+    writer_most_s: float  # of the data thread; the mean if a request took several batches
     what: str
 
 
 async def serve(engine: Engine) -> tuple[Listener, Router]:
-    """Open a port, in plain text."""
+    """Open a plaintext API port."""
     services, _ = with_standard_services(
         [KV(engine), TablesService(engine), Maintenance(engine)], reflection=True
     )
@@ -50,7 +50,7 @@ async def serve(engine: Engine) -> tuple[Listener, Router]:
 async def measure(
     directory: Path, kinds: Iterable[Kind], times: int, tell: Callable[[Held], None]
 ) -> None:
-    """Ask for each of *kinds* so many times."""
+    """Send each of *kinds* *times* times, and pass the measurements to *tell*."""
     async with nodes.engine_in(directory) as engine:
         listener, router = await serve(engine)
         client = Client(listener.addresses[0][1])
@@ -65,7 +65,7 @@ async def measure(
 
 
 async def held_by(engine: Engine, client: Client, kind: Kind, times: int) -> Held:
-    """Ask for one kind of request."""
+    """Measure one kind of request."""
     taken, writer_s, answer, what = [], [0.0], 0, ""
     turns = engine.status.writers["data"].batch_time
     for _ in range(times):

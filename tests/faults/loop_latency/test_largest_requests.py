@@ -10,7 +10,7 @@ from tests.faults.loop_latency.node import Held, measure
 
 
 @pytest.mark.long
-def test_the_largest_requests_get_the_expected_status(tmp_path: Path) -> None:
+def test_largest_requests_get_expected_status(tmp_path: Path) -> None:
     found: list[Held] = []
     asyncio.run(measure(tmp_path, largest.kinds(), 3, found.append))
     assert [one.kind.name for one in found if one.answer != one.kind.good] == []

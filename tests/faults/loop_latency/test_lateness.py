@@ -1,4 +1,4 @@
-"""The metric of how long something holds the event loop."""
+"""The metric that reports how long the event loop is blocked."""
 
 import asyncio
 import time
@@ -17,12 +17,12 @@ async def next_measurement(lateness: Lateness) -> None:
     await wait_until_async(lambda: lateness.time.cumulated()[-1] > before)
 
 
-def test_what_holds_the_loop_is_seen() -> None:
+def test_blocked_loop_is_measured() -> None:
     async def run() -> Lateness:
         lateness = Lateness()
         lateness.start()
         await next_measurement(lateness)
-        time.sleep(0.1 + limits.lateness_idle_interval_s)  # the loop does nothing else meanwhile
+        time.sleep(0.1 + limits.lateness_idle_interval_s)  # blocks the loop
         await next_measurement(lateness)
         lateness.stop()
         return lateness
@@ -34,7 +34,7 @@ def test_what_holds_the_loop_is_seen() -> None:
 
 
 @pytest.mark.parametrize("is_busy", [False, True])
-def test_an_idle_loop_is_woken_less_often_than_a_busy_one(
+def test_idle_loop_is_sampled_less_often_than_busy_loop(
     monkeypatch: pytest.MonkeyPatch, *, is_busy: bool
 ) -> None:
     cpu_time = clock.monotonic if is_busy else lambda: 0.0
@@ -52,7 +52,7 @@ def test_an_idle_loop_is_woken_less_often_than_a_busy_one(
     virtual_time.run(run())
 
 
-def test_nothing_is_left_of_a_watch_that_has_stopped() -> None:
+def test_stopped_monitor_takes_no_samples() -> None:
     async def run() -> None:
         lateness = Lateness()
         lateness.stop()

@@ -1,4 +1,4 @@
-"""Runs with one seed after the other: `make nemesis RUNS=30 SECONDS=60`."""
+"""Run the fault injection test with consecutive seeds: `make nemesis RUNS=30 SECONDS=60`."""
 
 import argparse
 import sys
@@ -7,16 +7,16 @@ from pathlib import Path
 
 from tests.faults.nemesis.run import run, run_locks
 
-LOG_CHARACTERS = 20_000  # of each node, where something was wrong
+LOG_CHARACTERS = 20_000  # printed from each node's log after a failed run
 
 
 def main(arguments: list[str] | None = None) -> int:
-    """Run, and return 1 if anything was wrong."""
+    """Run all seeds, and return 1 if any run found a problem."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--runs", type=int, default=10)
     parser.add_argument("--seconds", type=float, default=60.0)
     parser.add_argument("--first", type=int, default=0, help="the first seed")
-    parser.add_argument("--only-locks", action="store_true", help="no other clients")
+    parser.add_argument("--only-locks", action="store_true", help="run only the lock clients")
     parser.add_argument(
         "--check-latency", action="store_true", help="also fail if a lock is taken over slowly"
     )

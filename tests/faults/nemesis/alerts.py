@@ -1,4 +1,4 @@
-"""Prometheus beside a cluster. To our alerts a second is a minute, so that they fire in tests."""
+"""Runs Prometheus next to a cluster, with our alert rules sped up 60 times for tests."""
 
 import json
 import re
@@ -21,10 +21,10 @@ CONFIGURATION = {
 
 
 class Prometheus(Program):
-    """Scrapes nodes and knows which alerts fire."""
+    """Scrapes nodes and reports which alerts fire."""
 
     def __init__(self, directory: Path, nodes: Iterable[Daemon]) -> None:
-        """Keep everything in *directory*, which is made."""
+        """Create *directory* and keep all files in it."""
         directory.mkdir()
         super().__init__(directory)
         self._port = free_port()
@@ -44,7 +44,7 @@ class Prometheus(Program):
         self.kill_9()
 
     def firing(self) -> list[str]:
-        """Return the alerts that fire, and what they say."""
+        """Return the name and summary of each firing alert."""
         url = f"http://127.0.0.1:{self._port}/api/v1/alerts"
         with urlopen(url, timeout=TIMEOUT_S) as response:
             alerts = json.load(response)["data"]["alerts"]

@@ -1,4 +1,4 @@
-"""Calls every node at a steady pace, so that what pauses is the cluster and not its clients."""
+"""Probes every node at a fixed rate, so that measured pauses are due to the cluster alone."""
 
 import threading
 import time
@@ -15,10 +15,10 @@ from tests.faults.nemesis.written import NOTHING_HAPPENED, Change, Written
 
 PERIOD_S = 0.05
 EARLY_S = 0.1
-CALL_S = 10.0  # longer than nodes wait for a leader: they are to say themselves what is wrong
+CALL_S = 10.0  # longer than a node waits for a leader, so that the node reports the error
 KEY = b"pulse"
 KINDS = "write", "linearizable read", "read"
-# A channel waits longer and longer after a refusal, which would count as a pause of the cluster.
+# A channel's growing reconnect backoff would otherwise count as a pause of the cluster.
 OPTIONS = (
     *CHANNEL_OPTIONS,
     ("grpc.initial_reconnect_backoff_ms", 100),
@@ -27,17 +27,17 @@ OPTIONS = (
 
 
 class Pulse:
-    """Writes and reads a key through all nodes, and notes when calls were answered."""
+    """Writes and reads a key through all nodes, and records when requests succeeded."""
 
     def __init__(self, nodes: Mapping[int, Daemon], table: bytes) -> None:
-        """*nodes* may come and go meanwhile, each with a number of its own."""
+        """Probe *nodes*, by id. The mapping may change during the run."""
         self.errors: dict[str, Counter[str]] = {kind: Counter() for kind in KINDS}
         self.written = Written()
         self._ends: dict[str, list[float]] = {kind: [] for kind in KINDS}
         self._nodes, self._table = nodes, table
 
     def run(self, stop: threading.Event) -> None:
-        """Call until *stop*."""
+        """Send requests until *stop* is set."""
         channels: dict[int, grpc.Channel] = {}
         count = 0
         read = RangeRequest(table=self._table, key=KEY)
@@ -62,7 +62,7 @@ class Pulse:
         def note(_: grpc.Future) -> None:
             if call.code() is grpc.StatusCode.OK:
                 self._ends[kind].append(time.monotonic())
-            elif call.code() is not grpc.StatusCode.CANCELLED:  # by the end of the channel
+            elif call.code() is not grpc.StatusCode.CANCELLED:  # by closing the channel
                 self.errors[kind][call.code().name] += 1
 
         call.add_done_callback(note)
@@ -74,13 +74,13 @@ class Pulse:
             self.written.in_doubt.append((change,))
 
     def pauses_s(self, kind: str, begin_s: float, end_s: float) -> list[float]:
-        """Return how long no node answered such a call, for each pause that began in that time."""
-        # What was answered last is a little older than the fault.
+        """Return the lengths of the pauses in successful requests that began in the interval."""
+        # The last successful response slightly precedes the fault.
         begin_s, end_s = begin_s - EARLY_S, end_s - EARLY_S
         return [after - before for before, after in self._pauses(kind) if begin_s <= before < end_s]
 
     def overlapping_pauses_s(self, kind: str, begin_s: float, end_s: float) -> list[float]:
-        """Return the same for each pause of which a part lies in that time."""
+        """Return the lengths of the pauses that overlap the interval."""
         found = self._pauses(kind)
         return [after - before for before, after in found if begin_s < after and before < end_s]
 
@@ -89,11 +89,11 @@ class Pulse:
         return [(before, after) for before, after in ends if after - before > 2 * PERIOD_S]
 
     def longest_pause_s(self, kind: str, begin_s: float, end_s: float) -> float:
-        """Return the longest of them."""
+        """Return the length of the longest pause that began in the interval."""
         return max(self.pauses_s(kind, begin_s, end_s), default=0.0)
 
 
 def channel_to(node: Daemon) -> grpc.Channel:
-    """Return a channel that tries again and again to connect."""
+    """Return a channel that reconnects without increasing its backoff."""
     credentials = node.certificate.client_credentials()
     return grpc.secure_channel(f"localhost:{node.port}", credentials, OPTIONS)

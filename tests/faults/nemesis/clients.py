@@ -1,4 +1,4 @@
-"""Clients that write and read a few keys through any node, and note what they saw of each."""
+"""Clients that write and read a few keys through random nodes, and record a history per key."""
 
 import math
 import random
@@ -17,13 +17,13 @@ from tests.faults.nemesis.linearizable import Kind, Operation
 from tests.faults.nemesis.written import NOTHING_HAPPENED, Change, Written
 
 TABLE = b"t"
-CALL_S = 2.0  # about as long as others need to elect a leader
-PAUSE_S = 0.005  # between calls of a client
+CALL_S = 2.0  # about as long as the other nodes need to elect a leader
+PAUSE_S = 0.005  # between a client's requests
 REFUSED_PAUSE_S = 0.05
 
 
 class Client:
-    """Calls one node after the other. Its own reads of one node must never go back."""
+    """Sends requests to random nodes. Its local reads from one node must be monotonic."""
 
     def __init__(
         self,
@@ -32,9 +32,9 @@ class Client:
         keys: Sequence[bytes],
         call_s: float = CALL_S,
     ) -> None:
-        """*nodes* may come and go meanwhile, each with a number of its own.
+        """Use *nodes*, by id. The mapping may change during the run.
 
-        A call is given up after *call_s*.
+        Each request times out after *call_s*.
         """
         self.history: dict[bytes, list[Operation]] = {key: [] for key in keys}
         self.outcomes: Counter[str] = Counter()
@@ -46,14 +46,14 @@ class Client:
         self._last: dict[tuple[int, bytes], int] = {}  # revision, by process and key
 
     def run(self, stop: threading.Event) -> None:
-        """Call until *stop*."""
+        """Send requests until *stop* is set."""
         channels: dict[int, grpc.Channel] = {}
         while not stop.wait(PAUSE_S):
             place = self._draw.choice(list(self._nodes))
             if place not in channels:
                 node = self._nodes.get(place)
                 if node is None:
-                    continue  # it has just gone
+                    continue  # the node was just removed
                 channels[place] = node.channel()
             stub = KV(channels[place])
             key = self._draw.choice(list(self.history))
@@ -66,7 +66,7 @@ class Client:
             channel.close()
 
     def _call(self, kind: Kind, stub: KV, key: bytes) -> bool:
-        """Make a linearizable call and note it; return whether it was answered."""
+        """Send a linearizable request and record it; return whether it succeeded."""
         value, expected, revision = self._new_value(), None, 0
         begin_s = time.monotonic()
         try:
@@ -104,7 +104,7 @@ class Client:
     def _note(self, call: str, error: grpc.RpcError, must_know: bool = True) -> None:
         is_unknown = error.code() is grpc.StatusCode.NOT_FOUND
         if is_unknown and must_know and self.outcomes["put: OK"]:
-            self.faults.append(f"{call}: a node says that there is no table")
+            self.faults.append(f"{call}: a node reports that the table does not exist")
         self.outcomes[f"{call}: {error.code().name}"] += 1
 
     def _new_value(self) -> bytes:
@@ -112,7 +112,7 @@ class Client:
         return b"%d of client %d" % (self._value_count, self._number)
 
     def _read_locally(self, place: int, stub: KV, key: bytes) -> None:
-        """Read what a node has at the moment: it must not go back, as long as the node runs."""
+        """Read a node's local state. Its revision must not decrease while the process runs."""
         node = self._nodes.get(place)
         if node is None:
             return
@@ -121,7 +121,7 @@ class Client:
             request = RangeRequest(table=TABLE, key=key)
             pairs = stub.range(request, timeout=self._call_s).kvs
         except grpc.RpcError as error:
-            # A node that has been cut off since before there was a table may not know of it.
+            # A node that was partitioned before the table was created may not know the table.
             self._note("local read", error, any(process == one for one, _ in self._last))
             return
         self.outcomes["local read: OK"] += 1
@@ -156,7 +156,7 @@ def read(stub: KV, key: bytes, call_s: float, *, linearizable: bool) -> bytes | 
 def swap(
     stub: KV, key: bytes, expected: bytes, value: bytes, call_s: float
 ) -> tuple[bytes | None, int]:
-    """Put *value* if the key has what is *expected*; return what it had, and the revision."""
+    """Put *value* if the key's value is *expected*; return the old value and the revision."""
     request = TxnRequest(
         table=TABLE,
         compare=[Compare(key=key, result=Compare.EQUAL, target=Compare.VALUE, value=expected)],

@@ -1,4 +1,4 @@
-"""What a client makes of the responses of its watches, and whether that is what was written."""
+"""Assembles the responses of a client's watches, and compares them with what was written."""
 
 import math
 from collections.abc import Sequence
@@ -10,12 +10,12 @@ from regatta.pb import regatta_pb2 as pb
 from regatta.pb.mvcc_pb2 import KeyValue
 from tests.faults.nemesis.written import EVERYTHING, Change, Log, Pair, Selection, Told, apply
 
-shown_max = 3  # faults of a watcher that are told
+shown_max = 3  # faults reported per watcher
 
 
 @dataclass
 class Span:
-    """What a client was sent without a gap: all changes after *begin* up to *end*."""
+    """A gapless sequence of received changes: all after revision *begin*, up to *end*."""
 
     begin: int
     end: int
@@ -24,20 +24,20 @@ class Span:
 
 
 class Follower:
-    """Continues a watch after each interruption, at whatever node."""
+    """The client state of a watch, which resumes on any node after each interruption."""
 
     def __init__(self, name: str, selection: Selection, **request: Any) -> None:
-        """*request* has further fields of the first watch."""
+        """Watch *selection*. *request* has additional fields for the first WatchRequest."""
         self.name, self.selection = name, selection
         self.spans: list[Span] = []
         self.faults: list[str] = []
         self._request = pb.WatchRequest(
             key=selection.key, range_end=selection.range_end, progress_interval_ms=200, **request
         )
-        self._is_first = True  # response of a watch
-        self._least = 0  # revision to begin with
-        self._state: dict[bytes, Pair] | None = None  # while it is being sent
-        self._pending: list[Told] = []  # of a revision that has more
+        self._is_first = True  # the next response is the first of a watch
+        self._least = 0  # the lowest revision at which the watch may begin
+        self._state: dict[bytes, Pair] | None = None  # the initial state, while it is incomplete
+        self._pending: list[Told] = []  # changes of an incomplete revision
 
     @property
     def newest_only(self) -> bool:
@@ -46,23 +46,23 @@ class Follower:
 
     @property
     def end(self) -> int:
-        """The revision up to which everything is known."""
+        """The revision up to which all changes have been received."""
         return self.spans[-1].end if self.spans else 0
 
     def skip(self) -> None:
-        """Go on with what changes from now on, as no node knows any more what came before."""
+        """Resume from the current revision, because no node has the older history any more."""
         self._request.since_revision = 0
 
     def next_request(self, newest: int) -> pb.WatchRequest:
         """Return the request of the next watch. Writes up to *newest* were acknowledged."""
-        # What is incomplete is sent anew.
+        # An incomplete state or revision is sent again.
         self._is_first, self._state, self._pending = True, None, []
         self._request.linearizable = not self._request.since_revision
         self._least = newest if self._request.linearizable else 0
         return self._request
 
     def take(self, response: pb.WatchResponse) -> None:
-        """Take the next response of a watch."""
+        """Process the next response of a watch."""
         self._note_incarnation(response)
         changes = [told(change) for change in response.changes]
         if response.state_begin:
@@ -81,14 +81,14 @@ class Follower:
             self.faults.append(f"a response has the incarnation {response.incarnation.hex()!r}")
         if response.incarnation:
             if known not in (b"", response.incarnation) and not response.state_begin:
-                self.faults.append("the incarnation is another one, without a new state")
+                self.faults.append("the incarnation changed without a new state")
             self._request.incarnation = response.incarnation
 
     def _build(
         self, state: dict[bytes, Pair], response: pb.WatchResponse, changes: list[Told]
     ) -> None:
         if changes and response.pairs:
-            self.faults.append("pairs and changes are in one response")
+            self.faults.append("one response has both pairs and changes")
         for revision, change, _ in changes:
             apply(state, change, revision)
         for pair in response.pairs:
@@ -119,7 +119,7 @@ class Follower:
 
 
 def told(change: pb.Change) -> Told:
-    """Return a change as the checks need it."""
+    """Convert a change from its protobuf form."""
     if not change.HasField("put"):
         return Told(change.revision, Change(change.deleted, None, change.range_end))
     pair: KeyValue = change.put
@@ -130,13 +130,13 @@ def told(change: pb.Change) -> Told:
 
 
 def judge(log: Log, followers: Sequence[Follower]) -> list[str]:
-    """Return what is wrong with what the followers were sent.
+    """Return the errors in what the watchers received.
 
-    The first one is to have seen all writes in doubt. If it had to skip some, what comes after that
-    can't be judged.
+    The first watcher must have seen all writes in doubt. If it had to skip revisions, later
+    changes cannot be checked.
     """
     last = followers[0].spans[0].end if len(followers[0].spans) > 1 else math.inf
-    # Those that see most tell first which of the writes in doubt have happened.
+    # Watchers of the whole table go first, to establish which writes in doubt took effect.
     for follower in sorted(followers, key=lambda one: one.selection != EVERYTHING):
         if not follower.newest_only:
             learn(log, follower)
@@ -153,7 +153,7 @@ def judge(log: Log, followers: Sequence[Follower]) -> list[str]:
 
 
 def learn(log: Log, follower: Follower) -> None:
-    """Find the writes in doubt that a follower saw."""
+    """Resolve the writes in doubt that a watcher received."""
     for span in follower.spans:
         for revision, group in groupby(span.changes, lambda one: one.revision):
             log.find(revision, tuple(one.change for one in group))
@@ -171,7 +171,7 @@ def compare(log: Log, follower: Follower, span: Span) -> list[str]:
 
 
 def wrong_pairs(span: Span, expected: dict[bytes, Pair]) -> list[str]:
-    """Return the pairs of a state, if it was sent, that are others than expected."""
+    """Return the differences between a span's initial state, if it has one, and *expected*."""
     if span.state is None:
         return []
     return [
@@ -182,7 +182,7 @@ def wrong_pairs(span: Span, expected: dict[bytes, Pair]) -> list[str]:
 
 
 def first_difference(span: Span, written: list[Told]) -> list[str]:
-    """Return where a span goes another way than the log."""
+    """Describe the first difference between a span's changes and the log."""
     pairs = enumerate(zip_longest(span.changes, written))
     number = next((number for number, pair in pairs if not is_same(*pair)), None)
     if number is None:
@@ -195,13 +195,13 @@ def first_difference(span: Span, written: list[Told]) -> list[str]:
 
 
 def is_same(sent: Told | None, written: Told | None) -> bool:
-    """Tell whether a change is right; it may not say when its pair was created."""
+    """Return whether a received change matches. Its create revision may be omitted."""
     if sent is None or written is None:
         return False
     return sent in (written, written._replace(create_revision=0))
 
 
 def shown(what: object) -> str:
-    """Return a text that people may want to read."""
+    """Return *what* as text, truncated to a readable length."""
     text = str(what)
     return text if len(text) < 600 else f"{text[:600]}..."

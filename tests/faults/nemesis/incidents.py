@@ -1,8 +1,8 @@
-"""What clients, operators and alerts see on the bad days of three nodes: `make bad-days`.
+"""Show what clients, operators and alerts see during incidents in a cluster: `make bad-days`.
 
-Each thing happens to the node that leads a table, while that is written and read through all nodes.
-Between nodes lies a network whose ports stay open: so one whose process has ended is missed only
-when it was silent for an election timeout. `bench.cluster.failover` measures it without that.
+Each fault hits the leader of a table that is written and read through all three nodes. The nodes
+connect through proxies whose ports stay open, so a dead node is detected only after an election
+timeout. `bench.cluster.failover` measures failover without proxies.
 """
 
 import argparse
@@ -42,20 +42,20 @@ HEAD = """\
 
 @contextmanager
 def two_killed(driver: Driver) -> Iterator[str]:
-    """Leave no majority."""
+    """Kill two of the three nodes, so that the quorum is lost."""
     with faults.killed(driver, LEADER, 1):
         yield "two of three nodes killed"
 
 
 def unreachable(driver: Driver) -> AbstractContextManager[str]:
-    """Block the calls to a node, as a firewall does. It can still call others."""
+    """Block a node's incoming connections, as a firewall does. Outgoing ones still work."""
     pairs = [pair for pair in driver.network.lines if pair[1] == LEADER]
-    return faults.blocked(driver, pairs, f"node {LEADER} can't be called by others")
+    return faults.blocked(driver, pairs, f"node {LEADER} is unreachable from its peers")
 
 
 @contextmanager
 def removed(driver: Driver) -> Iterator[str]:
-    """Take a node out of the cluster."""
+    """Remove a node from the cluster."""
     leaving = driver.nodes[LEADER]
     driver.change_members("Remove", RemoveMemberRequest(id=LEADER))
     yield f"node {LEADER} removed"
@@ -63,7 +63,7 @@ def removed(driver: Driver) -> Iterator[str]:
     del driver.nodes[LEADER]
 
 
-# What happens, and for how long: alerts take a second for a minute.
+# Each fault and its duration in seconds. For the alert rules, a second counts as a minute.
 DAYS: dict[Fault, float] = {
     faults.restarted: 5.0,
     faults.killed: 20.0,
@@ -82,7 +82,7 @@ DAYS: dict[Fault, float] = {
 
 
 def lead(node: Daemon) -> None:
-    """Have a node lead all tables."""
+    """Transfer the leadership of all tables to *node*."""
     with node.channel() as channel:
         call = unary(channel, "regatta.v1.Members", "Transfer", TransferResponse)
 
@@ -97,7 +97,7 @@ def lead(node: Daemon) -> None:
 
 
 def readiness(node: Daemon) -> str:
-    """Return what a node says that is not well; nothing, too, if it doesn't answer."""
+    """Return the /readyz text of an unready node, or "" if it is ready or does not respond."""
     try:
         urlopen(f"http://127.0.0.1:{node.rest_port}/readyz", timeout=1).close()
     except HTTPError as error:
@@ -108,7 +108,7 @@ def readiness(node: Daemon) -> str:
 
 
 def said(driver: Driver, lengths: dict[int, int]) -> Iterator[str]:
-    """Yield what nodes say is wrong, in /readyz and in what their logs have from *lengths* on."""
+    """Yield the problems that nodes report in /readyz, and in their logs after *lengths*."""
     for number, node in driver.all.items():
         if words := readiness(node):
             yield f"/readyz of node {number}: {words}"
@@ -142,9 +142,9 @@ def live(day: Fault, directory: Path) -> str:
 
 
 def main() -> None:
-    """Have all bad days, or some."""
+    """Run all incidents, or those selected by --only."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
-    parser.add_argument("--only", default="", help="a part of the name of a function here")
+    parser.add_argument("--only", default="", help="select faults by a part of their name")
     options = parser.parse_args()
     rows = []
     for day in DAYS:

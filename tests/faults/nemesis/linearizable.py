@@ -1,7 +1,7 @@
-"""Tells whether what clients saw of one key could have happened one step after the other.
+"""Checks whether the history of one key is linearizable.
 
-The search is that of Wing and Gong, with Lowe's memory of states that were tried before: the first
-call that may come next is taken, and taken back when a call can't be explained any more.
+This is the search of Wing and Gong, with Lowe's cache of visited states: it picks the first
+operation that may come next, and backtracks when an operation can no longer be placed.
 """
 
 import math
@@ -13,34 +13,34 @@ from itertools import pairwise
 
 
 class Kind(Enum):
-    """What a call does with a key."""
+    """The type of an operation on a key."""
 
     PUT = "put"
     DELETE = "delete"
     READ = "read"
-    SWAP = "swap"  # puts *value* where there is *expected*; one that fails is a read
+    SWAP = "swap"  # puts *value* if the key has *expected*; a failed swap is recorded as a read
 
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """A call about one key, and what came of it."""
+    """An operation on one key, and its result."""
 
     kind: Kind
     begin_s: float
-    end_s: float  # math.inf if nobody knows whether it took effect
-    value: bytes | None = None  # written, and by no other call; or read, None if there is no key
+    end_s: float  # math.inf if it is unknown whether the operation took effect
+    value: bytes | None = None  # the unique value written, or the value read (None: no key)
     expected: bytes | None = None
 
 
 class CheckerTimeoutError(Exception):
-    """There was no verdict in time, which is none in favour."""
+    """The checker timed out. This does not count as a pass."""
 
 
 IMPOSSIBLE = object()
 
 
 def step(operation: Operation, value: bytes | None) -> object:
-    """Return what a key has after *operation*, IMPOSSIBLE if that can't have come of it."""
+    """Return the key's value after *operation*, or IMPOSSIBLE if it contradicts *value*."""
     match operation.kind:
         case Kind.PUT:
             return operation.value
@@ -53,10 +53,10 @@ def step(operation: Operation, value: bytes | None) -> object:
 
 
 def settle(operations: Sequence[Operation]) -> list[Operation]:
-    """Return *operations* without those that nobody knows the end of, as far as others tell it.
+    """Resolve the puts and swaps whose outcome is unknown, using the other operations.
 
-    What a call has written was there before the first call that saw it had ended. A value that
-    nobody has seen explains nothing, and may as well never have been written.
+    A write took effect before the first operation that observed its value ended. A write that
+    nobody observed explains nothing, and is dropped.
     """
     seen_s: dict[bytes | None, float] = {}
     swaps = {one.value: one for one in operations if one.kind is Kind.SWAP}
@@ -66,7 +66,7 @@ def settle(operations: Sequence[Operation]) -> list[Operation]:
             seen_s[seen] = end_s
             if seen not in swaps:
                 break
-            seen = swaps[seen].expected  # which must have been there even before
+            seen = swaps[seen].expected  # this value must have been written even earlier
     settled = []
     for one in operations:
         if one.end_s == math.inf and one.kind in (Kind.PUT, Kind.SWAP):
@@ -78,9 +78,9 @@ def settle(operations: Sequence[Operation]) -> list[Operation]:
 
 
 def earlier_twins(operations: Sequence[Operation]) -> dict[int, int]:
-    """Return for each delete without a known end the one that began before it, as bits.
+    """Map each delete with an unknown outcome to the previous such delete, as a bit mask.
 
-    They are alike, so that it is enough to try them in this order.
+    These deletes are interchangeable, so it is enough to try them in this order.
     """
     unknown = [
         (one.begin_s, number)
@@ -92,13 +92,13 @@ def earlier_twins(operations: Sequence[Operation]) -> dict[int, int]:
 
 
 class Event:
-    """The begin or the end of an operation, in a list that it can be taken out of."""
+    """The start or the end of an operation, as a node of a doubly linked list."""
 
     __slots__ = ("after", "before", "end", "number")
 
     def __init__(self, number: int, end: "Event | None") -> None:
         self.number = number
-        self.end = end  # of a begin
+        self.end = end  # set only in a start event
         self.before: Event = self
         self.after: Event = self
 
@@ -110,7 +110,7 @@ class Event:
 
 
 def events_of(operations: Sequence[Operation]) -> Event:
-    """Return the head of a ring with the begin and the end of each operation, by time."""
+    """Return the head of a circular list of all start and end events, sorted by time."""
     timed = []
     for number, operation in enumerate(operations):
         end = Event(number, None)
@@ -126,7 +126,7 @@ def events_of(operations: Sequence[Operation]) -> Event:
 
 
 def is_linearizable(operations: Sequence[Operation], patience_s: float = math.inf) -> bool:
-    """Tell whether an order explains all outcomes; the key has no value at first.
+    """Return whether a sequential order explains all results. The key is initially absent.
 
     Raises CheckerTimeoutError after *patience_s* of CPU time.
     """
@@ -135,7 +135,7 @@ def is_linearizable(operations: Sequence[Operation], patience_s: float = math.in
     twins = earlier_twins(operations)
     head = events_of(operations)
     value: object = None
-    done = 0  # a bit for each operation that has its place
+    done = 0  # one bit for each operation that has been placed
     seen = {(done, value)}
     placed: list[tuple[Event, object]] = []
     event = head.after
@@ -153,7 +153,7 @@ def is_linearizable(operations: Sequence[Operation], patience_s: float = math.in
                 event = head.after
             else:
                 event = event.after
-        elif placed:  # something has ended that has no place yet
+        elif placed:  # an operation ended before it was placed: backtrack
             if len(seen) % 1024 == 0 and time.thread_time() > deadline_s:
                 raise CheckerTimeoutError(f"{len(operations)} operations, {len(seen)} states")
             event, value = placed.pop()

@@ -1,4 +1,4 @@
-"""A program that fights for a lock and to lead, and prints what it sees, a line of JSON for each.
+"""A program that contends for a lock and an election, and prints its events as JSON lines.
 
 python -m tests.faults.nemesis.lock_client NAME SEED CA ADDRESS...
 """
@@ -16,24 +16,24 @@ from regatta_client import Client, Key, Lock, Put, RegattaError, Table
 
 TABLE = "locks"
 LOCK, ELECTION = "lock", "election"
-TTL_S = 1.0, 3.0  # from and to
+TTL_S = 1.0, 3.0  # minimum and maximum
 HOLD_S = 0.1, 5.0
-WAITS_S = 0.0, 0.5, math.inf, math.inf  # so that waiters also leave their queue
+WAITS_S = 0.0, 0.5, math.inf, math.inf  # finite waits make waiters leave the queue
 WRITE_PAUSE_S = 0.05
 ERROR_PAUSE_S = 0.2
 
 
 class Fighter:
-    """Wants one name again and again. While it has it, it writes with its token."""
+    """Acquires one lock repeatedly, and writes with its fencing token while it holds it."""
 
     def __init__(self, name: str, table: Table, make: Callable[[float], Lock], seed: str) -> None:
-        """*make* returns what is fought for, with a time to live."""
+        """Contend for the lock or election that *make* returns for a given TTL."""
         self._name, self._table, self._make = name, table, make
         self._draw = random.Random(seed)
         self._count = 0
 
     def run(self) -> None:
-        """Fight until the process is killed."""
+        """Contend until the process is killed."""
         while True:
             ttl_s = self._draw.uniform(*TTL_S)
             lock = self._make(ttl_s)
@@ -53,21 +53,21 @@ class Fighter:
         while (now_s := time.monotonic()) < end_s:
             if not lock.is_held:
                 self._say("lost", lock.token)
-                self._write(lock.token)  # as a program that has not looked
+                self._write(lock.token)  # like a program that has not noticed the loss
                 return
             self._say("sure", lock.token, at_s=now_s)
             self._write(lock.token)
             lock.wait_until_lost(WRITE_PAUSE_S)
 
     def _write(self, token: int) -> None:
-        """Write if the lock still has the token."""
+        """Write only if *token* is still the lock's fencing token."""
         self._count += 1
         mine = Key(self._name).create_revision == token
         put = Put(f"{self._name} result", f"{token}")
         try:
             done = self._table.txn(when=mine, then=put)
         except RegattaError:
-            return  # it may take effect later
+            return  # the write may still take effect
         self._say("written" if done.succeeded else "refused", token, revision=done.revision)
 
     def _say(self, what: str, token: int, **more: object) -> None:
@@ -77,7 +77,7 @@ class Fighter:
 
 
 def main(name: str, seed: str, ca: str, *addresses: str) -> None:
-    """Fight for both names at once."""
+    """Contend for the lock and the election concurrently."""
     client = Client(addresses, ca=ca)
     table = client.table(TABLE)
     election = partial(client.election, ELECTION, table=TABLE)

@@ -1,4 +1,4 @@
-"""Programs that fight for a lock and to lead, with trouble of their own, and what must hold."""
+"""Runs lock and election clients, kills and pauses them, and checks the invariants."""
 
 import json
 import random
@@ -19,17 +19,17 @@ from tests.faults.nemesis.availability import Pulse
 from tests.faults.nemesis.lock_client import ELECTION, LOCK, TTL_S
 
 FIGHTERS = 3
-REST_S = 0.5, 4.0  # from one fighter's trouble to the next
+REST_S = 0.5, 4.0  # between two client faults
 STOP_S = 0.3, 5.0
-FREE_S_MAX = 10.0  # after a holder's last sign, besides what pauses of the cluster add
+FREE_S_MAX = 10.0  # from a holder's last event to the takeover, not counting cluster pauses
 
 
 class Sign(NamedTuple):
-    """What a fighter has said."""
+    """An event that a lock client printed."""
 
     at_s: float
     fighter: int
-    name: str  # what it fights for
+    name: str  # of the lock or the election
     what: str
     token: int
     revision: int = 0
@@ -38,10 +38,10 @@ class Sign(NamedTuple):
 
 
 class Contest:
-    """Has fighters fight, and gives them trouble of their own."""
+    """Runs the lock clients and injects faults into them."""
 
     def __init__(self, nodes: Mapping[int, Daemon], seed: int) -> None:
-        """*nodes* may come and go meanwhile. A fighter knows those of its start."""
+        """Use *nodes*, which may change. A client only knows the nodes at its own start."""
         self._nodes, self._draw = nodes, random.Random(seed)
         self._signs: list[Sign] = []
         self._processes: dict[int, subprocess.Popen[str]] = {}
@@ -49,7 +49,7 @@ class Contest:
 
     @contextmanager
     def fighting(self) -> Iterator[None]:
-        """Let them fight; in the end, see that each name can be had again."""
+        """Run the clients. On exit, check that the lock and the election get new holders."""
         stop = threading.Event()
         trouble = threading.Thread(target=self._trouble, args=(stop,))
         try:
@@ -97,11 +97,11 @@ class Contest:
         assert process.stdout is not None
         with process.stdout as lines:
             for line in lines:
-                if line.endswith("\n"):  # else it was killed meanwhile
+                if line.endswith("\n"):  # otherwise the client was killed mid-line
                     self._signs.append(Sign(fighter=fighter, **json.loads(line)))
 
     def _trouble(self, stop: threading.Event) -> None:
-        """Kill fighters and pause them, those above all that hold something."""
+        """Kill and pause clients, preferring the current holders."""
         while not stop.wait(self._draw.uniform(*REST_S)):
             held = self._held()[-2:]
             fighter = self._draw.choice([*range(FIGHTERS), *(sign.fighter for sign in held)])
@@ -117,11 +117,11 @@ class Contest:
 
     @property
     def outcomes(self) -> Counter[str]:
-        """How often fighters have said what."""
+        """The number of events of each type."""
         return Counter(f"{sign.name}: {sign.what} {sign.text}".strip() for sign in self._signs)
 
     def text(self) -> str:
-        """Return how long nobody had what is fought for."""
+        """Describe the longest time for which the lock and the election had no holder."""
         found = {
             name: max(
                 (held.at_s - last.at_s for last, held in gaps(self._signs_of(name))), default=0
@@ -129,7 +129,7 @@ class Contest:
             for name in sorted(NAMES)
         }
         return ", ".join(
-            f"nobody had the {name} for {gap_s:.1f} s" for name, gap_s in found.items()
+            f"the {name} had no holder for {gap_s:.1f} s" for name, gap_s in found.items()
         )
 
     def _signs_of(self, name: str) -> list[Sign]:
@@ -143,7 +143,7 @@ class Contest:
         return problems
 
     def delays(self, pulse: Pulse) -> list[str]:
-        """Return the slow takeovers; *pulse* knows when the table of locks accepted writes."""
+        """Return the slow takeovers. *pulse* knows when the lock table accepted writes."""
         return [gap for name in sorted(NAMES) for gap in judge_gaps(self._signs_of(name), pulse)]
 
 
@@ -151,20 +151,20 @@ NAMES = {LOCK, ELECTION}
 
 
 def judge_tokens(signs: list[Sign]) -> Iterator[str]:
-    """Yield who shared a token, or held something when another one had a higher token."""
+    """Yield an error for each shared token, and each holder that outlived a higher token."""
     newest = Sign(0.0, -1, "", "", 0)
     holders: dict[int, int] = {}
     for sign in signs:
         if sign.what == "held":
             if holders.setdefault(sign.token, sign.fighter) != sign.fighter:
-                yield f"{sign}, which is also that of fighter {holders[sign.token]}"
+                yield f"{sign}, with the same token as client {holders[sign.token]}"
             newest = max(newest, sign, key=lambda one: one.token)
         if sign.what == "sure" and sign.token < newest.token:
             yield f"{sign}, after {newest}"
 
 
 def judge_writes(signs: list[Sign]) -> Iterator[str]:
-    """Yield writes that came after a newer holder."""
+    """Yield an error for each write that succeeded after a newer holder took over."""
     tokens = {sign.token for sign in signs}
     for sign in signs:
         if sign.what == "written" and any(sign.token < one < sign.revision for one in tokens):
@@ -172,9 +172,9 @@ def judge_writes(signs: list[Sign]) -> Iterator[str]:
 
 
 def judge_losses(signs: list[Sign]) -> Iterator[str]:
-    """Yield who has lost something though it could write all the time, and so renew it.
+    """Yield an error for each holder that lost its lock although it could write, and so renew.
 
-    From one renewal to the end there are two thirds of the time to live, for two tries.
+    After a renewal is due, two thirds of the TTL remain, which is enough for two attempts.
     """
     held = {sign.token: sign for sign in signs if sign.what == "held"}
     for lost in signs:
@@ -193,16 +193,16 @@ def judge_losses(signs: list[Sign]) -> Iterator[str]:
 
 
 def judge_gaps(signs: list[Sign], pulse: Pulse) -> Iterator[str]:
-    """Yield for how long nobody could have something whose holder had failed."""
+    """Yield an error for each takeover from a failed holder that took too long."""
     for last, held in gaps(signs):
-        # Deadlines are moved by the time in which nobody could renew them.
+        # Expiry times are extended by the time during which no renewal was possible.
         pauses_s = 3 * sum(pulse.overlapping_pauses_s("write", last.at_s - TTL_S[1], held.at_s))
         if held.at_s - last.at_s > FREE_S_MAX + pauses_s:
             yield f"{held}, {held.at_s - last.at_s:.1f} s after {last}"
 
 
 def gaps(signs: list[Sign]) -> Iterator[tuple[Sign, Sign]]:
-    """Yield the last sign of each holder, with the first one of the next."""
+    """Yield the last event of each holder together with the first event of the next holder."""
     last = None
     for sign in signs:
         if sign.what == "held" and last is not None:

@@ -18,7 +18,7 @@ CLIENTS = 8
 
 
 def run_member_changes(directory: Path, call_s: float = TIMEOUT_S) -> Verdict:
-    """Change the members under load, and check the clients, whose deadline is *call_s*."""
+    """Change the members under load, and check the clients. *call_s* is their request timeout."""
     verdict = Verdict()
     with proxied_cluster(directory, 0) as driver:
         driver.start()
@@ -30,7 +30,7 @@ def run_member_changes(directory: Path, call_s: float = TIMEOUT_S) -> Verdict:
         begin_s = time.monotonic()
         with audience.watching(), under_load(one.run for one in (*crew, pulse)):
             change_all(driver)
-        verdict.note_pauses(pulse, {begin_s: "nodes came and went"})
+        verdict.note_pauses(pulse, {begin_s: "membership changes"})
         judge(crew, audience, verdict)
         driver.wait_for_equal_hashes()
     return verdict

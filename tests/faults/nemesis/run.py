@@ -20,8 +20,9 @@ from tests.faults.nemesis.lock_contention import Contest
 from tests.faults.nemesis.watchers import Audience
 
 KEYS = tuple(b"key %d" % number for number in range(6))
-PATIENCE_S = 60.0  # of the checker, for each key
+PATIENCE_S = 60.0  # time limit of the linearizability checker, per key
 PAUSE_S = 0.5  # shorter pauses are not reported
+DIVERGED = "differ as of log entry"  # logged by a node that finds diverged replicas
 # Faults that are listed twice are chosen twice as often.
 FAULTS: list[Fault] = [
     *(faults.killed, faults.killed, faults.all_killed, faults.restarted, faults.all_restarted),
@@ -33,18 +34,18 @@ FAULTS: list[Fault] = [
 
 @dataclass
 class Verdict:
-    """What came of a run."""
+    """The result of a run."""
 
-    faults: list[str] = field(default_factory=list)  # with the pause of writes that each made
+    faults: list[str] = field(default_factory=list)  # each with the write pause that it caused
     outcomes: Counter[str] = field(default_factory=Counter)
     problems: list[str] = field(default_factory=list)  # violations, whatever the machine's load
-    delays: list[str] = field(default_factory=list)  # latency bounds that were exceeded
-    longest_pause_s: float = 0.0  # in which no node took writes
-    contest: str = ""  # the longest pauses of locks
+    delays: list[str] = field(default_factory=list)  # latency limits that were exceeded
+    longest_pause_s: float = 0.0  # during which no node accepted writes
+    contest: str = ""  # the longest times without a lock holder
     logs: dict[int, str] = field(default_factory=dict)
 
     def text(self) -> str:
-        """Return all of it in a few lines."""
+        """Return a summary of a few lines."""
         counts = ", ".join(f"{name} {count}" for name, count in sorted(self.outcomes.items()))
         return (
             f"{'; '.join(self.faults)}\n{counts}\nlongest pause {self.longest_pause_s:.1f} s; "
@@ -53,7 +54,7 @@ class Verdict:
         )
 
     def note_pauses(self, pulse: Pulse, history: dict[float, str]) -> None:
-        """Say how long no node took writes in the time of each fault, which began when it says."""
+        """Record the longest write pause during each fault. *history* is keyed by start time."""
         for (begin_s, what), end_s in zip(history.items(), [*history, math.inf][1:], strict=True):
             pause_s = pulse.longest_pause_s("write", begin_s, end_s)
             self.longest_pause_s = max(self.longest_pause_s, pause_s)
@@ -105,7 +106,7 @@ def checked_cluster(directory: Path, seed: int, verdict: Verdict, *flags: str) -
             verdict.problems.append(str(error).partition("\n")[0])
         verdict.logs = {number: node.stderr for number, node in driver.all.items()}
     lines = "\n".join(verdict.logs.values()).splitlines()
-    verdict.problems += [line for line in lines if "is not the same on all nodes" in line]
+    verdict.problems += [line for line in lines if DIVERGED in line]
 
 
 def inject_faults(driver: Driver, seconds: float) -> None:
@@ -120,7 +121,7 @@ def inject_faults(driver: Driver, seconds: float) -> None:
 
 
 def judge(crew: list[Client], audience: Audience, verdict: Verdict) -> None:
-    """Hold what the clients saw to what may be."""
+    """Check the histories of the clients and watchers, and add the results to *verdict*."""
     for user in (*crew, *audience.watchers):
         verdict.outcomes += user.outcomes
     for client in crew:
@@ -133,7 +134,7 @@ def judge(crew: list[Client], audience: Audience, verdict: Verdict) -> None:
 
 
 def judge_contest(contest: Contest, pulse: Pulse, verdict: Verdict) -> None:
-    """Add how the fight for locks went."""
+    """Add the results of the lock contention to *verdict*."""
     verdict.outcomes += contest.outcomes
     verdict.contest = contest.text()
     verdict.problems += contest.judge()

@@ -1,4 +1,4 @@
-"""Finds what is wrong with what watchers are told, and nothing in what is right."""
+"""The watch checker detects incorrect responses and accepts correct ones."""
 
 import random
 from collections.abc import Callable, Iterator
@@ -13,7 +13,7 @@ from tests.faults.nemesis.watchers import followers
 from tests.faults.nemesis.written import Change, Log, Pair, Told, Write, Written, revision_of
 
 LAST = 300
-BREAKS = 0, 100, 200, LAST  # where connections end
+BREAKS = 0, 100, 200, LAST  # revisions at which connections break
 INCARNATION = bytes(16)
 
 Responses = list[pb.WatchResponse]
@@ -21,7 +21,7 @@ Plant = Callable[[Responses], None]
 
 
 def write_table() -> tuple[Written, Log]:
-    """Return what the writers of a table know, and its whole log."""
+    """Return the writes as the writers know them, and the complete log of the table."""
     draw, known, all_of_it = random.Random(1), Written(), Written()
     for revision in range(2, LAST + 1):
         value = b"%d" % revision
@@ -54,7 +54,7 @@ def pair_of(key: bytes, pair: Pair) -> KeyValue:
 
 
 def watch(log: Log, follower: Follower, last: int) -> Iterator[pb.WatchResponse]:
-    """Answer the next watch of a follower as a node does that has the revisions up to *last*."""
+    """Yield the responses to the next watch, like a node that has revisions up to *last*."""
     request, selection = follower.next_request(last - 20), follower.selection
     since = request.since_revision
     if request.state and not since:
@@ -78,17 +78,17 @@ def watch(log: Log, follower: Follower, last: int) -> Iterator[pb.WatchResponse]
 
 
 def follow(log: Log, follower: Follower, plant: Plant | None = None) -> None:
-    """Have a follower watch through several connections; *plant* makes the third one wrong."""
+    """Run a watch over several connections. *plant* injects a fault into the third."""
     for number, last in enumerate(BREAKS[1:]):
         responses = list(watch(log, follower, last))
         if plant is not None and number == 2:
             plant(responses)
-        # Some is lost on its way when the connection breaks, maybe the rest of a revision.
+        # A broken connection loses its last responses, possibly in the middle of a revision.
         for response in responses[: None if last == LAST else max(1, len(responses) - 3)]:
             follower.take(response)
 
 
-def test_nothing_is_wrong_with_what_was_written() -> None:
+def test_correct_responses_pass() -> None:
     known, log = write_table()
     crew = followers()
     for follower in crew:
@@ -111,7 +111,7 @@ def begin_late(responses: Responses) -> None:
 
 
 def begin_early(responses: Responses) -> None:
-    """Send what the client has from another node."""
+    """Resend revisions that the client already received from another node."""
     responses[0].revision -= 5
 
 
@@ -127,7 +127,7 @@ def send_later(responses: Responses) -> None:
 
 
 def overtake(responses: Responses) -> None:
-    """Tell the progress before the changes up to there."""
+    """Report progress before sending the changes up to that revision."""
     one = with_changes(responses)[4]
     responses.insert(responses.index(one), pb.WatchResponse(revision=one.revision, lag_ms=0))
 
@@ -156,7 +156,7 @@ def lose_incarnation(responses: Responses) -> None:
     ],
 )
 @pytest.mark.parametrize("number", [0, 1, 3, 5, 6])
-def test_a_planted_fault_is_found(number: int, plant: Plant) -> None:
+def test_injected_fault_is_detected(number: int, plant: Plant) -> None:
     known, log = write_table()
     good, bad = followers()[0], followers()[number]
     follow(log, good)
@@ -166,7 +166,7 @@ def test_a_planted_fault_is_found(number: int, plant: Plant) -> None:
     assert all(fault.startswith(f"{bad.name}: ") for fault in faults)
 
 
-def test_newest_only_has_the_last_change_of_each_key() -> None:
+def test_newest_only_watch_must_deliver_last_change_of_each_key() -> None:
     known, log = write_table()
     crew = followers()
 
@@ -178,7 +178,7 @@ def test_newest_only_has_the_last_change_of_each_key() -> None:
     assert [fault.partition(":")[0] for fault in judge(Log([known]), crew)] == [crew[2].name]
 
 
-def test_pairs_that_a_state_lacks_are_found() -> None:
+def test_key_missing_from_initial_state_is_detected() -> None:
     known, log = write_table()
     follower = Follower("one", followers()[1].selection, state=True)
     for response in watch(log, follower, LAST):
@@ -188,7 +188,7 @@ def test_pairs_that_a_state_lacks_are_found() -> None:
     assert judge(Log([known]), [followers()[0], follower])
 
 
-def test_what_comes_after_a_gap_is_still_judged() -> None:
+def test_changes_after_gap_are_still_checked() -> None:
     known, log = write_table()
     everything, one = followers()[0], followers()[3]
     follow(log, everything)
@@ -201,7 +201,7 @@ def test_what_comes_after_a_gap_is_still_judged() -> None:
     assert judge(Log([known]), [everything, one]) == []
 
 
-def test_a_write_that_happens_twice_is_found() -> None:
+def test_duplicated_write_is_detected() -> None:
     known, log = write_table()
     again = next(write for write in log.writes.values() if write[0].value)
     log.writes[LAST] = again
@@ -210,7 +210,7 @@ def test_a_write_that_happens_twice_is_found() -> None:
     assert judge(Log([known]), crew[:1])
 
 
-def test_two_writes_with_one_revision_are_found() -> None:
+def test_two_writes_with_same_revision_are_detected() -> None:
     one, other = Written(), Written()
     one.note(7, Change(b"key", b"1"))
     other.note(7, Change(b"key", b"2"))

@@ -1,4 +1,4 @@
-"""Who leads while the network lets messages through in one direction only."""
+"""Leader election under an asymmetric network partition."""
 
 import time
 from pathlib import Path
@@ -12,7 +12,7 @@ from tests.integration.daemon.node_calls import put
 
 @pytest.mark.parametrize("direction", ["deaf", "mute"])
 @pytest.mark.long
-def test_others_lead_when_the_leader_is(tmp_path: Path, direction: str) -> None:
+def test_leader_is_replaced_after_one_way_partition(tmp_path: Path, direction: str) -> None:
     with proxied_cluster(tmp_path, 0) as driver:
         driver.start()
         leader = put(driver.nodes[1], b"before").raft_leader_id

@@ -1,4 +1,4 @@
-"""The checker finds what is wrong with a history, and nothing in those that are right."""
+"""The checker rejects histories that are not linearizable, and accepts those that are."""
 
 import math
 import random
@@ -22,10 +22,10 @@ def swap(old: bytes, new: bytes, begin_s: float, end_s: float) -> Operation:
 
 
 GOOD = {
-    "one after the other": [put(b"a", 0, 1), read(b"a", 2, 3), put(b"b", 4, 5), read(b"b", 6, 7)],
+    "sequential": [put(b"a", 0, 1), read(b"a", 2, 3), put(b"b", 4, 5), read(b"b", 6, 7)],
     "a read sees a write that has not ended": [put(b"a", 0, 9), read(b"a", 1, 2)],
-    "a read beside a write sees what was before": [put(b"a", 0, 9), read(None, 1, 2)],
-    "two writes side by side, in either order": [
+    "a read during a write sees the old state": [put(b"a", 0, 9), read(None, 1, 2)],
+    "two concurrent writes, in either order": [
         *(put(b"a", 0, 9), put(b"b", 0, 9)),
         *(read(b"b", 10, 11), read(b"b", 12, 13)),
     ],
@@ -36,7 +36,7 @@ GOOD = {
     "an unknown write never takes effect": [put(b"a", 0, math.inf), read(None, 100, 101)],
     "a swap": [put(b"a", 0, 1), swap(b"a", b"b", 2, 3), read(b"b", 4, 5)],
     "an unknown swap": [put(b"a", 0, 1), swap(b"a", b"b", 2, math.inf), read(b"b", 4, 5)],
-    "deletes that nobody knows of": [
+    "deletes with unknown outcomes": [
         *(Operation(Kind.DELETE, 0, math.inf) for _ in range(50)),
         *(put(b"%d" % n, 4 * n, 4 * n + 1) for n in range(50)),
         *(read(None, 4 * n + 2, 4 * n + 3) for n in range(50)),
@@ -45,7 +45,7 @@ GOOD = {
 }
 BAD = {
     "a lost write": [put(b"a", 0, 1), read(None, 2, 3)],
-    "a read of what was replaced": [put(b"a", 0, 1), put(b"b", 2, 3), read(b"a", 4, 5)],
+    "a stale read": [put(b"a", 0, 1), put(b"b", 2, 3), read(b"a", 4, 5)],
     "reads go back in time": [
         *(put(b"a", 0, 1), put(b"b", 2, 9)),
         *(read(b"b", 3, 4), read(b"a", 5, 6)),
@@ -55,7 +55,7 @@ BAD = {
         put(b"a", 0, 1),
         *(swap(b"a", b"b", 2, 9), swap(b"a", b"c", 2, 9)),
     ],
-    "a swap from a value that was gone": [
+    "a swap from an overwritten value": [
         *(put(b"a", 0, 1), put(b"b", 2, 3), swap(b"a", b"c", 4, 5)),
     ],
     "one delete too few": [
@@ -74,22 +74,22 @@ BAD = {
 
 
 @pytest.mark.parametrize("name", GOOD)
-def test_a_history_that_can_be_explained_passes(name: str) -> None:
+def test_linearizable_history_passes(name: str) -> None:
     assert is_linearizable(GOOD[name])
 
 
 @pytest.mark.parametrize("name", BAD)
-def test_a_history_that_cannot_is_found(name: str) -> None:
+def test_non_linearizable_history_fails(name: str) -> None:
     assert not is_linearizable(BAD[name])
 
 
 def true_history(seed: int, count: int) -> list[Operation]:
-    """Return what clients see of a key that does take effect one step after the other."""
+    """Return a random linearizable history."""
     draw = random.Random(seed)
     value: bytes | None = None
     history = []
     for number in range(count):
-        # Each takes effect at its number, and lasts for a while before and after.
+        # Each operation takes effect at time *number*, and its interval extends to both sides.
         begin_s, end_s = number - draw.uniform(0, 8), number + draw.uniform(0, 8)
         new = b"%d" % number
         kind = draw.choice([Kind.PUT, Kind.READ, Kind.READ, Kind.DELETE, Kind.SWAP])
@@ -115,12 +115,12 @@ def test_long_histories_pass_until_one_read_is_changed(seed: int) -> None:
     assert is_linearizable(history, patience_s=30)
     ended = [one for one in history if one.kind is Kind.PUT and one.end_s < 100]
     late = next(n for n, one in enumerate(history) if one.kind is Kind.READ and one.begin_s > 180)
-    # What was written long ago was replaced since, for each value is written once.
+    # Values are unique, so a value written long ago has been overwritten since.
     history[late] = read(ended[0].value, history[late].begin_s, history[late].end_s)
     assert not is_linearizable(history, patience_s=30)
 
 
-def test_no_verdict_in_time_is_an_error() -> None:
+def test_checker_timeout_raises_error() -> None:
     everything_at_once = [put(b"%d" % n, 0, 100) for n in range(30)]
     impossible = [*everything_at_once, read(b"x", 50, 60)]
     with pytest.raises(CheckerTimeoutError):

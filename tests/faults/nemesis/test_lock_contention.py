@@ -1,4 +1,4 @@
-"""The judges of the fight for locks must notice what must not be."""
+"""The lock checkers detect violations of mutual exclusion, fencing and renewal."""
 
 import pytest
 
@@ -27,7 +27,7 @@ GOOD = [
 ]
 
 
-def test_a_fight_as_it_should_be_has_no_problems() -> None:
+def test_correct_history_passes() -> None:
     assert not [*judge_tokens(GOOD), *judge_writes(GOOD), *judge_losses(GOOD)]
     assert [(last.at_s, held.at_s) for last, held in gaps(GOOD)] == [(1.1, 3.0)]
 
@@ -35,19 +35,19 @@ def test_a_fight_as_it_should_be_has_no_problems() -> None:
 @pytest.mark.parametrize(
     "more",
     [
-        sign(3.5, 3, "held", 8),  # the same token for another one
-        sign(3.5, 1, "sure", 5),  # two at once
+        sign(3.5, 3, "held", 8),  # two clients with the same token
+        sign(3.5, 1, "sure", 5),  # two holders at once
     ],
 )
-def test_tokens_belong_to_one_holder_at_a_time(more: Sign) -> None:
+def test_second_holder_is_detected(more: Sign) -> None:
     assert len(list(judge_tokens([*GOOD, more]))) == 1
 
 
-def test_no_write_of_an_old_holder_may_follow_a_newer_one() -> None:
+def test_write_by_old_holder_after_takeover_is_detected() -> None:
     assert len(list(judge_writes([*GOOD, sign(3.5, 1, "written", 5, 11)]))) == 1
 
 
-def test_who_can_write_can_renew() -> None:
+def test_lock_lost_while_writes_succeed_is_detected() -> None:
     writes = [sign(3.1 + number / 10, 2, "written", 8, 10 + number) for number in range(20)]
     lost = sign(5.1, 2, "lost", 8)
     assert len(list(judge_losses([*GOOD, *writes, lost]))) == 1

@@ -25,7 +25,7 @@ def reset(node: Daemon) -> None:
 
 
 def known(follower: Follower) -> dict[bytes, Pair]:
-    """Return the table as a follower has it."""
+    """Return the table as a watcher has reconstructed it."""
     span = follower.spans[-1]
     table = dict(span.state or {})
     for told in span.changes:
@@ -34,7 +34,7 @@ def known(follower: Follower) -> dict[bytes, Pair]:
 
 
 @pytest.mark.long
-def test_watchers_have_the_table_whatever_takes_its_place(tmp_path: Path) -> None:
+def test_watchers_track_table_across_resets_and_restores(tmp_path: Path) -> None:
     with cluster(tmp_path, 3) as nodes:
         named = dict(enumerate(nodes, 1))
         bundler = Bundler(named, 0)

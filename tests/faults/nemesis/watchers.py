@@ -1,4 +1,4 @@
-"""Watchers that go from node to node, and a writer whose revisions have several changes."""
+"""Watchers that move between nodes, and a writer that makes several changes per revision."""
 
 import random
 import threading
@@ -27,21 +27,21 @@ from tests.faults.nemesis.written import (
     Written,
 )
 
-WATCH_S = 3.0  # at one node, at most
-READ_S = 30.0  # the whole table
+WATCH_S = 3.0  # the longest time on one node
+READ_S = 30.0  # timeout for reading the whole table
 PAUSE_S = 0.1  # after an error, and between transactions
 KEYS = Selection(b"key ", b"key!")
 GAPS_MAX = 50
-LARGE_BYTES = 400_000  # of a value; three of them don't fit into one response
-OVER = grpc.StatusCode.CANCELLED, grpc.StatusCode.DEADLINE_EXCEEDED  # by the watcher itself
+LARGE_BYTES = 400_000  # three values of this size do not fit into one response
+OVER = grpc.StatusCode.CANCELLED, grpc.StatusCode.DEADLINE_EXCEEDED  # ended by the watcher
 
 
 def followers() -> list[Follower]:
-    """Return one of each kind. The first is told everything from the begin of the table on."""
+    """Return one watch of each kind. The first receives all changes since the first revision."""
     return [
         Follower("everything", EVERYTHING, since_revision=1),
         Follower("everything, with its state", EVERYTHING, state=True),
-        Follower("what is newest", EVERYTHING, newest_only=True, since_revision=1),
+        Follower("newest only", EVERYTHING, newest_only=True, since_revision=1),
         Follower("a prefix", KEYS),
         Follower("a prefix, newest and with its state", KEYS, state=True, newest_only=True),
         Follower("a key", Selection(b"key 1", b"")),
@@ -50,23 +50,23 @@ def followers() -> list[Follower]:
 
 
 class Watcher:
-    """Has one follower told of the changes, by one node after the other."""
+    """Runs one watch, moving it from one random node to the next."""
 
     def __init__(
         self, follower: Follower, nodes: Mapping[int, Daemon], newest: Callable[[], int]
     ) -> None:
-        """*newest* returns the last revision that a writer was told."""
+        """Watch on *nodes*. *newest* returns the last revision acknowledged to a writer."""
         self.follower, self.outcomes = follower, Counter[str]()
         self._nodes, self._newest = nodes, newest
         self._draw = random.Random(follower.name)
-        self._gap_count = 0  # nodes asked one after the other that don't know what follows
+        self._gap_count = 0  # consecutive attempts on nodes that lacked the required history
 
     def run(self, stop: threading.Event) -> None:
-        """Watch until *stop*."""
+        """Watch until *stop* is set."""
         while not stop.is_set():
             node = self._nodes.get(self._draw.choice(list(self._nodes)))
             if node is None:
-                continue  # it has just gone
+                continue  # the node was just removed
             with node.channel() as channel:
                 error = self._watch(channel, stop)
             self._note(error)
@@ -74,7 +74,7 @@ class Watcher:
                 stop.wait(PAUSE_S)
 
     def _watch(self, channel: grpc.Channel, stop: threading.Event) -> grpc.RpcError:
-        """Watch for a while; return how it ended."""
+        """Watch for a random time; return the error that ended the stream."""
         watch = channel.unary_stream(
             "/regatta.v1.Watch/Watch",
             request_serializer=pb.WatchRequest.SerializeToString,
@@ -84,7 +84,7 @@ class Watcher:
         request.table = TABLE
         request.linearizable |= self._draw.random() < 0.5
         watch_s = self._draw.uniform(0.1, WATCH_S)
-        # Nodes serve calls with a deadline in another way than those without one.
+        # Nodes serve streams with and without a deadline on different code paths.
         call = watch(request, timeout=self._draw.choice((watch_s, None)))
         threading.Thread(target=lambda: (stop.wait(watch_s), call.cancel()), daemon=True).start()
         try:
@@ -92,7 +92,7 @@ class Watcher:
                 self.follower.take(response)
         except grpc.RpcError as error:
             return error
-        raise AssertionError("a watch has ended without an error")
+        raise AssertionError("a watch ended without an error")
 
     def _note(self, error: grpc.RpcError) -> None:
         code, text = error.code(), error.details() or ""
@@ -100,14 +100,14 @@ class Watcher:
             return  # there is no table yet
         self.outcomes[f"watch: {'OK' if code in OVER else code.name}"] += 1
         self._gap_count = self._gap_count + 1 if code is grpc.StatusCode.OUT_OF_RANGE else 0
-        if self._gap_count > GAPS_MAX:  # those that knew it have lost their disks, or filled them
+        if self._gap_count > GAPS_MAX:  # the nodes with that history lost or filled their disks
             self.follower.skip()
         is_expected = (
             code in OVER
             or code is grpc.StatusCode.UNAVAILABLE
-            # Nodes that were given a copy of the table don't know what was before.
+            # A node that received a snapshot of the table lacks the earlier history.
             or (code is grpc.StatusCode.OUT_OF_RANGE and "no longer known" in text)
-            or "Input/output error" in text  # of a broken disk
+            or "Input/output error" in text  # from a broken disk
         )
         if not is_expected:
             self.follower.faults.append(f"{code.name}: {text}")
@@ -117,12 +117,12 @@ class Bundler:
     """Writes transactions, each of which makes one revision with several changes."""
 
     def __init__(self, nodes: Mapping[int, Daemon], seed: int) -> None:
-        """*nodes* may come and go meanwhile, each with a number of its own."""
+        """Write through *nodes*, by id. The mapping may change during the run."""
         self.written = Written()
         self._nodes, self._draw, self._count = nodes, random.Random(seed), 0
 
     def run(self, stop: threading.Event) -> None:
-        """Write until *stop*."""
+        """Write until *stop* is set."""
         while not stop.wait(PAUSE_S):
             node = self._nodes.get(self._draw.choice(list(self._nodes)))
             if node is not None:
@@ -141,7 +141,7 @@ class Bundler:
             self.written.note(answer.header.revision, *write)
 
     def _next_write(self) -> tuple[Change, ...]:
-        """Return a delete of some keys, and pairs of others before and after it."""
+        """Return two puts, a range delete that covers the second, and another put."""
         self._count += 1
         first = self._draw.randrange(8)
         keys = [b"many %02d" % (first + number) for number in range(5)]
@@ -153,7 +153,7 @@ class Bundler:
 
 
 def operation(change: Change) -> RequestOp:
-    """Return a change as a transaction has it."""
+    """Return the transaction operation that makes *change*."""
     if change.value is None:
         delete = RequestOp.DeleteRange(key=change.key, range_end=change.range_end)
         return RequestOp(request_delete_range=delete)
@@ -161,10 +161,10 @@ def operation(change: Change) -> RequestOp:
 
 
 class Audience:
-    """Watchers of every kind, which are to be told exactly what was written."""
+    """Watchers of every kind, which must receive exactly what was written."""
 
     def __init__(self, nodes: Mapping[int, Daemon], seed: int, writers: Iterable[Written]) -> None:
-        """*writers* know what they write to the same table on *nodes*."""
+        """Watch on *nodes*. *writers* record the other writes to the same table."""
         self._nodes = nodes
         self._bundler = Bundler(nodes, seed)
         self._written = [*writers, self._bundler.written]
@@ -176,7 +176,7 @@ class Audience:
 
     @contextmanager
     def watching(self) -> Iterator[None]:
-        """Watch; in the end, see that all are told everything."""
+        """Run the watchers. On exit, wait until all have received every change."""
         with under_load(watcher.run for watcher in self.watchers):
             with under_load([self._bundler.run]):
                 yield
@@ -188,12 +188,12 @@ class Audience:
             )
 
     def judge(self) -> list[str]:
-        """Return what is wrong with what the watchers were told."""
+        """Return the errors in what the watchers received."""
         return judge(Log(self._written), self._followers)
 
 
 def read_all(nodes: Mapping[int, Daemon], written: Written) -> Follower:
-    """Write once more and read the table; return what a client then knows."""
+    """Write one more key and read the whole table; return the result as a watch state."""
     follower = Follower("a reader", EVERYTHING)
 
     def has_read() -> bool:
@@ -207,12 +207,12 @@ def read_all(nodes: Mapping[int, Daemon], written: Written) -> Follower:
                 written.in_doubt.append((last,))
         return bool(follower.spans)
 
-    wait_until(has_read, "answer to a read of the whole table")
+    wait_until(has_read, "a read of the whole table")
     return follower
 
 
 def read(stub: KV) -> Span:
-    """Read the whole table, in which the newest change is a pair."""
+    """Read the whole table. Its newest change must be a put."""
     request = pb.RangeRequest(table=TABLE, key=ZERO, range_end=ZERO, linearizable=True)
     pairs = [pair for page in stub.iterate_range(request, timeout=READ_S) for pair in page.kvs]
     state = {one.key: Pair(one.value, one.create_revision, one.mod_revision) for one in pairs}

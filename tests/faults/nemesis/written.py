@@ -1,4 +1,4 @@
-"""The log of a table, as far as its writers know it, and with what watchers saw of it."""
+"""The write log of a table, reconstructed from what its writers and watchers observed."""
 
 from bisect import bisect_right
 from collections.abc import Iterable
@@ -8,27 +8,27 @@ from typing import NamedTuple
 
 
 class Change(NamedTuple):
-    """A pair that was written, or keys that were deleted."""
+    """A put of one key, or a delete of a key or a range."""
 
     key: bytes
     value: bytes | None = None  # None: deleted
-    range_end: bytes = b""  # with it, all keys from *key* up to it were deleted
+    range_end: bytes = b""  # if set, all keys in [key, range_end) were deleted
 
 
-Write = tuple[Change, ...]  # all that one revision changes
+Write = tuple[Change, ...]  # all changes of one revision
 ZERO = b"\0"  # as range_end: no end
-# What an error says if the write has not happened and never will.
+# An error contains this text if the write has not taken effect and never will.
 NOTHING_HAPPENED = "nothing was written"
 
 
 class Selection(NamedTuple):
-    """Keys, as in a RangeRequest."""
+    """A key or a key range, as in a RangeRequest."""
 
     key: bytes = ZERO
     range_end: bytes = ZERO
 
     def has(self, key: bytes) -> bool:
-        """Tell whether a key is selected."""
+        """Return whether a key is selected."""
         if not self.range_end:
             return key == self.key
         return self.key <= key and (self.range_end == ZERO or key < self.range_end)
@@ -39,15 +39,15 @@ EVERYTHING = Selection()
 
 @dataclass
 class Written:
-    """The writes of one client, as it knows them. No value is written twice."""
+    """The writes of one client, as far as it knows their outcome. All values are unique."""
 
     by_revision: dict[int, Write] = field(default_factory=dict)
-    in_doubt: list[Write] = field(default_factory=list)  # nobody knows whether they took effect
-    newest: int = 0  # revision that was acknowledged
+    in_doubt: list[Write] = field(default_factory=list)  # may or may not have taken effect
+    newest: int = 0  # the highest acknowledged revision
     faults: list[str] = field(default_factory=list)
 
     def note(self, revision: int, *write: Change) -> None:
-        """Note what was acknowledged, or read, with its revision."""
+        """Record a write that was acknowledged or read, with its revision."""
         if revision and self.by_revision.setdefault(revision, write) != write:
             both = f"{self.by_revision[revision]} and {write}"
             self.faults.append(f"two writes have revision {revision}: {both}")
@@ -55,7 +55,7 @@ class Written:
 
 
 class Pair(NamedTuple):
-    """What a key has."""
+    """The value and revisions of a key."""
 
     value: bytes
     create_revision: int
@@ -63,18 +63,18 @@ class Pair(NamedTuple):
 
 
 class Told(NamedTuple):
-    """A change as watchers are told it: never of keys that were not there."""
+    """A change as watchers receive it. Deletes of absent keys are not reported."""
 
     revision: int
     change: Change
-    create_revision: int = 0  # of a pair
+    create_revision: int = 0  # only for a put
 
 
 class Log:
-    """The writes of a table by their revisions: those that writers know, and those found since."""
+    """The writes of a table by revision: acknowledged ones, and resolved writes in doubt."""
 
     def __init__(self, clients: Iterable[Written]) -> None:
-        """Begin with what the writers know."""
+        """Merge the writes that the clients recorded."""
         known = Written()
         self.faults: list[str] = []
         for client in clients:
@@ -84,14 +84,14 @@ class Log:
             self.faults += client.faults
         self.faults += known.faults
         self.writes = known.by_revision
-        # What was seen since is in doubt no more. Deletes look alike, and any may have been it.
+        # A write that was read is no longer in doubt. Deletes stay, as they are indistinguishable.
         seen = {write for write in self.writes.values() if has_value(write)}
         self._in_doubt = [write for write in known.in_doubt if write not in seen]
 
     def find(self, revision: int, told: Write) -> None:
-        """Take a write in doubt for done if it explains what a watcher was told.
+        """Resolve a write in doubt if it matches the changes that a watcher received.
 
-        All of them must be found before the log is read.
+        All writes must be resolved before the log is read.
         """
         if revision in self.writes:
             return
@@ -113,13 +113,13 @@ class Log:
         ]
 
     def changes(self, selection: Selection, after: int = 0, last: int | None = None) -> list[Told]:
-        """Return the selected changes after one revision up to another, in their order."""
+        """Return the selected changes with revisions in (after, last], in order."""
         begin = bisect_right(self._changes, after, key=revision_of)
         end = None if last is None else bisect_right(self._changes, last, key=revision_of)
         return [told for told in self._changes[begin:end] if selection.has(told.change.key)]
 
     def state(self, selection: Selection, revision: int) -> dict[bytes, Pair]:
-        """Return the selected pairs as of a revision."""
+        """Return the selected keys and their values as of a revision."""
         table: dict[bytes, Pair] = {}
         for told in self.changes(selection, last=revision):
             apply(table, told.change, told.revision)
@@ -142,12 +142,12 @@ def revision_of(told: Told) -> int:
 
 
 def has_value(write: Write) -> bool:
-    """Tell whether a write can't be taken for another one."""
+    """Return whether a write contains a put, whose unique value identifies it."""
     return any(change.value is not None for change in write)
 
 
 def apply(table: dict[bytes, Pair], change: Change, revision: int) -> list[Told]:
-    """Change a table; return what watchers are told."""
+    """Apply a change to a table; return the changes that watchers receive."""
     if change.value is not None:
         old = table.get(change.key)
         created = revision if old is None else old.create_revision

@@ -1,10 +1,10 @@
-"""All attacks at once on one daemon with little memory, beside a client that behaves.
+"""Run all attacks at once against a memory-limited daemon, alongside a well-behaved client.
 
     python -m tests.faults.siege 600
 
-The daemon must live, the client's reads must stay quick, nothing acknowledged may be lost, and the
-memory must come back. `python -m tests.faults.siege 60 --only=NAME` is one kind of attack alone, and
-`--each` one after the other, with a table of what the client felt.
+The daemon must survive, the client's reads must stay fast, no acknowledged write may be lost, and
+the memory must be released afterwards. `--only=NAME` runs a single attack. `--each` runs the
+attacks one at a time, and prints the client's latencies for each.
 """
 
 import argparse
@@ -30,15 +30,15 @@ from tests.faults.soak import gauges
 
 MEMORY_BYTES = 1024 * MIB
 READ_P99_MS_MAX = 50.0
-GROWTH_MIB_MAX = 200  # of the daemon's own memory, a while after the attacks
+GROWTH_MIB_MAX = 200  # of the daemon's anonymous memory, REST_S after the attacks
 CGROUP = Path("/sys/fs/cgroup/memory")
-RATES = {"read": 200, "write": 50}  # calls a second
-REST_S = 15.0  # for the memory to come back
+RATES = {"read": 200, "write": 50}  # requests per second
+REST_S = 15.0  # time for the daemon to release its memory
 
 
 @dataclass
 class Outcome:
-    """What the client felt, and what the daemon's own memory was, in MiB."""
+    """The clients' reports, and the daemon's anonymous memory in MiB."""
 
     reads: Report
     writes: Report
@@ -47,7 +47,7 @@ class Outcome:
 
 
 class Cage:
-    """A limit on a daemon's memory: a cgroup where one can be made, else on its data segment."""
+    """A memory limit for a daemon: a cgroup if possible, otherwise a data segment limit."""
 
     def __init__(self) -> None:
         self.group: Path | None = CGROUP / f"regatta-siege-{os.getpid()}"
@@ -59,24 +59,24 @@ class Cage:
 
     @property
     def prefix(self) -> Sequence[str]:
-        """What goes before the daemon's command."""
+        """The command prefix that applies the limit."""
         if self.group is None:
             return ("prlimit", f"--data={MEMORY_BYTES}")
         return ("sh", "-c", f'echo $$ >{self.group}/cgroup.procs; exec "$@"', "sh")
 
     def remove(self) -> None:
-        """Take the cgroup away, once the daemon is gone."""
+        """Remove the cgroup. The daemon must have exited."""
         if self.group is not None:
             self.group.rmdir()
 
 
 def own_mib(daemon: Daemon) -> float:
-    """Return the daemon's memory but for mapped files."""
+    """Return the daemon's resident memory, excluding mapped files."""
     return gauges.status(daemon.process_id)["RssAnon"] / gauges.KIB_PER_MIB
 
 
 def fill(daemon: Daemon) -> None:
-    """Write what attackers and the client read."""
+    """Write the keys that the attackers and the client read."""
     with daemon.channel() as channel:
         calls = KV(channel)
         for table, key, value in (
@@ -96,7 +96,7 @@ def fill(daemon: Daemon) -> None:
 
 @contextmanager
 def clients(address: Sequence[str], reports: list[Report]) -> Iterator[None]:
-    """Have the well-behaved clients run; their reports are added at the end."""
+    """Run the well-behaved clients, and append their reports to *reports* on exit."""
     command = [sys.executable, "-m", "tests.faults.siege.client"]
     running = [
         subprocess.Popen(
@@ -115,7 +115,7 @@ def clients(address: Sequence[str], reports: list[Report]) -> Iterator[None]:
 
 
 def besiege(daemon: Daemon, names: Sequence[str], seconds: float) -> Outcome:
-    """Run these attacks at once beside the client. Raises SystemExit if the daemon dies."""
+    """Run these attacks at once alongside the clients. Raises SystemExit if the daemon dies."""
     before = most = own_mib(daemon)
     reports: list[Report] = []
     address = [str(daemon.port), str(daemon.certificate.certificate_path)]
@@ -128,7 +128,7 @@ def besiege(daemon: Daemon, names: Sequence[str], seconds: float) -> Outcome:
             if not alive(daemon):
                 for process in running:
                     process.kill()
-                raise SystemExit(f"the daemon has died:\n{daemon.stderr[-2000:]}")
+                raise SystemExit(f"the daemon died:\n{daemon.stderr[-2000:]}")
             most = max(most, own_mib(daemon))
     if failed := [name for name, one in zip(names, running, strict=True) if one.returncode]:
         raise SystemExit(f"these attacks failed to run: {', '.join(failed)}")
@@ -137,13 +137,13 @@ def besiege(daemon: Daemon, names: Sequence[str], seconds: float) -> Outcome:
 
 def alive(daemon: Daemon) -> bool:
     try:
-        return "RssAnon" in gauges.status(daemon.process_id)  # of a dead one nothing is left
+        return "RssAnon" in gauges.status(daemon.process_id)  # a zombie has no such field
     except OSError:
         return False
 
 
 def lost(daemon: Daemon, stored: dict[str, int]) -> list[str]:
-    """Return the keys whose newest acknowledged value, or a newer one, is not there."""
+    """Return the keys that are missing or older than their last acknowledged write."""
     with daemon.channel() as channel:
         request = RangeRequest(table=TABLE, key=b"\0", range_end=b"\0")
         response = KV(channel).range(request, timeout=TIMEOUT_S)
@@ -164,24 +164,24 @@ def show(name: str, outcome: Outcome) -> None:
 
 
 def run(daemon: Daemon, rounds: Sequence[Sequence[str]], seconds: float) -> bool:
-    """Run each round of attacks, and say whether all that must hold has held."""
+    """Run each round of attacks, and return whether all requirements were met."""
     stored: dict[str, int] = {}
     held = True
-    print(f"{'':22} |{'reads, ms: n, failed, p50, p99, longest':37} |writes |own MiB: before, most")
+    print(f"{'':22} |{'reads, ms: n, failed, p50, p99, longest':37} |writes |own MiB: before, peak")
     for names in rounds:
         outcome = besiege(daemon, names, seconds)
-        show(names[0] if len(set(names)) == 1 else "all of them", outcome)
+        show(names[0] if len(set(names)) == 1 else "all attacks", outcome)
         stored.update(outcome.writes.stored)
         reads = outcome.reads
         held = held and reads.p99_ms <= READ_P99_MS_MAX and not reads.wrong
     time.sleep(REST_S)
     after = own_mib(daemon)
-    print(f"own memory {REST_S:.0f} s later: {after:.0f} MiB")
+    print(f"anonymous memory {REST_S:.0f} s later: {after:.0f} MiB")
     gone = lost(daemon, stored)
     daemon.kill_9()
     daemon.start()
     gone += lost(daemon, stored)
-    print(f"{len(stored):,} keys acknowledged, {len(gone)} lost, also after kill -9")
+    print(f"{len(stored):,} keys acknowledged, {len(gone)} lost (checked before and after kill -9)")
     return held and not gone and after <= outcome.before_mib + GROWTH_MIB_MAX
 
 
@@ -190,9 +190,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("seconds", type=float, nargs="?", default=60)
     parser.add_argument("--only", action="append", choices=list(attackers.ATTACKS))
-    parser.add_argument("--each", action="store_true", help="one after the other")
-    parser.add_argument("--crowd", type=int, default=1, help="processes that do the same")
-    parser.add_argument("--flag", action="append", default=[], help="for the daemon")
+    parser.add_argument("--each", action="store_true", help="run the attacks one at a time")
+    parser.add_argument("--crowd", type=int, default=1, help="processes per attack")
+    parser.add_argument("--flag", action="append", default=[], help="extra flag for the daemon")
     arguments = parser.parse_args()
     names = arguments.only or list(attackers.ATTACKS)
     count = arguments.crowd
@@ -209,7 +209,7 @@ def main() -> int:
                 held = run(daemon, rounds, arguments.seconds)
         finally:
             cage.remove()
-    print("held" if held else "NOT HELD")
+    print("passed" if held else "FAILED")
     return 0 if held else 1
 
 

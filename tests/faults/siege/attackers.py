@@ -99,7 +99,7 @@ def hashes(endpoint: Endpoint) -> None:
 
 @attack
 def counts(endpoint: Endpoint) -> None:
-    """Keep 1,000 calls open that count all pairs."""
+    """Keep 1,000 calls open that count all keys."""
     keep_busy(endpoint, RANGE, body(RangeRequest(**ALL, count_only=True)), 1000)
 
 
@@ -119,7 +119,7 @@ def unread_answers(endpoint: Endpoint) -> None:
 
 @attack
 def unread_streams(endpoint: Endpoint) -> None:
-    """Open snapshots and never read from them."""
+    """Open read snapshots with IterateRange, and never read the responses."""
     data = body(RangeRequest(**ALL))
     hold(endpoint, 20, partial(many_calls, count=20, path=ITERATE, body=data, more=FOREVER))
 
@@ -206,7 +206,7 @@ def deep_json(endpoint: Endpoint) -> None:
 
 @attack
 def comparisons(endpoint: Endpoint) -> None:
-    """Send transactions that compare nearly every pair of the table."""
+    """Send transactions that compare nearly every key of the table."""
     compare = Compare(result=Compare.NOT_EQUAL, key=b"\0", range_end=key(PAIRS - 1000), value=b"a")
     put = RequestOp(request_put=RequestOp.Put(key=b"zz", value=b"v"))
     keep_busy(endpoint, TXN, body(TxnRequest(table=TABLE, compare=[compare], success=[put])), 300)
@@ -241,7 +241,7 @@ def nested_deletes(endpoint: Endpoint) -> None:
 
 @attack
 def ranges_with_pairs(endpoint: Endpoint) -> None:
-    """Fill a table and delete it repeatedly, with the deleted pairs in the response."""
+    """Fill a table and delete its keys repeatedly, with the deleted values in the response."""
     puts = [RequestOp(request_put=RequestOp.Put(key=key(n), value=bytes(50))) for n in range(1000)]
     fill = body(TxnRequest(table=b"siege", success=puts))
     delete = body(DeleteRangeRequest(table=b"siege", key=b"\0", range_end=b"\xff", prev_kv=True))
@@ -261,11 +261,11 @@ def new_tables(endpoint: Endpoint) -> None:
 
 @attack
 def cross_site(endpoint: Endpoint) -> None:
-    """Send what a browser sends for a foreign page that tries to empty every table."""
+    """Send a browser's cross-origin request that tries to empty every table."""
     foreign = {"Origin": "https://elsewhere.example", "Content-Type": "text/plain"}
     for _ in range(20):
         if post(endpoint, "/v1/maintenance/reset", b"{}", foreign) == 200:
-            raise SystemExit("a foreign page has emptied every table")
+            raise SystemExit("a cross-origin request emptied every table")
         time.sleep(ROUND_S / 20)
 
 
@@ -291,7 +291,7 @@ def main() -> int:
     deadline_s = time.monotonic() + float(seconds)
     rounds = 0
     while time.monotonic() < deadline_s:
-        # The daemon may end the connection, and mostly should.
+        # The daemon may close the connection, and usually should.
         with suppress(OSError):
             ATTACKS[name](endpoint)
         rounds += 1

@@ -1,8 +1,8 @@
-"""A well-behaved client: one call at a time, at a fixed rate, until its input ends.
+"""A well-behaved client: one request at a time, at a fixed rate, until its input ends.
 
 python -m tests.faults.siege.client KIND PORT CERTIFICATE RATE
 
-It prints a Report as JSON. A latency is that of one call from when it is sent.
+It prints a Report as JSON. Latency is measured from the time at which a request is sent.
 """
 
 import json
@@ -24,7 +24,7 @@ READ_KEY, READ_VALUE = b"read", b"what is read"
 
 @dataclass
 class Report:
-    """What came of all calls. *stored* tells the newest acknowledged number of each key."""
+    """The results of all requests. *stored* has the last acknowledged number of each key."""
 
     count: int = 0
     failed: int = 0
@@ -75,7 +75,7 @@ class Client:
         return response is not None
 
     def run(self, work: Callable[[int], bool], rate: float) -> Report:
-        """Do *work*, numbered from 1, so often a second, until standard input ends."""
+        """Call *work* with 1, 2, ..., *rate* times per second, until standard input ends."""
         begun_s = time.monotonic()
         number = 0
         while not select.select(

@@ -1,12 +1,12 @@
-"""Everything at once against one daemon, for as long as asked: does it answer right, stay flat?
+"""Run a mixed workload against one daemon, and check for wrong responses and resource leaks.
 
     python -m tests.faults.soak 1200
 
-Visitors of every kind come in rounds. Between two rounds all keys are compared with what their
-keepers know, and the daemon is measured at rest, where what is left over shows. The exit code is
-1 for a wrong answer, an error in the daemon's log, or when a measure grows by 2 % or more in the
-last half, and by more than its slack: by then caches are full, and both files have free pages
-enough to be reused.
+Clients of every kind run in rounds. Between rounds, all keys are compared with the clients' models,
+and the idle daemon is measured so that leaks show. The exit code is 1 for a wrong response, for an
+error in the daemon's log, or if a measurement grows by at least 2 % and by more than its tolerance
+in the second half of the run. By then the caches are full, and both LMDB files have enough free
+pages to reuse.
 """
 
 import argparse
@@ -18,15 +18,15 @@ import time
 from pathlib import Path
 
 from testing.daemon import Certificate, Daemon
-from tests.faults.soak.curve import ALLOCATOR, Curve, faults, short_log
-from tests.faults.soak.visitors import Visits
+from tests.faults.soak.resource_usage import ALLOCATOR, ResourceUsage, faults, short_log
+from tests.faults.soak.workload import Workload
 
 ROUND_S = 8.0
 ROUNDS_TO_RESET = 5
 
 
-async def repeat(visits: Visits, curve: Curve, seconds: float) -> None:
-    """Let rounds follow each other until the time is over."""
+async def repeat(visits: Workload, curve: ResourceUsage, seconds: float) -> None:
+    """Run rounds until *seconds* have passed."""
     curve.show_titles()
     rounds = 0
     while time.monotonic() < curve.start_s + seconds:
@@ -39,10 +39,10 @@ async def repeat(visits: Visits, curve: Curve, seconds: float) -> None:
 
 
 async def soak(daemon: Daemon, seconds: float, seed: int) -> bool:
-    """Run for *seconds* and tell whether all was flat. Raises WrongAnswer."""
-    visits = Visits(daemon, seed)
+    """Run for *seconds* and return whether resource usage stayed flat. Raises WrongAnswer."""
+    visits = Workload(daemon, seed)
     await visits.begin()
-    curve = Curve(daemon)
+    curve = ResourceUsage(daemon)
     try:
         await repeat(visits, curve, seconds)
     finally:
@@ -68,7 +68,7 @@ def main() -> int:
         finally:
             found = faults(daemon.stderr)
             print(*found[:20], sep="\n", flush=True)
-    print(f"stopped with exit code {exit_code}, {len(found)} faults in its log")
+    print(f"stopped with exit code {exit_code}, {len(found)} errors in its log")
     return 0 if flat and exit_code == 0 and not found else 1
 
 

@@ -1,11 +1,11 @@
-"""Everything at once against three nodes, for as long as asked: do they answer right, stay flat?
+"""Run a mixed workload against three nodes, and check for wrong responses and resource leaks.
 
     python -m tests.faults.soak.cluster 1200
 
-Visitors of every kind use two of the nodes, and all their answers must be right. The third one is
-stopped, killed, and has to take its tables anew, one after the other. Meanwhile tables come and go,
-leaders change, and all nodes feed a table from one topic. The exit code is 1 for a wrong answer,
-for nodes that differ in the end, or when a measure of the two grows, or a file of the third.
+Clients of every kind use two of the nodes, and all responses must be correct. The third node is
+stopped, killed and reset in turn. Meanwhile tables are created and deleted, leaders change, and all
+nodes feed a table from one Kafka topic. The exit code is 1 for a wrong response, if the replicas
+differ at the end, if the resource usage of the two nodes grows, or if the third node's files grow.
 """
 
 import argparse
@@ -35,25 +35,25 @@ from testing.daemon import KV, Daemon, unary
 from testing.faults import Driver, killed, reset, restarted
 from testing.nodes import make_nodes, running
 from testing.waiting import TIMEOUT_S, wait_until
-from tests.faults.soak.curve import ALLOCATOR, Curve, faults, in_order, short_log
-from tests.faults.soak.keepers import check
-from tests.faults.soak.visitors import Visits
+from tests.faults.soak.model_clients import check
+from tests.faults.soak.resource_usage import ALLOCATOR, ResourceUsage, faults, in_order, short_log
+from tests.faults.soak.workload import Workload
 from tests.integration.kafka.mock_cluster import MockCluster, partition_count
 
 ROUND_S = 10.0
 ROUNDS_TO_RESET = 5
 FAULTS = restarted, killed, reset  # of the third node, one per round
 KEEPERS_A_NODE = 100
-# Steps of 4 MiB come and go from one look to the next. The caches of a node fill for some minutes:
-# a run that is shorter finds only larger leaks.
+# Memory varies in steps of 4 MiB between samples. A node's caches take several minutes to fill,
+# so a shorter run detects only larger leaks.
 SLACK_MIB = 6
 YOUNG_S, YOUNG_SLACK_MIB = 300, 10
 TOPIC, TOPIC_KEYS = "fed", 500
-FILE_GROWTH_MAX_MIB = 32  # as much as a checkpoint that comes late keeps from being used again
+FILE_GROWTH_MAX_MIB = 32  # a late checkpoint can keep this much from being reused
 
 
 class Topic:
-    """A topic of a broker inside this process, and what its table must hold."""
+    """A topic on an in-process broker, and the expected contents of its table."""
 
     def __init__(self) -> None:
         self.broker = MockCluster()
@@ -63,7 +63,7 @@ class Topic:
 
     @property
     def flags(self) -> tuple[str, ...]:
-        """What has a node read it."""
+        """The flags that make a node consume the topic."""
         return (
             f"--kafka.brokers={self.broker.address}",
             f"--kafka.topics={TOPIC}",
@@ -71,7 +71,7 @@ class Topic:
         )
 
     def write(self) -> None:
-        """Write some records to each partition, which has keys of its own."""
+        """Write some records to each partition. Partitions have disjoint keys."""
         for partition in range(partition_count):
             found = {
                 b"%d/%d" % (partition, random.randrange(TOPIC_KEYS)): b"%d" % (self._written + n)
@@ -83,24 +83,26 @@ class Topic:
 
 
 class ClusterSoak:
-    """The nodes, who visits them, and what befalls them."""
+    """The nodes, their clients, and the faults to inject."""
 
     def __init__(self, nodes: list[Daemon], topic: Topic, seconds: float, seed: int) -> None:
         self._nodes, self._topic, self._seconds = nodes, topic, seconds
         *visited, self._troubled = nodes
         self._visits = [
-            Visits(node, seed + number, number * KEEPERS_A_NODE)
+            Workload(node, seed + number, number * KEEPERS_A_NODE)
             for number, node in enumerate(visited)
         ]
         slack_mib = YOUNG_SLACK_MIB if seconds < YOUNG_S else SLACK_MIB
-        self._curves = [Curve(node, f"node {n}: ", slack_mib) for n, node in enumerate(visited, 1)]
+        self._curves = [
+            ResourceUsage(node, f"node {n}: ", slack_mib) for n, node in enumerate(visited, 1)
+        ]
         self._file_mib: list[int] = []  # of the third node, after each round
         self._chance = random.Random(seed)
         self._driver = Driver(dict(enumerate(nodes, 1)), seed, targets=[len(nodes)])
         self._rounds = 0
 
     async def run(self) -> bool:
-        """Let rounds follow each other until the time is over; tell whether all was flat."""
+        """Run rounds until the time is up; return whether resource usage stayed flat."""
         first, *others = self._visits
         await first.begin()
         for visits in others:
@@ -145,7 +147,7 @@ class ClusterSoak:
         self._driver.inject(FAULTS[self._rounds % len(FAULTS)])
         check(self._driver.failed_requests, [], "failed stops and resets")
 
-    # What befalls all.
+    # Background work that affects all nodes.
 
     async def _make_and_delete(self) -> None:
         first, second = (visits.channel for visits in self._visits)
@@ -163,16 +165,16 @@ class ClusterSoak:
     async def _transfer(self) -> None:
         channel = self._chance.choice(self._visits).channel
         transfer = unary(channel, "regatta.v1.Members", "Transfer", TransferResponse)
-        with suppress(grpc.aio.AioRpcError):  # a node that is not there can't lead
+        with suppress(grpc.aio.AioRpcError):  # a node that is down cannot lead
             await transfer(TransferRequest(id=self._chance.randint(1, 3)), timeout=TIMEOUT_S)
 
     async def _feed(self) -> None:
         await asyncio.to_thread(self._topic.write)
 
-    # What is to hold in the end.
+    # Final checks.
 
     def _compare(self) -> None:
-        """Fail unless all nodes come to have the same, and the topic's table what it must."""
+        """Fail unless all replicas converge, and the topic's table has the expected contents."""
         for node in self._nodes:
             wait_until(lambda node=node: fed(node) == self._topic.pairs, "the topic's table")
         self._driver.wait_for_equal_hashes()
@@ -185,7 +187,7 @@ class ClusterSoak:
 
 
 def fed(node: Daemon) -> dict[bytes, bytes]:
-    """Return what a node has of the topic's table."""
+    """Return the contents of the topic's table on a node."""
     everything = RangeRequest(table=TOPIC.encode(), key=b"\0", range_end=b"\0")
     with node.channel() as channel:
         pages = KV(channel).iterate_range(everything, timeout=TIMEOUT_S)
@@ -193,7 +195,7 @@ def fed(node: Daemon) -> dict[bytes, bytes]:
 
 
 async def soak(nodes: list[Daemon], topic: Topic, seconds: float, seed: int) -> bool:
-    """Run for *seconds* and tell whether all was flat. Raises WrongAnswer."""
+    """Run for *seconds* and return whether resource usage stayed flat. Raises WrongAnswer."""
     return await ClusterSoak(nodes, topic, seconds, seed).run()
 
 
@@ -215,7 +217,7 @@ def main() -> int:
         finally:
             found = [line for node in nodes for line in faults(node.stderr)]
             print(*found[:20], sep="\n", flush=True)
-    print(f"stopped with exit codes {exit_codes}, {len(found)} faults in their logs")
+    print(f"stopped with exit codes {exit_codes}, {len(found)} errors in their logs")
     return 0 if is_flat and not any(exit_codes) and not found else 1
 
 

@@ -1,4 +1,4 @@
-"""What a running daemon holds: memory, descriptors, threads, LMDB pages and reader slots."""
+"""Measures a running daemon's memory, file descriptors, threads, LMDB pages and reader slots."""
 
 import re
 import statistics
@@ -10,27 +10,27 @@ import lmdb
 
 KIB_PER_MIB = 1024
 GROWTH_MAX = 0.02
-MAP_BYTES = 1 << 40  # as the daemon has it
+MAP_BYTES = 1 << 40  # the same as in the daemon
 
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """One moment of a daemon's life. Sizes in MiB, except of LMDB, which are in pages."""
+    """One measurement of a daemon. Memory is in MiB, and LMDB sizes are in pages."""
 
     second: float
-    resident_mib: float  # with the pages of mapped files, which the kernel may take back
-    anonymous_mib: float  # what the daemon itself has allocated
+    resident_mib: float  # includes mapped files, which the kernel may reclaim
+    anonymous_mib: float  # allocated by the daemon itself
     descriptors: int
     threads: int
-    log_pages: int  # of the file: they never become fewer
+    log_pages: int  # the size of the file, which never shrinks
     log_pages_used: int
     data_pages: int
     data_pages_used: int
-    readers: int  # slots taken in both environments
+    readers: int  # slots in use in both environments
 
 
 class Environment:
-    """A daemon's environment seen by another process; its reader is let go after each look."""
+    """A daemon's LMDB environment, opened from outside. No read snapshot outlives a sample."""
 
     def __init__(self, path: Path) -> None:
         self._lmdb = lmdb.open(
@@ -58,7 +58,7 @@ def status(process_id: int) -> dict[str, int]:
 
 
 def take(second: float, process_id: int, log: Environment, data: Environment) -> Sample:
-    """Look at a daemon."""
+    """Take a sample of a daemon."""
     numbers = status(process_id)
     return Sample(
         second,
@@ -73,7 +73,7 @@ def take(second: float, process_id: int, log: Environment, data: Environment) ->
 
 
 def growth(values: Sequence[float]) -> float:
-    """Return by what share the last half of *values* grows, along the line that fits it best."""
+    """Return the relative growth over the second half of *values*, by linear regression."""
     half = values[len(values) // 2 :]
     slope = statistics.linear_regression(range(len(half)), half).slope
     return slope * (len(half) - 1) / max(statistics.fmean(half), 1e-9)

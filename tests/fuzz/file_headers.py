@@ -1,4 +1,4 @@
-"""Files of a node whose heads have the right checksums, and say what no node has written."""
+"""Fuzzes a node's files with headers that have valid checksums but arbitrary contents."""
 
 import os
 import struct
@@ -16,12 +16,12 @@ from regatta.storage._env import Environment
 from regatta.storage._journal import Journal
 from tests.fuzz.mutation import below, mutate_bytes
 
-FILE_BYTES_MAX = 1 << 30  # that a head may make of a file
+FILE_BYTES_MAX = 1 << 30  # no header may make a file grow to this size
 
 
 @contextmanager
 def heads(directory: Path) -> Iterator[Callable[[Random], None]]:
-    """A journal, a checkpoint and a list of peers, each of which is taken or refused."""
+    """Check that a journal, a checkpoint or a peer list is either loaded or cleanly rejected."""
     path = directory / "heads"
     path.mkdir()
     environment = Environment(path, checkpointed=True)

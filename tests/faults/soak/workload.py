@@ -1,4 +1,4 @@
-"""Clients of every kind, good and bad. Each visits a running daemon until a moment in time."""
+"""The soak workload: well-behaved and misbehaving clients, each running until a deadline."""
 
 import asyncio
 import time
@@ -17,27 +17,27 @@ from testing import h2peer, http2_frames, misbehaviours
 from testing.daemon import Daemon
 from testing.hostile_http2 import Connection, Endpoint, shut_down
 from testing.waiting import TIMEOUT_S, wait_until_async
-from tests.faults.soak.keepers import Api, GrpcApi, Keeper, RestApi, check
+from tests.faults.soak.model_clients import Api, GrpcApi, ModelClient, RestApi, check
 from tests.fuzz.frames import READING_SEEDS, changed_conversation
 from tests.integration.daemon.raw_http2 import H2
 
 SHARED, QUIET, FIXED, LEFT = b"shared", b"quiet", b"fixed", b"left"
-FIXED_KEYS, FIXED_VALUE_BYTES = 400, 32_768  # more than a deaf client's windows and our buffers
+FIXED_KEYS, FIXED_VALUE_BYTES = 400, 32_768  # exceeds a stalled client's windows and our buffers
 TABLES = (SHARED, QUIET, FIXED, LEFT)
-BALLAST, BALLAST_BYTES = 50, 2 << 20  # in each table: more than a log keeps
+BALLAST, BALLAST_BYTES = 50, 2 << 20  # per table; more than a Raft log retains
 BATCH = 32
 INVALID_ARGUMENT = 3
 WINDOW_BYTES = 1 << 20
 
 GRPC_HEADERS = ((b"content-type", b"application/grpc"), (b"te", b"trailers"))
 EVERY_FIXED_PAIR = RangeRequest(table=FIXED, key=b"\0", range_end=b"\0").SerializeToString()
-# A field of a wrong type, a length beyond the end, a varint that does not end.
+# An invalid wire type, a length past the end, and an unterminated varint.
 MALFORMED_MESSAGES = (b"\x0f\x01", b"\x0a\x7fx", b"\x20" + b"\xff" * 11)
 MALFORMED_JSON = (b"{", b"[]", b'{"table":1}', b'{"key":"*"}', b"\xff", b'{"limit":"1e30"}')
 
 
 def fixed_value(number: int) -> bytes:
-    """Return what the table FIXED holds under a key."""
+    """Return the value of a key in the table FIXED."""
     return Random(number).randbytes(FIXED_VALUE_BYTES)
 
 
@@ -46,11 +46,11 @@ def fixed_key(number: int) -> bytes:
     return b"fixed/%04d" % number
 
 
-class Visits:
-    """All that visitors need: the daemon, ways in that stay open, keepers, and what was done."""
+class Workload:
+    """The workload of one daemon: its long-lived connections, model clients and counters."""
 
     def __init__(self, daemon: Daemon, seed: int, first_keeper: int = 0) -> None:
-        """Keepers are numbered from *first_keeper* on: no two may have the same number."""
+        """Number the model clients from *first_keeper*. Numbers must be unique in a cluster."""
         self.daemon = daemon
         self._first_keeper = first_keeper
         self.chance = Random(seed)
@@ -65,33 +65,33 @@ class Visits:
         self.http2_keepers = [keeper(SHARED, n) for n in (13, 14)] + [keeper(QUIET, 15)]
         self.fixed_values = [fixed_value(number) for number in range(FIXED_KEYS)]
 
-    def _keeper(self, table: bytes, number: int, *, large: bool = False) -> Keeper:
+    def _keeper(self, table: bytes, number: int, *, large: bool = False) -> ModelClient:
         name = b"keeper%02d" % (self._first_keeper + number)
-        return Keeper(table, name, Random(self.chance.random()), large=large)
+        return ModelClient(table, name, Random(self.chance.random()), large=large)
 
     @property
-    def keepers(self) -> list[Keeper]:
-        """Every keeper."""
+    def keepers(self) -> list[ModelClient]:
+        """All model clients."""
         return [*self.grpc_keepers, *self.http1_keepers, *self.http2_keepers]
 
     async def begin(self) -> None:
-        """Fill what visitors find there, and open the connection that stays."""
+        """Fill the tables, and open the long-lived connection."""
         await self.make_ballast()
         await self.fill()
         await self.arrive()
 
     async def arrive(self) -> None:
-        """Open the connection that stays, where others have filled the tables."""
+        """Open the long-lived HTTP/2 connection. The tables must already be filled."""
         self.h2 = H2(self.daemon)
         self.h2.client.update_settings({ngh2.Setting.INITIAL_WINDOW_SIZE: WINDOW_BYTES})
         self.h2.client.set_local_window_size(8 * WINDOW_BYTES)
         self.h2.poll()
 
     async def make_ballast(self) -> None:
-        """Grow both files to where a node's files are after a while, with room inside them.
+        """Grow both LMDB files to their steady-state size, with free pages inside.
 
-        Values of 2 MiB need pages in a row, so that a young file grows a little for long; and the
-        logs of quiet tables would take long to be as large as logs become.
+        Values of 2 MiB need contiguous pages, so a new file grows slowly for a long time. The logs
+        of quiet tables would also take long to reach their full size.
         """
         for number in range(BALLAST):
             for table in TABLES:
@@ -100,14 +100,14 @@ class Visits:
             await self.grpc.delete(table, b"\0", b"\0")
 
     async def fill(self) -> None:
-        """Store the fixed pairs and one of each other table."""
+        """Fill the table FIXED, and store one key in each other table."""
         for number, value in enumerate(self.fixed_values):
             await self.grpc.put(FIXED, fixed_key(number), value)
         for table in (SHARED, QUIET, LEFT):
             await self.grpc.put(table, b"there", b"")
 
     async def end(self) -> None:
-        """Close what stayed open."""
+        """Close the long-lived connections."""
         self.h2.client.terminate_connection()
         with self.h2.socket as connection:
             connection.sendall(self.h2.client.data_to_send())
@@ -115,7 +115,7 @@ class Visits:
         await self.channel.close()
 
     def begin_range(self, message: bytes) -> h2peer.Answer:
-        """Queue a Range call on the connection that stays."""
+        """Queue a Range request on the long-lived connection."""
         return self.h2.begin("/regatta.v1.KV/Range", h2peer.frame(message), *GRPC_HEADERS)
 
     async def finish(self, *responses: h2peer.Answer) -> None:
@@ -123,25 +123,25 @@ class Visits:
         await wait_until_async(lambda: self.h2.poll(*responses), "responses over HTTP/2")
 
     async def post(self, path: str, body: bytes) -> tuple[int, bytes]:
-        """Send a REST request on the connection that stays; return the status and the body."""
+        """Send a REST request on the long-lived connection; return the status and the body."""
         response = self.h2.begin(path, body)
         await self.finish(response)
         return int(response.headers[b":status"]), bytes(response.body)
 
-    async def keep(self, name: str, keeper: Keeper, api: Api, deadline_s: float) -> None:
-        """Let a keeper work."""
+    async def keep(self, name: str, keeper: ModelClient, api: Api, deadline_s: float) -> None:
+        """Run a model client until the deadline."""
         while time.monotonic() < deadline_s:
             await keeper.step(api)
             self.done[name] += 1
 
     async def keep_by_grpc(self, deadline_s: float) -> None:
-        """Keepers over one channel that stays."""
+        """Run model clients over the long-lived gRPC channel."""
         async with asyncio.TaskGroup() as group:
             for keeper in self.grpc_keepers:
                 group.create_task(self.keep("gRPC", keeper, self.grpc, deadline_s))
 
     async def keep_by_http1(self, deadline_s: float) -> None:
-        """Keepers over new HTTP/1.1 connections."""
+        """Run model clients over new HTTP/1.1 connections."""
         url, tls = f"https://localhost:{self.daemon.port}", self.endpoint.tls("http/1.1")
         async with aiohttp.ClientSession() as session, asyncio.TaskGroup() as group:
 
@@ -153,13 +153,13 @@ class Visits:
                 group.create_task(self.keep("REST/1.1", keeper, RestApi(post), deadline_s))
 
     async def keep_by_http2(self, deadline_s: float) -> None:
-        """Keepers over REST on the HTTP/2 connection that stays."""
+        """Run model clients over REST on the long-lived HTTP/2 connection."""
         async with asyncio.TaskGroup() as group:
             for keeper in self.http2_keepers:
                 group.create_task(self.keep("REST/2", keeper, RestApi(self.post), deadline_s))
 
     async def read_natively(self, deadline_s: float) -> None:
-        """Batches of single-key reads, which are answered without Python."""
+        """Send batches of single-key reads, which the daemon serves without Python."""
         while time.monotonic() < deadline_s:
             numbers = [self.chance.randrange(FIXED_KEYS) for _ in range(BATCH)]
             requests = [RangeRequest(table=FIXED, key=fixed_key(number)) for number in numbers]
@@ -173,7 +173,7 @@ class Visits:
             await asyncio.sleep(0.02)
 
     async def scan(self, deadline_s: float) -> None:
-        """Read everything, and sometimes stop after the first page."""
+        """Scan the table FIXED, and sometimes cancel after a page."""
         request = RangeRequest.FromString(EVERY_FIXED_PAIR)
         while time.monotonic() < deadline_s:
             pages, count = self.grpc.kv.iterate_range(request, timeout=TIMEOUT_S), 0
@@ -183,12 +183,12 @@ class Visits:
                     pages.cancel()
                     break
             else:
-                check(count, FIXED_KEYS, "pairs in a scan")
+                check(count, FIXED_KEYS, "keys in a scan")
             self.done["scans"] += 1
             await asyncio.sleep(0.2)
 
     def stall(self) -> tuple[str, int]:
-        """Request everything, read nothing, then leave in one of three ways."""
+        """Request a full scan, read nothing, then disconnect in one of three ways."""
         with Connection(self.endpoint) as connection:
             body = h2peer.frame(EVERY_FIXED_PAIR)
             calls = misbehaviours.many_calls(connection, 4, misbehaviours.ITERATE, body)
@@ -226,13 +226,13 @@ class Visits:
         return "connections", 1
 
     def send_nonsense(self) -> tuple[str, int]:
-        """Send a whole HTTP/2 conversation with faults in it."""
+        """Send a mutated HTTP/2 conversation."""
         data = changed_conversation(self.chance, READING_SEEDS)
         misbehaviours.send_junk(self.endpoint, "h2", data, wait_s=0.05)
         return "nonsense", 1
 
     async def misbehave(self, deadline_s: float) -> None:
-        """Repeat each blocking visitor in a thread. Each returns what it did, and how often."""
+        """Repeat each blocking client in a thread. Each returns a counter name and a count."""
         visitors = (self.stall, self.stall, self.cancel, self.come_and_go, self.send_nonsense)
 
         async def repeat(visitor: Callable[[], tuple[str, int]]) -> None:
@@ -240,14 +240,14 @@ class Visits:
                 name, count = await asyncio.wrap_future(threads.submit(visitor))
                 self.done[name] += count
 
-        # The default executor has too few threads for the visitors of several nodes.
+        # The default executor has too few threads for the clients of several nodes.
         with ThreadPoolExecutor(len(visitors)) as threads:
             async with asyncio.TaskGroup() as group:
                 for visitor in visitors:
                     group.create_task(repeat(visitor))
 
     async def err(self, deadline_s: float) -> None:
-        """Messages and bodies that can't be read; the connection stays in use."""
+        """Send malformed messages and JSON bodies on the long-lived connection."""
         while time.monotonic() < deadline_s:
             calls = [self.begin_range(message) for message in MALFORMED_MESSAGES]
             posts = [self.h2.begin("/v1/kv/range", body) for body in MALFORMED_JSON]
@@ -260,7 +260,7 @@ class Visits:
             await asyncio.sleep(0.05)
 
     async def look_around(self, deadline_s: float) -> None:
-        """Health checks, a health watch, reflection."""
+        """Send health checks, health watches and reflection requests."""
         health = health_pb2_grpc.HealthStub(self.channel)
         reflection = reflection_pb2_grpc.ServerReflectionStub(self.channel)
         request = reflection_pb2.ServerReflectionRequest(list_services="")
@@ -279,21 +279,21 @@ class Visits:
 
     @property
     def all(self) -> list[Callable[[float], Awaitable[None]]]:
-        """Every visitor; each takes the moment to stop at, in seconds of time.monotonic()."""
+        """All clients. Each takes a deadline in seconds of time.monotonic()."""
         return [
             *(self.keep_by_grpc, self.keep_by_http1, self.keep_by_http2, self.read_natively),
             *(self.scan, self.misbehave, self.err, self.look_around),
         ]
 
     async def round(self, seconds: float) -> None:
-        """Let all visitors come at once and leave after some seconds."""
+        """Run all clients concurrently for *seconds*."""
         deadline_s = time.monotonic() + seconds
         async with asyncio.timeout(seconds + TIMEOUT_S), asyncio.TaskGroup() as group:
             for visitor in self.all:
                 group.create_task(visitor(deadline_s))  # type: ignore[arg-type]
 
     async def verify(self) -> None:
-        """Compare all that the keepers know with what is stored."""
+        """Compare the models of all clients with the stored data."""
         for keeper in self.keepers:
             await keeper.verify(self.grpc)
 
@@ -308,6 +308,6 @@ class Visits:
         await self.fill()
 
     def forget(self) -> None:
-        """Note that all tables were emptied."""
+        """Clear the models after all tables were emptied."""
         for keeper in self.keepers:
             keeper.pairs.clear()

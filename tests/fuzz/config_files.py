@@ -1,4 +1,4 @@
-"""Files that people write: settings in every form, rights, certificates and keys."""
+"""Fuzzes user-written files: configuration in every format, ACL files, certificates and keys."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -25,14 +25,14 @@ TOKENS = (
 
 
 def document(chance: Random) -> bytes:
-    """Return a file of a few tokens, damaged now and then."""
+    """Return a file of a few random tokens, sometimes mutated."""
     data = b"".join(pick(chance, TOKENS) for _ in range(below(chance, 25)))
     return mutate_bytes(chance, data) if chance.random() < 0.3 else data
 
 
 @contextmanager
 def files(directory: Path) -> Iterator[Callable[[Random], None]]:
-    """Read each file as all kinds: something comes out, or an error of one line."""
+    """Parse each input as every file type. It must load, or fail with a one-line error."""
 
     def run(chance: Random) -> None:
         data = document(chance)

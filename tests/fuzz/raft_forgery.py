@@ -1,4 +1,4 @@
-"""A group of three replicas, and a peer that sends it anything at all."""
+"""A Raft group of three replicas, and a peer that sends it arbitrary messages."""
 
 from contextlib import suppress
 from random import Random
@@ -26,17 +26,17 @@ from tests.fuzz import raft
 from tests.fuzz.messages import changed
 from tests.fuzz.mutation import below, pick
 
-# A group that was lied to may talk for ever: this is how much of it we listen to.
+# After a forged message, a group may exchange messages forever. Deliver only this many.
 MESSAGES_MAX = 2000
 OPTIONS = ("check_quorum", "pre_vote", "steps_down_on_removal")
 STORAGE_THREADS = (APPEND_THREAD, APPLY_THREAD)
 
 
 class HostileGroup(Group):
-    """Steps what it must; a message that is refused is a message that is lost."""
+    """A group that treats a rejected message as lost."""
 
     def __init__(self, chance: Random) -> None:
-        """Make a group with some options on, and a leader, an entry and a half-done one."""
+        """Create a group with random options, a leader, and two proposals, one still pending."""
         options: dict[str, Any] = {option: chance.random() < 0.3 for option in OPTIONS}
         options["lease_reads"] = options["check_quorum"] and chance.random() < 0.5
         super().__init__(**options)
@@ -49,14 +49,14 @@ class HostileGroup(Group):
         leader.propose(b"another")
 
     def deliver(self, message: Message) -> None:
-        """Step a message where it is for, if anybody is there."""
+        """Deliver a message to its recipient, if that replica exists."""
         self.message_count += 1
         replica = self.replicas.get(message.to)
         if replica and self.message_count < MESSAGES_MAX:
             step(replica.core, message)
 
     def change_membership(self, replica: GroupMember, entries: list[Entry]) -> None:
-        """Apply entries; a change that can't be read is none, and so is one that is refused."""
+        """Apply membership changes. Malformed and rejected changes have no effect."""
         for entry in entries:
             if entry.kind != EntryKind.NORMAL:
                 try:
@@ -67,20 +67,20 @@ class HostileGroup(Group):
                     replica.core.apply_conf_change(change)
 
     def run_some(self) -> None:
-        """Carry out what each replica has to do, once."""
+        """Process one Ready of each replica that has one."""
         for replica in self.replicas.values():
             if replica.core.has_ready():
                 self.carry_out(replica, replica.core.ready())
 
 
 def step(core: Core, message: Message) -> None:
-    """Step a message that may be refused."""
+    """Step a message, ignoring a rejection."""
     with suppress(StepError, ProposalDropped):
         core.step(message)
 
 
 def make_credible(chance: Random, core: Core, message: Message) -> None:
-    """Let a message be one that a member could send now, but for what it claims."""
+    """Adjust the sender, terms and indexes of a message so that *core* finds it plausible."""
     message.term = core.term + below(chance, 2)
     message.sender = pick(chance, (1, 2, 3))
     message.index = max(0, core.last_index + 1 - below(chance, 4))
@@ -100,7 +100,7 @@ def make_credible(chance: Random, core: Core, message: Message) -> None:
 
 
 def check_group(chance: Random) -> None:
-    """Send a group some messages; any may be refused, none may do more harm than a lie does."""
+    """Send forged messages to a group. Replicas may reject them, but must not crash."""
     group = HostileGroup(chance)
     for _ in range(1 + below(chance, 6)):
         data = raft.message(chance).SerializeToString()
@@ -112,7 +112,7 @@ def check_group(chance: Random) -> None:
         if chance.random() < 0.8:
             make_credible(chance, replica.core, message)
         if message.sender in STORAGE_THREADS:
-            continue  # no transport lets these in
+            continue  # the transport rejects these
         step(replica.core, message)
         if chance.random() < 0.3:
             replica.core.tick()

@@ -1,4 +1,4 @@
-"""Clients that know what must be stored: each has keys of its own and checks every answer."""
+"""Clients that each own a set of keys, keep a model of them, and check every response."""
 
 import base64
 import json
@@ -11,47 +11,47 @@ from regatta.pb.regatta_pb2 import DeleteRangeRequest, PutRequest, RangeRequest,
 from testing.daemon import KV
 from testing.waiting import TIMEOUT_S
 
-KEYS = 150  # of each keeper
+KEYS = 150  # per client
 VALUE_BYTES = (0, 10, 100, 100, 1000, 1000, 5000, 5000, 20_000)
-# Not the largest there may be: those need 513 pages in a row, and LMDB's files grow a little for
-# hours until there are always that many left in one place. The ballast holds such values.
+# Below the maximum value size, which needs 513 contiguous pages: LMDB's files would grow slowly for
+# hours until such a run of pages is always free. The ballast covers values of the maximum size.
 LARGE_BYTES = (100_000, 300_000)
 
 
 class WrongAnswer(AssertionError):
-    """The daemon has answered something that is not so."""
+    """The daemon returned an incorrect response."""
 
 
 def check(found: object, expected: object, what: str) -> None:
-    """Raise WrongAnswer if the two differ."""
+    """Raise WrongAnswer if *found* differs from *expected*."""
     if found != expected:
         raise WrongAnswer(f"{what}: {str(found)[:200]} instead of {str(expected)[:200]}")
 
 
 class Api(Protocol):
-    """The calls that every way in has."""
+    """The operations that every protocol supports."""
 
     async def put(self, table: bytes, key: bytes, value: bytes) -> None:
-        """Store a pair."""
+        """Store a value."""
 
     async def get(self, table: bytes, key: bytes) -> bytes | None:
         """Return a value, or None."""
 
     async def pairs(self, table: bytes, key: bytes, range_end: bytes) -> dict[bytes, bytes]:
-        """Return a range, of one page at most."""
+        """Return a range that fits in one page."""
 
     async def delete(self, table: bytes, key: bytes, range_end: bytes) -> None:
         """Delete a range."""
 
 
 class GrpcApi:
-    """gRPC on a channel of grpcio."""
+    """The API over a grpcio channel."""
 
     def __init__(self, channel: Any) -> None:
         self.kv = KV(channel)
 
     async def put(self, table: bytes, key: bytes, value: bytes) -> None:
-        """Store a pair."""
+        """Store a value."""
         await self.kv.put(PutRequest(table=table, key=key, value=value), timeout=TIMEOUT_S)
 
     async def get(self, table: bytes, key: bytes) -> bytes | None:
@@ -82,18 +82,18 @@ class GrpcApi:
         return answer.succeeded, kvs[0].value if kvs else b""
 
 
-# Path and body to HTTP status and body.
+# Takes a path and a body, and returns the HTTP status and the response body.
 Post = Callable[[str, bytes], Awaitable[tuple[int, bytes]]]
 
 
 class RestApi:
-    """REST over either version of HTTP."""
+    """The REST API over HTTP/1.1 or HTTP/2."""
 
     def __init__(self, post: Post) -> None:
         self._post = post
 
     async def _call(self, path: str, **fields: bytes) -> dict[str, Any] | None:
-        """Return the answer, or None for a missing key or table."""
+        """Return the response, or None for a missing key or table."""
         encoded = {name: base64.b64encode(value).decode() for name, value in fields.items()}
         status, body = await self._post(path, json.dumps(encoded).encode())
         if status == 404:
@@ -103,7 +103,7 @@ class RestApi:
         return answer
 
     async def put(self, table: bytes, key: bytes, value: bytes) -> None:
-        """Store a pair."""
+        """Store a value."""
         await self._call("/v1/kv/put", table=table, key=key, value=value)
 
     async def get(self, table: bytes, key: bytes) -> bytes | None:
@@ -124,8 +124,8 @@ class RestApi:
         await self._call("/v1/kv/deleterange", table=table, key=key, range_end=range_end)
 
 
-class Keeper:
-    """Writes and reads the keys that begin with its name, and remembers what they hold."""
+class ModelClient:
+    """Writes and reads the keys that have its name as a prefix, and remembers their values."""
 
     def __init__(self, table: bytes, name: bytes, chance: Random, *, large: bool = False) -> None:
         self.table = table
@@ -135,7 +135,7 @@ class Keeper:
         self._chance = chance
 
     def key(self) -> bytes:
-        """Return one of the keys."""
+        """Return a random key of this client."""
         return b"%s/%03d" % (self.name, self._chance.randrange(KEYS))
 
     def value(self) -> bytes:
@@ -144,7 +144,7 @@ class Keeper:
         return self._chance.randbytes(self._chance.choice(sizes))
 
     async def step(self, api: Api) -> None:
-        """Do one thing and check its answer."""
+        """Run one random operation and check its response."""
         turn, key = self._chance.random(), self.key()
         if turn < 0.5:
             value = self.value()
@@ -171,7 +171,7 @@ class Keeper:
         check(now, self.pairs.get(key, b""), f"the value of {key!r} in its transaction")
 
     async def verify(self, api: Api) -> None:
-        """Compare all keys with what is stored."""
+        """Compare the model with the stored keys and values."""
         found = await api.pairs(self.table, self.name + b"/", self.name + b"0")
         check(sorted(found), sorted(self.pairs), f"the keys of {self.name!r}")
         check(found == self.pairs, True, f"the values of {self.name!r}")

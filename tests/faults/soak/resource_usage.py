@@ -1,4 +1,4 @@
-"""What a daemon holds at rest after each round, and whether that grows."""
+"""Samples an idle daemon's resource usage after each round, and detects growth."""
 
 import asyncio
 import re
@@ -10,22 +10,22 @@ from testing.daemon import Daemon
 from tests.faults.soak import gauges
 from tests.faults.soak.gauges import GROWTH_MAX, Sample
 
-SAMPLES_MIN = 4  # for a line through the last half of them
+SAMPLES_MIN = 4  # needed to fit a line through the second half
 SETTLE_S = 5.0
-# The daemon's allocator gives large pieces back at once, so that what it keeps is what is in use.
+# Make malloc release large blocks immediately, so that resident memory reflects what is in use.
 ALLOCATOR = {"MALLOC_MMAP_THRESHOLD_": "65536", "MALLOC_TRIM_THRESHOLD_": "65536"}
 
-# So that the log has its full size early, and is used again.
+# Make the Raft log reach its full size early, so that its pages are reused.
 short_log = ("--raft.log-kept-bytes=4194304", "--raft.log-max-bytes=16777216")
-# The log's file may hold what a checkpoint that comes late has yet to let go of.
+# A late checkpoint can keep this many pages of the log file from being reused.
 late_checkpoint_pages = (32 << 20) // 4096
 
-# What the curve shows of each sample: a title and how its numbers are printed.
+# The printed columns: a title and a number format for each field of a sample.
 COLUMNS = {
     "second": ("seconds", "7.0f"),
     "resident_mib": ("RSS MiB", "8.1f"),
     "anonymous_mib": ("own MiB", "8.1f"),
-    "busy_mib": ("at work", "8.1f"),
+    "busy_mib": ("peak MiB", "8.1f"),
     "descriptors": ("fds", "5"),
     "threads": ("threads", "8"),
     "readers": ("readers", "8"),
@@ -34,24 +34,24 @@ COLUMNS = {
     "data_pages": ("data pages", "11"),
     "data_pages_used": ("used", "7"),
 }
-# What must stay flat, and how much more of it is no growth in a minute: a pool's next thread begins
-# when it is first needed. Over a longer time a leak is more than that.
+# The measurements that must stay flat, each with the growth that is tolerated: a pool, for example,
+# starts a thread when it is first needed. In a long run, a leak exceeds the tolerance.
 JUDGED = {
     "descriptors": ("descriptors", 2),
     "threads": ("threads", 2),
     "readers": ("reader slots", 2),
-    "log_pages": ("pages of the log", 512 + late_checkpoint_pages),
-    "data_pages": ("pages of the data", 512),
+    "log_pages": ("log pages", 512 + late_checkpoint_pages),
+    "data_pages": ("data pages", 512),
 }
 
 
-class Curve:
-    """One daemon and its measures."""
+class ResourceUsage:
+    """The resource usage of one daemon over time."""
 
     def __init__(self, daemon: Daemon, name: str = "", memory_slack_mib: float = 2) -> None:
-        """*name* stands before each line; so much more memory is no growth."""
+        """Prefix each line with *name*, and tolerate *memory_slack_mib* of memory growth."""
         self.name = name
-        self._judged = {**JUDGED, "anonymous_mib": ("memory of its own", memory_slack_mib)}
+        self._judged = {**JUDGED, "anonymous_mib": ("anonymous memory", memory_slack_mib)}
         self.daemon = daemon
         self.samples: list[Sample] = []
         self.log, self.data = (gauges.Environment(path) for path in in_order(daemon))
@@ -59,12 +59,12 @@ class Curve:
         self.busy_mib = 0.0
 
     def look(self) -> Sample:
-        """Measure once."""
+        """Take one sample."""
         second = time.monotonic() - self.start_s
         return gauges.take(second, self.daemon.process_id, self.log, self.data)
 
     async def settle(self) -> Sample:
-        """Measure when the number of descriptors has come to rest."""
+        """Take a sample once the number of file descriptors is stable."""
         deadline_s = time.monotonic() + SETTLE_S
         before = self.look()
         while True:
@@ -75,62 +75,62 @@ class Curve:
             before = now
 
     async def busiest(self) -> float:
-        """Keep the most memory seen in *busy_mib*, until cancelled."""
+        """Track the peak anonymous memory in *busy_mib*, until cancelled."""
         while True:
             numbers = gauges.status(self.daemon.process_id)
             self.busy_mib = max(self.busy_mib, numbers["RssAnon"] / gauges.KIB_PER_MIB)
             await asyncio.sleep(0.25)
 
     async def watch(self, work: Coroutine[None, None, None]) -> None:
-        """Do *work*, and note how much memory that takes."""
+        """Run *work*, and record the daemon's peak memory during it."""
         self.busy_mib = 0.0
         watching = asyncio.create_task(self.busiest())
         await work
         watching.cancel()
 
     async def add(self) -> None:
-        """Measure after a round."""
+        """Take and print the sample for a finished round."""
         self.samples.append(await self.settle())
         self.show(self.samples[-1])
 
     def show_titles(self) -> None:
-        """Print what the columns are."""
+        """Print the column headers."""
         titles = [title.rjust(width(form)) for title, form in COLUMNS.values()]
         print(" " * len(self.name) + " ".join(titles), flush=True)
 
     def show(self, sample: Sample) -> None:
-        """Print one line of the curve; *at work* is the most of its own memory in the round."""
+        """Print one sample, together with the peak anonymous memory of the round."""
         values = {name: getattr(sample, name) for name in Sample.__slots__}
         values["busy_mib"] = self.busy_mib
         row = [format(values[name], form) for name, (_, form) in COLUMNS.items()]
         print(self.name + " ".join(row), flush=True)
 
     def verdict(self) -> bool:
-        """Print by how much each measure grows in the last half; tell whether all are flat."""
+        """Print each measurement's growth in the second half; return whether all are flat."""
         if len(self.samples) < SAMPLES_MIN:
-            print(f"too short to see growth: that takes {SAMPLES_MIN} rounds or more")
+            print(f"too short to detect growth: at least {SAMPLES_MIN} rounds are needed")
             return True
         flat = True
-        told_only = {"resident_mib": ("memory with mapped files (told only)", float("inf"))}
+        told_only = {"resident_mib": ("memory with mapped files (not checked)", float("inf"))}
         for name, (text, slack) in (self._judged | told_only).items():
             values = [getattr(sample, name) for sample in self.samples]
             grows = gauges.growth(values)
-            print(f"{self.name}{text}: {grows:+.2%} in the last half")
+            print(f"{self.name}{text}: {grows:+.2%} in the second half")
             flat = flat and (grows < GROWTH_MAX or grows * values[-1] < slack)
         print(self.name + ("flat" if flat else "NOT FLAT"))
         return flat
 
 
 def width(form: str) -> int:
-    """Return how wide a column is."""
+    """Return the width of a column."""
     return int(form.partition(".")[0])
 
 
 def in_order(daemon: Daemon) -> list[Path]:
-    """Return the folders of the log's environment and the data's."""
+    """Return the directories of the log environment and the data environment, in this order."""
     return sorted(daemon.environments(), key=lambda path: "state-machine" in str(path))
 
 
 def faults(log: str) -> list[str]:
-    """Return the lines of a daemon's log that tell of faults of its own."""
+    """Return the lines of a daemon's log that report internal errors."""
     return [line for line in log.splitlines() if re.search(r"\bERROR\b|Traceback|Error:", line)]
