@@ -93,7 +93,7 @@ def stop_during_copy(nodes: list[Daemon]) -> float:
     """Stop two nodes while the third is suspended in a snapshot transfer; return the duration."""
     fill(nodes[0], 6000, 6000)
     nodes[2].launch()
-    nodes[2].wait_for_line("group 10001 is copied from another node")
+    nodes[2].wait_for_line("copying group 10001 from another node")
     os.kill(nodes[2].process_id, signal.SIGSTOP)
     begin_s = time.monotonic()
     assert [node.stop() for node in nodes[:2]] == [0, 0]

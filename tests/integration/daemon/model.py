@@ -117,7 +117,7 @@ class Table:
         if request.prev_kv:
             page = next(self.pages(RangeRequest(key=request.key, range_end=request.range_end)))
             if page.more:
-                raise Refusal(EXHAUSTED, "the previous pairs exceed 4 MiB; nothing was changed")
+                raise Refusal(EXHAUSTED, "the previous values exceed 4 MiB; nothing was changed")
             answer.prev_kvs.extend(found)
         if request.prev_kv or request.count:
             answer.deleted = len(found)
@@ -147,7 +147,7 @@ class Table:
             one.WhichOneof("request") != "request_range"
             for one in [*request.success, *request.failure]
         ):
-            bytes_max, text = PAGE_BYTES_MAX, "4 MiB, which is all that many clients take"
+            bytes_max, text = PAGE_BYTES_MAX, "4 MiB, the default limit of many clients"
         for operation in request.success if succeeded else request.failure:
             kind = operation.WhichOneof("request")
             if kind is None:
@@ -163,7 +163,7 @@ class Table:
             responses.append(ResponseOp(**{kind.replace("request", "response"): filled}))
             size += CommandResult(responses=responses[-1:]).ByteSize()
             if size > bytes_max:
-                text = f"the transaction's answer exceeds {text}; nothing was changed"
+                text = f"the transaction's response exceeds {text}; nothing was changed"
                 raise Refusal(EXHAUSTED, text)
         return TxnResponse(succeeded=succeeded, responses=responses)
 

@@ -10,6 +10,8 @@ def override_limits(daemon: Daemon, **limits: float) -> None:
     directory = daemon.directory / "overrides"
     directory.mkdir()
     lines = [f"limits.{name} = {value!r}" for name, value in limits.items()]
-    (directory / "sitecustomize.py").write_text("\n".join(["from regatta import limits", *lines]))
+    (directory / "sitecustomize.py").write_text(
+        "\n".join(["from regatta.base import limits", *lines])
+    )
     paths = filter(None, [str(directory), os.environ.get("PYTHONPATH")])
     daemon.command_prefix = ("env", f"PYTHONPATH={os.pathsep.join(paths)}", *daemon.command_prefix)

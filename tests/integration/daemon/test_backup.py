@@ -137,7 +137,7 @@ def test_restore_recovers_all_tables(stopped_daemon: Daemon, tmp_path: Path, wor
     fill(daemon, b"b\xff", 1, 9)
     code, said = run("restore", daemon, directory)
     assert code == 0, said
-    assert "orders: 300 pairs, hash " in said
+    assert "orders: 300 keys, hash " in said
     assert hash_of(daemon) == before
     daemon.kill_9()
     daemon.start()
@@ -247,7 +247,7 @@ def test_restore_to_cluster_resumes_after_interruptions(tmp_path: Path, daemon: 
             node.start()
         _, said = sending.communicate(timeout=TIMEOUT_S)
         assert sending.returncode == 0, said
-        assert "going on behind" in said
+        assert "resuming after" in said
         wait_until(lambda: {hash_of(node) for node in nodes} == {hash_of(daemon)}, "equal hashes")
 
 
@@ -327,7 +327,7 @@ def test_failed_backup_or_restore_leaves_no_partial_table(daemon: Daemon, tmp_pa
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, usual)
     assert (code, said.count("\n")) == (1, 2), said
-    assert "can't write" in said
+    assert "cannot write" in said
     assert sorted(os.listdir(directory)) == files
     fill(daemon, b"other", 1, 1)
     assert run("backup", daemon, directory, "--table=other")[0] == 0
@@ -349,7 +349,7 @@ def test_failed_backup_or_restore_leaves_no_partial_table(daemon: Daemon, tmp_pa
     (directory / "manifest.json").write_text(json.dumps({"tables": [table]}))
     code, said = run("restore", daemon, directory)
     assert code == 1
-    assert "table: the backup is damaged: its end is missing" in said
+    assert "table: the backup is damaged: it is truncated" in said
     assert hash_of(daemon) == before
     for word, flag, problem in (
         ("restore", "--table=none", (3, "has no table none")),
@@ -359,7 +359,7 @@ def test_failed_backup_or_restore_leaves_no_partial_table(daemon: Daemon, tmp_pa
         assert (code, problem[1] in said) == (problem[0], True), said
     for word, *flags in (("restore",), ("restore", "--give-up"), ("backup", "--incremental")):
         code, said = run(word, daemon, tmp_path / "other", *flags)
-        assert (code, "no backup is in" in said) == (1, True), said
+        assert (code, "no backup in" in said) == (1, True), said
 
 
 def test_backup_retries_after_node_restart(daemon: Daemon, tmp_path: Path) -> None:
@@ -374,7 +374,7 @@ def test_backup_retries_after_node_restart(daemon: Daemon, tmp_path: Path) -> No
     daemon.start()
     _, said = taking.communicate(timeout=TIMEOUT_S)
     assert taking.returncode == 0, said
-    assert b"trying again" in said
+    assert b"retrying" in said
     assert sorted(os.listdir(directory)) == ["manifest.json", "table.bak"]
     fill(daemon, b"table", 10, 1)
     assert run("restore", daemon, directory)[0] == 0
@@ -396,7 +396,7 @@ def test_table_deleted_during_backup_is_not_reported_as_data_loss(daemon: Daemon
         with pytest.raises(grpc.RpcError) as caught:
             list(chunks)
     assert caught.value.code() is grpc.StatusCode.NOT_FOUND
-    assert caught.value.details() == "the table was deleted while it was backed up"
+    assert caught.value.details() == "the table was deleted during the backup"
     assert "DATA_LOSS" not in daemon.stderr
 
 
@@ -414,7 +414,7 @@ def test_maintenance_service_rejects_invalid_requests(daemon: Daemon) -> None:
         for call, request, code, text in [
             (reset, ResetRequest(), "INVALID_ARGUMENT", "table must be set"),
             (reset, ResetRequest(table=b"none"), "NOT_FOUND", "table not found"),
-            (reset, ResetRequest(table=b"table"), "FAILED_PRECONDITION", "no other node has"),
+            (reset, ResetRequest(table=b"table"), "FAILED_PRECONDITION", "no other node to"),
             (restore, iter([]), "INVALID_ARGUMENT", "first message should contain info"),
             (restore, iter([chunk]), "INVALID_ARGUMENT", "first message should contain info"),
             (restore, iter([info, info]), "INVALID_ARGUMENT", "chunk expected"),

@@ -30,19 +30,19 @@ OVERLONG = b"\x80" * 10 + b"\x01"
 BAD_TXN = b"\x0a\x01t\x1a\x08\x12\x06\x0a\x01k\x12\x09v"
 
 MALFORMED = [
-    (PUT, "Put", b"\x0a\x05t", "table: 5 bytes announced, 1 there"),
-    (PUT, "Put", b"\x0a\x01t\x12\xff\xff\xff\xff\x0fk", "key: 4294967295 bytes announced, 1 there"),
+    (PUT, "Put", b"\x0a\x05t", "table: expected 5 bytes, found 1"),
+    (PUT, "Put", b"\x0a\x01t\x12\xff\xff\xff\xff\x0fk", "key: expected 4294967295 bytes, found 1"),
     (PUT, "Put", b"\x0a\x01t\x12" + OVERLONG, "key: a varint has more than 10 bytes"),
-    (PUT, "Put", b"\x0a\x01t\x20\xff", "prev_kv: cut short"),
-    (PUT, "Put", b"\x0a\x01t\xff", "the tag at byte 3: cut short"),
-    (PUT, "Put", b"\x07", "field number 0 does not exist"),
-    (PUT, "Put", b"\x1e", "value: wire type 6 does not exist"),
-    (PUT, "Put", b"\x1f\x01", "value: wire type 7 does not exist"),
-    (PUT, "Put", b"\x1b\x08\x01", "value: the group has no end"),
-    (PUT, "Put", b"\x1c", "value: a group ends that did not begin"),
+    (PUT, "Put", b"\x0a\x01t\x20\xff", "prev_kv: truncated"),
+    (PUT, "Put", b"\x0a\x01t\xff", "the tag at byte 3: truncated"),
+    (PUT, "Put", b"\x07", "invalid field number 0"),
+    (PUT, "Put", b"\x1e", "value: invalid wire type 6"),
+    (PUT, "Put", b"\x1f\x01", "value: invalid wire type 7"),
+    (PUT, "Put", b"\x1b\x08\x01", "value: unterminated group"),
+    (PUT, "Put", b"\x1c", "value: end-group tag without a start-group tag"),
     (RANGE, "Range", b"\x0a\x01t\x20" + OVERLONG, "limit: a varint has more than 10 bytes"),
-    (RANGE, "IterateRange", b"\x0a\x01t\x12\x02k", "key: 2 bytes announced, 1 there"),
-    (TXN, "Txn", BAD_TXN, "success[0].request_put.value: 9 bytes announced, 1 there"),
+    (RANGE, "IterateRange", b"\x0a\x01t\x12\x02k", "key: expected 2 bytes, found 1"),
+    (TXN, "Txn", BAD_TXN, "success[0].request_put.value: expected 9 bytes, found 1"),
 ]  # fmt: skip
 
 
@@ -208,29 +208,29 @@ def rest(request: pytest.FixtureRequest, rest_http1: Rest, h2: H2) -> Rest:
 
 
 HOSTILE = [
-    (b"\xef\xbb\xbf{}", "illegal JSON: Unexpected UTF-8 BOM"),
-    ("{}".encode("utf-16"), "illegal JSON: not UTF-8 at byte 0"),
-    (b'{"table":"\xc3\x28"}', "illegal JSON: not UTF-8 at byte 10"),
-    (b'{"table":"\xed\xa0\x80"}', "illegal JSON: not UTF-8 at byte 10"),
+    (b"\xef\xbb\xbf{}", "invalid JSON: Unexpected UTF-8 BOM"),
+    ("{}".encode("utf-16"), "invalid JSON: not UTF-8 at byte 0"),
+    (b'{"table":"\xc3\x28"}', "invalid JSON: not UTF-8 at byte 10"),
+    (b'{"table":"\xed\xa0\x80"}', "invalid JSON: not UTF-8 at byte 10"),
     (b'{"table":"\\ud800"}', "table: illegal base64 data at input byte 0"),
-    (b'{"table":"dA==","table":"dA=="}', 'illegal JSON: "table" is given twice'),
-    (b'{"a":{"b":1,"b":1}}', 'illegal JSON: "b" is given twice'),
+    (b'{"table":"dA==","table":"dA=="}', 'invalid JSON: "table" is given twice'),
+    (b'{"a":{"b":1,"b":1}}', 'invalid JSON: "b" is given twice'),
     (b'{"key":"aw==","rangeEnd":"AA==","range_end":"AA=="}', "range_end: given twice"),
     (b"[]", "the body is not an object"),
     (b'[{"table":"dA=="}]', "the body is not an object"),
-    (b"null null", "illegal JSON: Extra data"),
+    (b"null null", "invalid JSON: Extra data"),
     (b"1", "the body is not an object"),
     (b'"{}"', "the body is not an object"),
-    (b"{} {}", "illegal JSON: Extra data"),
-    (b'{"table":"dA=="}\0', "illegal JSON: Extra data"),
-    (b'{"table":"dA==",}', "illegal JSON: "),
-    (b"{'table':1}", "illegal JSON: "),
-    (b'{"table":"dA=="', "illegal JSON: "),
-    (b'{"limit":NaN}', "illegal JSON: NaN is not a number"),
-    (b'{"limit":-Infinity}', "illegal JSON: -Infinity is not a number"),
+    (b"{} {}", "invalid JSON: Extra data"),
+    (b'{"table":"dA=="}\0', "invalid JSON: Extra data"),
+    (b'{"table":"dA==",}', "invalid JSON: "),
+    (b"{'table':1}", "invalid JSON: "),
+    (b'{"table":"dA=="', "invalid JSON: "),
+    (b'{"limit":NaN}', "invalid JSON: NaN is not a number"),
+    (b'{"limit":-Infinity}', "invalid JSON: -Infinity is not a number"),
     (b'{"limit":1e400}', "limit: out of range"),
     (b'{"limit":1e-400}', "limit: not an integer"),
-    (b'{"limit":01}', "illegal JSON: "),
+    (b'{"limit":01}', "invalid JSON: "),
     (b'{"limit":' + b"9" * 100_000 + b"}", ""),
     (b'{"limit":"0x10"}', "limit: not an integer"),
     (b'{"limit":"' + b"9" * 100_000 + b'"}', "limit: out of range"),
@@ -241,10 +241,10 @@ HOSTILE = [
     (b'{"table":"dA==","key":"a w="}', "key: illegal base64 data at input byte 1"),
     (b'{"table":"dA==","key":"a===="}', "key: illegal base64 data at input byte 1"),
     (b'{"table":"d+-_/w=="} ', "key must be set"),
-    (b'{"a":' * 33 + b"1" + b"}" * 33, "illegal JSON: nested deeper than 32 levels"),
-    (b'{"a":' + b"[" * 1_000_000, "illegal JSON: "),
-    (b"[" * 8_000_000, "illegal JSON: nested deeper than 32 levels"),
-    (b'{"a' * 100_000, "illegal JSON: "),
+    (b'{"a":' * 33 + b"1" + b"}" * 33, "invalid JSON: nested deeper than 32 levels"),
+    (b'{"a":' + b"[" * 1_000_000, "invalid JSON: "),
+    (b"[" * 8_000_000, "invalid JSON: nested deeper than 32 levels"),
+    (b'{"a' * 100_000, "invalid JSON: "),
 ]  # fmt: skip
 
 
@@ -335,7 +335,7 @@ def test_malformed_request_line_gets_400(shared_daemon: Daemon, request_line: by
         received = read_all(connection)
     assert received.startswith((b"HTTP/1.1 400 ", b"HTTP/1.0 400 "))
     fault = json.loads(received.partition(b"\r\n\r\n")[2])
-    assert fault["message"] == "this is no valid HTTP request, or one of its lines is too long"
+    assert fault["message"] == "invalid HTTP request, or one of its lines is too long"
     assert b"aiohttp" not in received
 
 

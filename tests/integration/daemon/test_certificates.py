@@ -65,11 +65,11 @@ def test_commands_present_client_certificate(node: Daemon, authority: Authority)
             return client.members()
 
     assert len(members(*flags, *own)) == 1
-    with pytest.raises(StartError, match="--cert and --key go together"):
+    with pytest.raises(StartError, match="--cert and --key must be used together"):
         members(*flags, own[0])
-    with pytest.raises(StartError, match="refused the client's certificate, or asks") as caught:
+    with pytest.raises(StartError, match="rejected the client certificate, or requires") as caught:
         members(*flags)
-    assert "--cert and --key name the files" in caught.value.remedy
+    assert "Set --cert and --key to the files" in caught.value.remedy
 
 
 def test_all_processes_reload_ca_without_restart(
@@ -133,7 +133,7 @@ def test_running_nodes_rotate_to_certificates_from_new_ca(tmp_path: Path) -> Non
         nodes[2].restart()
         put(nodes[2], b"2")
         assert [read(node) for node in nodes] == [b"2"] * 3
-        nodes[0].wait_for_line("the certificate was replaced")
+        nodes[0].wait_for_line("reloaded the certificate")
 
         nodes[2].stop()
         stranger = first.node("stranger")
@@ -141,7 +141,7 @@ def test_running_nodes_rotate_to_certificates_from_new_ca(tmp_path: Path) -> Non
         nodes[2].flags += tuple(node_flags(stranger))
         nodes[2].launch()
         nodes[2].wait_for_line("UNKNOWN_CA")
-        nodes[0].wait_for_line("a connection of another node is refused")
+        nodes[0].wait_for_line("rejected a connection from another node")
 
 
 def test_secrets_are_never_exposed(stopped_daemon: Daemon) -> None:

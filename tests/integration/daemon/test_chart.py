@@ -190,4 +190,4 @@ def test_flags_create_and_delete_tables_at_startup(stopped_daemon: Daemon) -> No
     stopped_daemon.launch()
     assert stopped_daemon.wait_for_end() == 2
     problem = "tables.names: table must not contain '/' or control characters"
-    assert f"regatta: {problem}\nName another one.\n" in stopped_daemon.stderr
+    assert f"regatta: {problem}\nChoose another name.\n" in stopped_daemon.stderr

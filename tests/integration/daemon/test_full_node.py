@@ -52,7 +52,7 @@ def fill_up(nodes: list[Daemon]) -> None:
         refused = subprocess.run(
             nodes[0].asking("members", "transfer", 3), capture_output=True, text=True, check=False
         )
-        assert "node 3 can't lead now: its disk is full" in refused.stderr
+        assert "node 3 cannot lead now: its disk is full" in refused.stderr
         assert can_lead(nodes[0], 2) == 1
         ballast.unlink()
         wait_until(lambda: put(nodes[2], 3) == ok, "free space")

@@ -362,7 +362,7 @@ def test_delete_with_oversized_prev_kvs_rolls_back_transaction(table: Table) -> 
     operations = [*changes, op_put(b"d", bytes(2 * MIB)), op_delete(b"a", ZERO, prev_kv=True)]
     assert refusal(table.txn, success=operations) == (
         "RESOURCE_EXHAUSTED",
-        "the previous pairs exceed 4 MiB; nothing was changed",
+        "the previous values exceed 4 MiB; nothing was changed",
     )
     assert table.range(ZERO, ZERO, keys_only=True) == before
     # The stored key count was rolled back as well.
@@ -375,7 +375,7 @@ def test_response_over_4_mib_rolls_back_write_transaction(table: Table) -> None:
     reads = [op_range(b"large")] * 3
     assert refusal(table.txn, success=[op_put(b"new"), *reads]) == (
         "RESOURCE_EXHAUSTED",
-        "the transaction's answer exceeds 4 MiB, which is all that many clients take; "
+        "the transaction's response exceeds 4 MiB, the default limit of many clients; "
         "nothing was changed",
     )
     assert table.range(ZERO, ZERO, keys_only=True) == before
@@ -387,7 +387,7 @@ def test_read_only_transaction_response_is_limited_to_16_mib(table: Table) -> No
     reads = [op_range(b"large")] * 8
     assert refusal(table.txn, success=reads) == (
         "RESOURCE_EXHAUSTED",
-        "the transaction's answer exceeds 16 MiB; nothing was changed",
+        "the transaction's response exceeds 16 MiB; nothing was changed",
     )
     assert len(table.txn(success=reads[:7]).responses) == 7
 

@@ -7,7 +7,7 @@ from regatta.pb.mvcc_pb2 import KeyValue
 from testing.daemon import KV, Daemon
 from tests.integration.daemon.tables import ZERO, Table, keys_of, op_delete, op_put, refusal
 
-TOO_LARGE = "the previous pairs exceed 4 MiB; nothing was changed"
+TOO_LARGE = "the previous values exceed 4 MiB; nothing was changed"
 
 # Put.
 

@@ -178,6 +178,6 @@ def test_unknown_reset_operation_is_rejected_and_deletes_nothing(maintenance: Ma
     before = maintenance.hash()
     assert refusal(maintenance.reset, operation=2) == (
         "INVALID_ARGUMENT",
-        "operation 2 is not known",
+        "unknown operation 2",
     )
     assert maintenance.hash() == before

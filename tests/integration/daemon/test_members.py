@@ -62,7 +62,7 @@ def test_new_node_replaces_lost_node(nodes: list[Daemon]) -> None:
     nodes.append(make_joining_node(nodes, 4))
     new = nodes[3]
     new.launch()
-    new.wait_for_line("node 4 is to be taken in: `regatta members add 4` does it")
+    new.wait_for_line("node 4 is not a member: run `regatta members add 4`")
     said = change(nodes[0], "replace", 2, 4, f"127.0.0.1:{new.raft_port}")
     assert "--raft.node-id=4" in said
     new.wait_until_serving()
@@ -71,10 +71,10 @@ def test_new_node_replaces_lost_node(nodes: list[Daemon]) -> None:
     # The lost node missed all this, and learns of its removal when it restarts.
     lost.launch()
     assert lost.wait_for_end() == 0
-    assert "this one was removed from the cluster" in lost.stderr
+    assert "this node was removed from the cluster" in lost.stderr
     refused = command(nodes[0], "add", 2, f"127.0.0.1:{lost.raft_port}")
     assert refused.returncode == 1
-    assert "node 2 was removed, and its id never comes back" in refused.stderr
+    assert "node 2 was removed, and ids cannot be reused" in refused.stderr
     # Two of the three members continue without the third.
     nodes[2].kill_9()
     put(new, b"after")
@@ -92,7 +92,7 @@ def test_removed_node_finishes_requests_before_exiting(nodes: list[Daemon]) -> N
         assert removed.wait_for_end() == 0
         ends = {call.result() for call in calls}
     assert all("failed to connect" in end for end in ends), ends  # no request was cut off
-    assert removed.stderr.count("the node stops for good") == 1
+    assert removed.stderr.count("stopping the node permanently") == 1
     # If it is restarted, for example by a service manager, it again exits with success.
     removed.launch()
     assert removed.wait_for_end() == 0
@@ -121,7 +121,7 @@ def test_unreachable_node_cannot_become_leader(tmp_path: Path) -> None:
         put(nodes[0], b"key")
         for number in (1, 2):  # a new connection briefly counts as a heartbeat
             nodes[2].wait_for_line(f"connected to node {number}")
-        reason = re.compile("node 3 can't lead now: nodes 1, 2 can't call it")
+        reason = re.compile("node 3 cannot lead now: nodes 1, 2 cannot connect to it")
         wait_until(
             lambda: reason.search(command(nodes[0], "transfer", 3).stderr),
             "node 3 to report which nodes reach it",
@@ -158,9 +158,9 @@ def test_removal_that_would_lose_quorum_is_rejected(nodes: list[Daemon]) -> None
     wait_until(lambda: not members(nodes[0])[3].is_there, "node 3 to be reported down")
     refused = command(nodes[0], "remove", 2)
     assert refused.returncode == 1
-    assert re.search("would vote then, 1, 3, these can't be reached: 3. Start", refused.stderr)
+    assert re.search("of voters 1, 3, these are unreachable: 3. Start", refused.stderr)
     unknown = command(nodes[0], "remove", 7)
-    assert "there is no node 7 in this cluster" in unknown.stderr
+    assert "node 7 is not a member of this cluster" in unknown.stderr
     change(nodes[0], "remove", 3)
     assert members(nodes[0]).keys() == {1, 2}
 
@@ -276,7 +276,7 @@ def test_feature_is_enabled_only_when_all_nodes_support_it(tmp_path: Path) -> No
     with running(nodes):
         put(older, b"key")
         refused = command(nodes[0], "add", 4, "127.0.0.1:1")
-        assert "node 3 has a version that can't change members: start a newer" in refused.stderr
+        assert "node 3 does not support membership changes: upgrade it" in refused.stderr
         older.features = 1  # type: ignore[attr-defined]
         older.restart()
         wait_until(lambda: is_known(nodes), "all members to be registered")
@@ -287,8 +287,8 @@ def test_feature_is_enabled_only_when_all_nodes_support_it(tmp_path: Path) -> No
         older.stop()
         older.features = 1  # type: ignore[attr-defined]
         older.launch()
-        nodes[0].wait_for_line("which lacks what the cluster uses by now: start a newer one there")
-        lonely = "no leader is known of the catalogue"
+        nodes[0].wait_for_line("which lacks features that the cluster now uses: upgrade it")
+        lonely = "the catalogue has no known leader"
         wait_until(lambda: lonely in readiness(older), "the node to find no leader")
         assert keys(nodes[1], linearizable=True) == [b"key", b"more"]
 
@@ -310,7 +310,7 @@ def test_drained_node_leads_nothing_until_undrained(nodes: list[Daemon]) -> None
     assert re.search("^2 +voter, drained", command(nodes[0], "drain", 2).stdout, re.MULTILINE)
     wait_until(lambda: led(2) == 0, "others to lead")
     refused = command(nodes[0], "transfer", 2)
-    assert "node 2 can't lead now: it is drained" in refused.stderr
+    assert "node 2 cannot lead now: it is drained" in refused.stderr
     nodes[1].restart()
     nodes[0].restart()  # hands its tables over to the other nodes
     wait_until(lambda: sum(map(led, (1, 3))) == 8, "others to lead again")

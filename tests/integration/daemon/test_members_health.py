@@ -30,20 +30,20 @@ def answer(node: int, applied: int, committed: int, *there: int, problem: str = 
 
 
 def test_node_is_healthy_if_ready_and_reachable_by_all_others() -> None:
-    late = answer(2, 7, 8, 1, 2, 3, problem="behind other nodes: table table")
+    late = answer(2, 7, 8, 1, 2, 3, problem="lagging behind other nodes: table table")
     answers = {1: answer(1, 10, 10, 1, 2), 2: late, 3: answer(3, 9, 9, 1, 2, 3)}
     one, two, three = (health_of(node, answers, answers[1].members[node]) for node in answers)
     assert (one.problems, one.behind, one.reached_by) == ([], 0, [2, 3])
-    assert (two.problems, two.behind) == (["behind other nodes: table table"], 3)
-    assert (three.problems, three.reached_by) == (["it can't be reached by node 1"], [2])
+    assert (two.problems, two.behind) == (["lagging behind other nodes: table table"], 3)
+    assert (three.problems, three.reached_by) == (["unreachable from node 1"], [2])
 
 
 def test_unresponsive_node_is_unhealthy() -> None:
-    answers = {1: answer(1, 10, 10, 1, 2, 3), 2: Answer(None, {}, "nobody listens there")}
+    answers = {1: answer(1, 10, 10, 1, 2, 3), 2: Answer(None, {}, "connection refused")}
     silent = health_of(2, answers, answers[1].members[2])
-    assert silent.problems == ["it does not answer: nobody listens there"]
+    assert silent.problems == ["no response: connection refused"]
     assert silent.behind is None
-    assert "node 2: it does not answer" in as_text([silent])
+    assert "node 2: no response" in as_text([silent])
 
 
 def status(node: Daemon, *flags: str) -> subprocess.CompletedProcess[str]:

@@ -167,7 +167,7 @@ def test_conflicting_packages_are_reported(tmp_path: Path, certificate: Certific
     command = daemon.installed(daemon.asking("get", "table", "key"))
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 1
-    assert "`pip install --force-reinstall --no-deps regatta_kv-*.whl` brings it" in done.stderr
+    assert "with `pip install --force-reinstall --no-deps regatta_kv-*.whl`" in done.stderr
 
 
 def test_wheel_has_platform_tag_licences_and_systemd_unit() -> None:

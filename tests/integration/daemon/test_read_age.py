@@ -62,12 +62,12 @@ def test_partitioned_node_serves_only_reads_that_tolerate_stale_data(cluster: Cl
     assert keys(far, max_age=str(LONG_S)) == [b"old"]  # that confirmation is recent enough
     time.sleep(0.1)  # let the confirmation become older than 0.1 s
     assert refusal(lambda: keys(far, max_age="0.1")).startswith(
-        "this node may lack what was written to the table over 0.1 s ago: "
+        "this node may be missing writes to the table made more than 0.1 s ago: "
     )
     wait_until(lambda: metrics(far)[AGE] > 3, "the data age metric to grow")
     told = refusal(lambda: keys(far, max_age="0.1"))
     others = ", ".join(map(str, cluster.others))
-    assert f"no node leads the table: nodes {others} don't answer; ask another node" in told
+    assert f"no node leads the table: no response from nodes {others}; use another node" in told
     assert keys(cluster.leader, max_age="0.1") == [b"new", b"old"]
     assert metrics(cluster.leader)[AGE] < metrics(far)[AGE]
     cluster.network.heal()
@@ -94,13 +94,13 @@ def test_max_read_age_flag_applies_to_all_reads(cluster: Cluster) -> None:
     def is_refused() -> bool:
         with far.channel() as channel:
             error = KV(channel).range.future(request, timeout=TIMEOUT_S).exception()
-        return "over 2 s ago" in str(error) and "--api.max-read-age" in str(error)
+        return "more than 2 s ago" in str(error) and "--api.max-read-age" in str(error)
 
     def are_refused() -> bool:  # by whichever process accepts the connection
         return all(is_refused() for _ in range(10))
 
     wait_until(are_refused, "the node's data to become too old")
-    assert "over 2 s ago" in refusal(lambda: keys(far, max_age=str(LONG_S)))
+    assert "more than 2 s ago" in refusal(lambda: keys(far, max_age=str(LONG_S)))
     cluster.network.heal()
     wait_until(lambda: not is_refused(), "the node to serve reads again")
     assert not any(is_refused() for _ in range(10))

@@ -1,6 +1,7 @@
 """After permanent loss of the majority, a surviving node starts a new cluster from its data."""
 
 import itertools
+import re
 import shutil
 import signal
 import subprocess
@@ -36,14 +37,14 @@ pytestmark = pytest.mark.long
 # Runs the command, and kills itself after the given step.
 DYING = """
 import importlib, os, signal, sys
-from regatta.cli import main
+from regatta.cli.main import main
 module = importlib.import_module(sys.argv[1])
 step = getattr(module, sys.argv[2])
 def last_step(*arguments, **named):
     step(*arguments, **named)
     os.kill(os.getpid(), signal.SIGKILL)
 setattr(module, sys.argv[2], last_step)
-cli.main(sys.argv[3:])
+main(sys.argv[3:])
 """
 # A node that sends one chunk of a snapshot, and the next one only days later.
 STINGY = """
@@ -197,7 +198,7 @@ def test_survivor_forms_new_cluster_and_new_nodes_join(nodes: list[Daemon], tmp_
             node.launch()
         for node in added:
             node.wait_until_serving()
-        assert "all tables have followed" in members(survivor, "list", "--wait")
+        assert "all tables have applied the change" in members(survivor, "list", "--wait")
         with added[1].channel() as channel:
             for table in TABLES[0], b"created later":
                 request = PutRequest(table=table, key=b"later", value=b"later")
@@ -209,8 +210,9 @@ def test_survivor_forms_new_cluster_and_new_nodes_join(nodes: list[Daemon], tmp_
         survivor.start()
         # A node of the former cluster returns.
         former.launch()
-        former.wait_for_line("node 1 refuses: expected cluster 2, and 1 came")
-        survivor.wait_for_line("is refused: expected cluster 2, and 1 came")
+        former.wait_for_line("rejected by node 1: expected cluster 2, got 1")
+        survivor.wait_for_line("expected cluster 2, got 1")
+        assert re.search("rejected a connection from .*: expected cluster 2", survivor.stderr)
         assert "node 2" not in members(survivor, "list")
     finally:
         for node in added:
@@ -231,7 +233,7 @@ def test_rerun_completes_recovery_after_crash_at_any_step(
     nodes: list[Daemon], tmp_path: Path
 ) -> None:
     node, saved = nodes[0], tmp_path / "saved"
-    assert "another regatta is running on" in recover(node, "--force-new-cluster", NEW).stderr
+    assert "another Regatta node is running on" in recover(node, "--force-new-cluster", NEW).stderr
     written = lose_most(nodes)
     shutil.copytree(node.directory, saved)
     old_flags = node.flags
@@ -261,13 +263,13 @@ def test_recovery_is_rejected_with_live_majority_or_invalid_flags(nodes: list[Da
     node.kill_9()
     done = recover(node, "--force-new-cluster", NEW)
     assert done.returncode == 1
-    assert "nodes 2, 3 answer, so that most of nodes 1, 2, 3 are there" in done.stderr
+    assert "nodes 2, 3 are reachable: a majority of nodes 1, 2, 3 is up" in done.stderr
     for flags, expected in (
-        ((NEW,), "nothing is done without --force-new-cluster"),
+        ((NEW,), "recovery requires --force-new-cluster"),
         (("--force-new-cluster",), "--raft.cluster-id must be given"),
-        (("--force-new-cluster", "--raft.cluster-id=1"), "cluster 1 is not new"),
-        (("--force-new-cluster", NEW, "--raft.node-id=7"), "there is no data of node 7"),
-        (("--dry-run", f"--raft.wal-dir={nowhere}"), "there is no log in"),
+        (("--force-new-cluster", "--raft.cluster-id=1"), "cluster ID 1 is not new"),
+        (("--force-new-cluster", NEW, "--raft.node-id=7"), "no data of node 7 found"),
+        (("--dry-run", f"--raft.wal-dir={nowhere}"), "no Raft log found in"),
     ):
         done = recover(node, *flags)
         assert (done.returncode, expected in done.stderr) == (2, True), done.stderr
@@ -363,12 +365,12 @@ def test_table_with_incomplete_snapshot_is_never_lost_silently(
             wait_until(lambda: is_known(nodes[:2]), "all members to be registered")
             members(nodes[0], "add", "3", f"127.0.0.1:{new.raft_port}")
         for group in range(10001, 10007):
-            new.wait_for_line(f"group {group} is copied from another node")
+            new.wait_for_line(f"copying group {group} from another node")
         for node in nodes:
             node.kill_9()
         done = recover(new, "--force-new-cluster", NEW)
         assert done.returncode == 1
-        assert "tables that were yet to be copied to node 3: " in done.stderr
+        assert "node 3 has not yet received these tables: " in done.stderr
         missing = done.stderr.splitlines()[0].rpartition(": ")[2].split(", ")
         done = recover(new, "--force-new-cluster", NEW, "--accept-missing-tables")
         assert done.returncode == 0, done.stderr

@@ -15,7 +15,7 @@ from tests.integration.daemon.scrape import fetch, scrape
 from tests.unit.storage.storage import tamper
 
 TABLE = b"orders"
-DIFFERS = "is not the same on all nodes"
+DIFFERS = "differ as of log entry"
 
 
 def compared(node: Daemon) -> float:
@@ -46,8 +46,8 @@ def test_tampered_replica_is_reported(tmp_path: Path) -> None:
         tamper(data, b"order-0007", b"paid: 1234", b"paid: 9234")
         nodes[1].start()
         for node in nodes:
-            node.wait_for_line(f"table orders {DIFFERS}")
-            assert "node 2 has other data than nodes 1, 3: replace it with" in node.stderr
+            node.wait_for_line(f"replicas of table orders {DIFFERS}")
+            assert "the data of node 2 differs from that of nodes 1, 3: replace it" in node.stderr
         wait_until(lambda: differing(nodes[1]), "the metric")
         assert [differing(node) for node in nodes] == [0, 1, 0]
         assert fetch(nodes[1], "/readyz").status == 200
@@ -56,7 +56,7 @@ def test_tampered_replica_is_reported(tmp_path: Path) -> None:
             nodes[0].asking("status", "--all"), capture_output=True, text=True, check=False
         )
         assert status.returncode == 1
-        assert "node 2: table orders: it differs from that of nodes 1, 3" in status.stdout
+        assert "node 2: table orders: the replica differs from that of nodes 1, 3" in status.stdout
         # The replica is trusted again once it matches the others.
         with nodes[1].channel() as channel:
             reset = unary(channel, "maintenance.v1.Maintenance", "Reset", ResetResponse)

@@ -328,7 +328,7 @@ def test_body_over_8_mib_returns_413(shared_daemon: Daemon, client: Client) -> N
     assert client.send("POST", RANGE, spaces).status == 400  # within the limit, but empty
     answer = client.send("POST", RANGE, spaces + b" ")
     assert answer.status == 413
-    assert answer.body == error_body("the request body has more than 8 MiB", 8)
+    assert answer.body == error_body("the request body exceeds 8 MiB", 8)
     assert answer.headers["content-type"] == "application/json"
     assert client.post(HASH).status == 200
 
@@ -339,7 +339,7 @@ def test_oversized_prev_kvs_are_rejected_and_nothing_is_deleted(
     for key in (b"a", b"b", b"c"):
         table.put(key, bytes(2 * MIB))
     answer = client.post(DELETE, table=table.name, key=b"a", range_end=b"\0", prev_kv=True)
-    text = "the previous pairs exceed 4 MiB; nothing was changed"
+    text = "the previous values exceed 4 MiB; nothing was changed"
     assert (answer.status, answer.body) == (429, error_body(text, 8))
     assert table.range(b"a", b"\0", count_only=True).count == 3
 

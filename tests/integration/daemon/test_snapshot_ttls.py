@@ -69,7 +69,7 @@ def test_snapshot_transfer_preserves_ttls(nodes: list[Daemon]) -> None:
     with sessions(nodes[0]):
         time.sleep(2)
         nodes[2].start()
-        nodes[2].wait_for_line("is there as of entry")
+        nodes[2].wait_for_line("installed snapshot")
         time.sleep(2)
 
     def are_equal() -> bool:

@@ -29,11 +29,11 @@ nodes = filling.nodes
 
 
 def is_copying(node: Daemon) -> bool:
-    return node.stderr.count("is copied from another node") > node.stderr.count("is there as of")
+    return node.stderr.count("copying group") > node.stderr.count("installed snapshot")
 
 
 def count_anew(node: Daemon) -> int:
-    return node.stderr.count("is there anew as of entry")
+    return node.stderr.count("with a snapshot at entry")
 
 
 def is_equal(nodes: list[Daemon]) -> bool:
@@ -44,7 +44,7 @@ def test_new_node_receives_snapshot_after_log_compaction(nodes: list[Daemon]) ->
     fill(nodes[0], 3000, 1000)
     nodes[2].start()
     wait_until(lambda: is_equal(nodes), "equal hashes")
-    assert "is copied from another node" in nodes[2].stderr
+    assert "copying group" in nodes[2].stderr
     # From now on the node is updated from the log.
     fill(nodes[2], 100, 100)
     wait_until(lambda: is_equal(nodes), "equal hashes after more writes")
@@ -58,7 +58,7 @@ def test_snapshot_transfer_works_during_writes(nodes: list[Daemon]) -> None:
     fill(nodes[0], 3000, 6000)
     with writing(nodes[0]):
         nodes[2].start()
-        nodes[2].wait_for_line("is there as of entry")
+        nodes[2].wait_for_line("installed snapshot")
     wait_until(lambda: is_equal(nodes), "equal hashes")
 
 
@@ -75,12 +75,12 @@ def test_snapshot_transfer_keeps_raised_revisions(nodes: list[Daemon]) -> None:
     fill(nodes[0], 1, 6)
     wait_until(lambda: raise_revision(1), "the versions of all members")
     nodes[2].stop()
-    copy_count = nodes[2].stderr.count("is there as of entry")
+    copy_count = nodes[2].stderr.count("installed snapshot")
     fill(nodes[0], 3000, 6000)
     assert raise_revision(10**9)
     with writing(nodes[0]):
         nodes[2].start()
-        wait_until(lambda: nodes[2].stderr.count("is there as of entry") > copy_count, "a snapshot")
+        wait_until(lambda: nodes[2].stderr.count("installed snapshot") > copy_count, "a snapshot")
     found = []
     for node in nodes[2], nodes[0]:
         with node.channel() as channel:
@@ -128,7 +128,7 @@ def test_table_can_be_deleted_while_it_is_rebuilt(nodes: list[Daemon]) -> None:
     with nodes[0].channel() as channel:
         reset = unary(channel, "regatta.v1.Maintenance", "Reset", ResetResponse)
         asked = reset.future(ResetRequest(), timeout=TIMEOUT_S)
-        nodes[0].wait_for_line("is copied from another node")
+        nodes[0].wait_for_line("copying group")
         delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
         delete(DeleteTableRequest(name=TABLE.decode()), timeout=TIMEOUT_S)
         asked.result()
@@ -143,7 +143,7 @@ def test_corrupt_table_is_rebuilt_from_snapshot(nodes: list[Daemon]) -> None:
     damage(nodes[2].environments()[1], b"1234" * 100)
     nodes[2].start()
     nodes[2].wait_for_line("table table is damaged")
-    nodes[2].wait_for_line("table table is whole again")
+    nodes[2].wait_for_line("table table is no longer damaged")
     wait_until(lambda: is_equal(nodes), "equal hashes")
 
 
@@ -160,14 +160,14 @@ def test_snapshot_transfer_resumes_after_crashes(nodes: list[Daemon]) -> None:
 def test_snapshot_transfer_resumes_from_another_node(nodes: list[Daemon]) -> None:
     fill(nodes[0], 6000, 6000)
     nodes[2].launch()
-    nodes[2].wait_for_line("group 10001 is copied from another node")
+    nodes[2].wait_for_line("copying group 10001 from another node")
     with nodes[0].channel() as channel:
         header = KV(channel).put(PutRequest(table=TABLE, key=b"k"), timeout=TIMEOUT_S).header
     sender, other = nodes[header.raft_leader_id - 1], nodes[2 - header.raft_leader_id]
     sender.kill_9()
-    nodes[2].wait_for_line("group 10001 is there as of entry")
+    nodes[2].wait_for_line("installed snapshot of group 10001")
     wait_until(lambda: is_equal([other, nodes[2]]), "equal hashes")
-    assert nodes[2].stderr.count("group 10001 is copied from another node") == 1
+    assert nodes[2].stderr.count("copying group 10001 from another node") == 1
 
 
 def test_node_can_stop_during_stalled_snapshot_transfer(nodes: list[Daemon]) -> None:
@@ -198,7 +198,7 @@ def test_returning_node_learns_of_created_and_deleted_tables(
     nodes[2].start()
     wait_until(lambda: is_equal(nodes), "equal hashes")
     wait_until(lambda: tables_of(nodes[2]) == tables_of(nodes[0]), "the same tables")
-    assert "group 1000 is copied from" in nodes[2].stderr
+    assert "copying group 1000 from" in nodes[2].stderr
 
 
 def tables_of(node: Daemon) -> list[tuple[str, str]]:

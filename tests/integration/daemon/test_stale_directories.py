@@ -65,7 +65,7 @@ def test_stale_directories_are_rejected_on_every_start(nodes: list[Daemon]) -> N
     for _ in range(2):
         old.launch()
         wait_until(lambda: REMEDY in readiness(old), "the reason")
-        assert "brought back from a copy" in old.stderr
+        assert "restored from a backup" in old.stderr
         assert is_silent(old)
         old.kill_9()
     assert keys(nodes[0], linearizable=True) == [b"today", b"yesterday"]
@@ -87,13 +87,13 @@ def test_stale_node_does_not_vote_while_up_to_date_node_is_down(
     bring_back(copy)
     away.launch()
     old.launch()
-    wait_until(lambda: "Node 1 has not: " in readiness(old), "the reason")
+    wait_until(lambda: "Node 1 has not confirmed: " in readiness(old), "the reason")
     time.sleep(STAYING_S)
     assert is_silent(old)
-    assert "no leader is known" in readiness(away) or not away._is_serving()
+    assert "has no known leader" in readiness(away) or not away._is_serving()
     knowing.start()
     assert keys(knowing, linearizable=True) == [b"today", b"yesterday"]
-    wait_until(lambda: "brought back from a copy" in readiness(old), "the rejection")
+    wait_until(lambda: "restored from a backup" in readiness(old), "the rejection")
     assert is_silent(old)
 
 
@@ -127,7 +127,9 @@ def test_disk_rollback_is_detected_without_intervening_restart(
     back.kill_9()
     bring_back(copies)
     back.launch()
-    wait_until(lambda: "they lack what the node has promised" in readiness(back), "the reason")
+    wait_until(
+        lambda: "they may lack votes and acknowledged entries" in readiness(back), "the reason"
+    )
     assert is_silent(back)
 
 
@@ -178,7 +180,7 @@ def test_nodes_that_lost_their_directories_detect_member_added_later(
         lose_all(node)
     for node in lost:
         node.launch()
-    reason = f"node 4 at 127.0.0.1:{fourth.raft_port} calls this one as a member"
+    reason = f"node 4 at 127.0.0.1:{fourth.raft_port} treats this node as a member"
     for node in lost:
         wait_until(lambda node=node: reason in readiness(node), "the reason")
         assert is_silent(node)
@@ -202,7 +204,7 @@ def test_empty_nodes_wait_to_be_added_to_node_with_data(tmp_path: Path) -> None:
             for node in nodes[1:]:
                 node.launch()
             for number, node in enumerate(nodes[1:], 2):
-                how = f"`regatta members add {number}` does it"
+                how = f"run `regatta members add {number}`"
                 wait_until(lambda node=node, how=how: how in readiness(node), "the reason")
                 assert is_silent(node)
             for number, node in enumerate(nodes[1:], 2):
@@ -226,10 +228,10 @@ def test_empty_node_without_reachable_peers_does_not_serve(nodes: list[Daemon]) 
     lost = nodes[2]
     lose_all(lost)
     lost.launch()
-    wait_until(lambda: "are most nodes up" in readiness(lost), "the reason")
+    wait_until(lambda: "that a majority is up" in readiness(lost), "the reason")
     # Other nodes may be started only once this one is healthy, so /healthz must succeed.
     wait_until(lambda: fetch(lost, "/healthz").status == 200, "the node to be healthy")
-    assert "are most nodes up" in readiness(lost)
+    assert "that a majority is up" in readiness(lost)
     assert is_silent(lost)
     nodes[0].launch()
     assert lost.wait_for_end() == 1  # it learns of the loss and exits; after a restart it waits

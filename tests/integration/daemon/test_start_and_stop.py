@@ -88,14 +88,14 @@ def test_banner_shows_actual_metrics_port(stopped_daemon: Daemon) -> None:
 
 def test_port_in_use_error_suggests_another_address(daemon: Daemon) -> None:
     assert refusal(daemon) == [
-        f"regatta: can't listen on 127.0.0.1:{daemon.port}: Address already in use",
-        "Free it, or choose another address, such as --api.address=localhost:9443",
+        f"regatta: cannot listen on 127.0.0.1:{daemon.port}: Address already in use",
+        "Free the port, or choose another address, such as --api.address=localhost:9443",
     ]
 
 
 def test_non_local_address_error_does_not_suggest_freeing_it(daemon: Daemon) -> None:
     assert refusal(daemon, "--api.address=203.0.113.1:8443") == [
-        "regatta: can't listen on 203.0.113.1:8443: Cannot assign requested address",
+        "regatta: cannot listen on 203.0.113.1:8443: Cannot assign requested address",
         "Choose another address, such as --api.address=localhost:9443",
     ]
 
@@ -110,7 +110,7 @@ def test_unreachable_broker_logs_one_warning_with_reason(
     stopped_daemon.stop()
     warnings = [line for line in stopped_daemon.stderr.splitlines() if "\tWARN\t" in line]
     assert len(warnings) == 1
-    assert f"can't connect to a broker: {broker}/bootstrap" in warnings[0]
+    assert f"cannot connect to a broker: {broker}/bootstrap" in warnings[0]
     assert warnings[0].endswith("Connection refused")
 
 

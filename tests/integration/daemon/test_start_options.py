@@ -146,7 +146,7 @@ def test_stale_socket_file_is_reused_but_live_one_is_not(tmp_path: Path) -> None
         other.mkdir()
         code, lines = refusal(other, address)
         assert code == 1
-        assert f"regatta: can't listen on {path}: Address already in use" in lines
+        assert f"regatta: cannot listen on {path}: Address already in use" in lines
         assert path.is_socket()
     assert not path.exists()
 
@@ -171,7 +171,7 @@ def test_flag_overrides_environment_which_overrides_file(tmp_path: Path) -> None
 
 
 def test_configuration_error_names_its_source(tmp_path: Path) -> None:
-    number = "Number the nodes from 1."
+    number = "Node ids start at 1."
     assert refusal(tmp_path, "--raft.node-id=0") == (
         2,
         ["regatta: --raft.node-id must not be 0", number],
@@ -194,14 +194,14 @@ def test_configuration_error_names_its_source(tmp_path: Path) -> None:
     assert refusal(tmp_path, f"--config={mine}") == (
         2,
         [
-            f"regatta: can't read the configuration file {mine}: No such file or directory",
-            "Name one that can be read with --config.",
+            f"regatta: cannot read the configuration file {mine}: No such file or directory",
+            "Specify a readable file with --config.",
         ],
     )
     assert refusal(tmp_path, "--config=") == (
         2,
         [
             "regatta: --config must not be empty",
-            "Name a file, or leave it out to have one searched for.",
+            "Specify a file, or omit the setting to search the default locations.",
         ],
     )

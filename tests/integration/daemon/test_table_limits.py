@@ -36,11 +36,12 @@ def put_all(daemon: Daemon, names: list[bytes]) -> None:
 def test_number_of_tables_is_limited(tmp_path: Path, certificate: Certificate) -> None:
     made, others = [b"made %d" % i for i in range(4)], [b"other %d" % i for i in range(3)]
     daemon = Daemon(tmp_path, certificate, "--tables.max=4")
-    text = "there are 4 tables and --tables.max is {}: write to one that there is, or start the "
+    remedy = "write to an existing table, or restart the node with a higher limit"
+    text = "there are {} tables and --tables.max is {}: " + remedy
     with daemon:
         put_all(daemon, made)
         for name in others:
-            assert refusal_of_new(daemon, [name]) == (0, text.format(4) + "node with more")
+            assert refusal_of_new(daemon, [name]) == (0, text.format(4, 4))
         body = json.dumps({"table": "b3RoZXI=", "key": "a2V5"}).encode()
         answer = send_http1(daemon, "POST", "/v1/kv/put", {}, body)
         assert answer.status == 429
@@ -51,16 +52,12 @@ def test_number_of_tables_is_limited(tmp_path: Path, certificate: Certificate) -
         daemon.flags = ("--tables.max=2", "--api.workers=1")
         daemon.start()
         put_all(daemon, made)
-        assert refusal_of_new(daemon, others) == (0, text.format(2) + "node with more")
+        assert refusal_of_new(daemon, others) == (0, text.format(4, 2))
         assert daemon.stop() == 0
         daemon.flags = ("--tables.max=5",)
         daemon.start()
         put_all(daemon, made)
-        assert refusal_of_new(daemon, others) == (
-            1,
-            "there are 5 tables and --tables.max is 5: write to one that there is, or start the "
-            "node with more",
-        )
+        assert refusal_of_new(daemon, others) == (1, text.format(5, 5))
 
 
 def test_table_creation_is_rate_limited(tmp_path: Path, certificate: Certificate) -> None:
@@ -69,8 +66,8 @@ def test_table_creation_is_rate_limited(tmp_path: Path, certificate: Certificate
         taken, text = refusal_of_new(daemon, names)
         assert taken >= limits.tables_made_burst_s
         assert text == (
-            "tables are being made too fast: --tables.max-made-per-second is 1; "
-            "try again in a second"
+            "tables are being created too fast: --tables.max-made-per-second is 1; "
+            "retry in a second"
         )
         put_all(daemon, names[:taken])
 

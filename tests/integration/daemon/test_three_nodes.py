@@ -63,7 +63,7 @@ def test_node_without_majority_rejects_writes(nodes: list[Daemon]) -> None:
     read = RangeRequest(table=TABLE, key=b"before", linearizable=True)
     with nodes[0].channel() as channel:
         for call, request in ((KV(channel).put, write), (KV(channel).range, read)):
-            with pytest.raises(grpc.RpcError, match="leads the table: nodes 2, 3 don't") as caught:
+            with pytest.raises(grpc.RpcError, match="table: no response from nodes 2, 3") as caught:
                 call(request, timeout=TIMEOUT_S)
             assert caught.value.code() is grpc.StatusCode.UNAVAILABLE
     assert keys(nodes[0]) == [b"before"]
@@ -78,7 +78,7 @@ def test_read_waits_for_min_revision(nodes: list[Daemon]) -> None:
     metadata = [("regatta-min-revision", "1000")]
     with (
         nodes[0].channel() as channel,
-        pytest.raises(grpc.RpcError, match="revision 21 of the table, and 1000 is") as caught,
+        pytest.raises(grpc.RpcError, match="revision 21 of the table, but 1000 was") as caught,
     ):
         KV(channel).range(request, timeout=4.0, metadata=metadata)
     assert caught.value.code() is grpc.StatusCode.UNAVAILABLE
@@ -159,7 +159,7 @@ def test_cluster_member_cannot_start_as_standalone_node(nodes: list[Daemon]) -> 
     node.flags = ("--raft.node-id=1",)
     node.launch()
     assert node.wait_for_end() != 0
-    assert "node 1 is one of a cluster of nodes 1, 2, 3, and was told of none" in node.stderr
+    assert "node 1 belongs to a cluster of nodes 1, 2, 3, but its flags list none" in node.stderr
 
 
 @needs_tracing
@@ -172,7 +172,7 @@ def test_leadership_moves_while_leaders_disk_is_stuck(nodes: list[Daemon]) -> No
     tracer = subprocess.Popen([*command, "-p", str(stuck.process_id)])
     try:
         wait_until(lambda: put(others[0], b"after").raft_leader_id != leader, "another leader")
-        stuck.wait_for_line("others are to lead")
+        stuck.wait_for_line("transferring leadership")
     finally:
         tracer.kill()
         tracer.wait()
@@ -192,7 +192,7 @@ def test_nodes_authenticate_each_other_with_certificates(tmp_path: Path) -> None
         nodes[2].flags = tuple(flag for flag in nodes[2].flags if "tls" not in flag)
         nodes[2].launch()
         put(nodes[0], b"more")
-        lonely = "no leader is known of the catalogue"
+        lonely = "the catalogue has no known leader"
         wait_until(lambda: lonely in readiness(nodes[2]), "the node to find no leader")
         assert "no connection to node 1" in nodes[2].stderr
 

@@ -30,7 +30,7 @@ def test_transaction_over_max_operations_is_rejected(
             assert refusal(txn, some, compression=compression) == (
                 "INVALID_ARGUMENT",
                 "failure: the transaction has more comparisons and operations than "
-                "--txn.max-operations allows, which is 3",
+                "--txn.max-operations allows (3)",
             )
 
 

@@ -208,4 +208,4 @@ def test_slow_watcher_receives_state_again(forgetful: Daemon) -> None:
             )
             code, text = other.end()
             assert code == "OUT_OF_RANGE"
-            assert text.endswith("read the table anew, with state set")
+            assert text.endswith("read the table again, with state set")

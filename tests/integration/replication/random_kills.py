@@ -100,7 +100,7 @@ def storm(site: Site, seconds: float, seed: int, network: Network | None) -> Cou
         assert dict(mirror) == dict(clients[0].table(TABLES[0]).items())
     logged = [line for node in nodes for line in node.stderr.splitlines()]
     assert not (errors := [line for line in logged if "\tERROR\t" in line]), errors
-    counts["tables copied again"] = sum("is copied anew" in line for line in logged)
+    counts["tables copied again"] = sum("again because" in line for line in logged)
     counts["different hashes"] = len({client.hash() for client in clients})
     return counts
 

@@ -59,7 +59,7 @@ def test_key_missing_on_leader_cluster_is_named(tmp_path: Path, after: bytes, ke
         if request.last_key == after:
             found.digests.pop()
 
-    assert f"for the key {key}, or none" in compared(tmp_path, drop)
+    assert f"the key {key} is different or missing" in compared(tmp_path, drop)
 
 
 def test_key_only_on_leader_cluster_is_detected(tmp_path: Path) -> None:
@@ -67,4 +67,4 @@ def test_key_only_on_leader_cluster_is_detected(tmp_path: Path) -> None:
         if request.last_key == b"0999":
             found.digests.append(1)
 
-    assert compared(tmp_path, add) == "the leader has pairs that are missing here"
+    assert compared(tmp_path, add) == "the leader has keys that are missing here"

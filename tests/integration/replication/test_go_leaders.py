@@ -154,7 +154,7 @@ def test_unreadable_log_is_reported_and_retried(site: Site) -> None:
     leader, node, here = follow(site)
     leader.log_error = "shard not ready"
     wait_for_state(here, "table", "shard not ready")
-    node.wait_for_line("table table waits: the leader's log can't be read")
+    node.wait_for_line("table table: cannot read the leader's log")
     leader.log_error = ""
     wait_for(leader, here)
     wait_until(lambda: state_of(here, "table") == "", "the problem to clear")
@@ -193,7 +193,7 @@ def test_comparing_unstorable_key_triggers_full_copy_only_if_it_may_exist(site: 
     assert leader.snapshot_count == 1
     leader.write(Command(type=Command.TXN, txn={"success": [{"request_put": {"value": b"1"}}]}))
     run(4, range_end=b" ")
-    node.wait_for_line("depends on a key that can't be stored here")
+    node.wait_for_line("depends on a key that cannot be stored here")
     run(5, value=b"1")  # snapshots omit the empty key
     assert leader.snapshot_count == 3
     assert [here.table("table")[f"z{n}"] for n in (1, 2, 3, 4, 5)] == [

@@ -52,7 +52,7 @@ def test_hold_survives_restart_and_restore_while_other_tables_replicate(site: Si
     assert wait_until_equal(there, below, "prices") != before
     wait_until(lambda: state_of(here, "prices") == "", "the release")
     wait_until(lambda: "stopped_tables 0.0" in fetch(region, "/metrics").text, "the metric")
-    assert "table prices waits" not in region.stderr
+    assert "replication of table prices will be retried" not in region.stderr
 
 
 def test_only_replicated_tables_can_be_held(site: Site) -> None:
@@ -63,9 +63,9 @@ def test_only_replicated_tables_can_be_held(site: Site) -> None:
     there.table("prices").put("key", "1")
     here.table("own").put("key", "1")
     wait_until_equal(there, here, "prices")
-    with pytest.raises(FailedPrecondition, match="call a follower"):
+    with pytest.raises(FailedPrecondition, match="connect to a follower"):
         there.hold()
-    with pytest.raises(FailedPrecondition, match="table own is no complete copy"):
+    with pytest.raises(FailedPrecondition, match="table own is not a complete copy"):
         here.hold("prices", "own")
     with pytest.raises(NotFound, match="misspelt"):
         here.hold("prices", "misspelt")

@@ -65,9 +65,9 @@ def test_initial_copy_resumes_after_kill_and_is_unreadable_until_complete(site: 
     with writing(there):
         follower.start()
         wait_until(lambda: pieces_sent(core) > 0, "the first chunk")
-        with pytest.raises(Unavailable, match="being copied from the leader's cluster"):
+        with pytest.raises(Unavailable, match="being copied from the leader cluster"):
             here.table("table").get("0000")
-        assert "yet to be copied from the leader: 1" in fetch(follower, "/readyz").text
+        assert "still to be copied from the leader: 1" in fetch(follower, "/readyz").text
         wait_until(lambda: data_bytes(follower) > 20 << 20, "half of the table")
         follower.kill_9()
         before = pieces_sent(core)
@@ -97,7 +97,7 @@ def test_follower_copies_only_differences_after_long_absence(site: Site) -> None
     compact_beyond(table, revision)
     follower.start()
     assert len(wait_until_equal(there, here, "table")) == PAIRS + 31
-    follower.wait_for_line("table table is copied anew")
+    follower.wait_for_line("copying table table again")
     wait_until(lambda: follower.stderr.count("which sent") == 2, "a log line for each copy")
     whole, again = map(int, re.findall(r"which sent (\d+) bytes", follower.stderr))
     assert again < 20_000 < 3_000_000 < whole
@@ -157,4 +157,4 @@ def test_follower_cluster_keeps_replicating_after_raft_leader_change(site: Site)
             with client_of(new) as client:
                 client.table("table").put("through the new node", "1")
             assert there.table("table").exists("through the new node")
-    assert not [node for node in nodes if "is not the same" in node.stderr]
+    assert not [node for node in nodes if "differ as of log entry" in node.stderr]

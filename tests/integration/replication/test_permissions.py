@@ -37,7 +37,7 @@ def test_follower_replicates_only_fully_readable_tables(site: Site) -> None:
     with pytest.raises(PermissionDenied, match=r"^leader error: .* region may not write"):
         here.table("open 1").put("key", "2")
     grant({"rights": "read", "table": "open 1"}, {"rights": "read", "table": "secret"})
-    wait_for_state(here, "open 2", "grants no right")
+    wait_for_state(here, "open 2", "grants no permission")
     there.table("open 2").put("key", "2")
     wait_until(lambda: content(here, "secret"), "the newly permitted table")
     assert here.table("open 2")["key"] == b"1"

@@ -47,7 +47,7 @@ def test_watchers_and_followers_resume_after_promotion_unless_they_saw_lost_writ
     last = here.table("table").put("ends", "1", ttl_s=3600).revision
     here.hold()
     lost = ahead.table("table").put("lost", "1").revision
-    with pytest.raises(FailedPrecondition, match="the leader's cluster has answered"):
+    with pytest.raises(FailedPrecondition, match="the leader cluster has responded"):
         here.promote()
     core.kill_9()
     with here.table("table").watch() as waiting, edge.table("table").watch() as below:
@@ -61,12 +61,12 @@ def test_watchers_and_followers_resume_after_promotion_unless_they_saw_lost_writ
         wait_until_equal(here, client, "table")
         wait_until_equal(here, client, "later")
         assert keys_since(client, first, 2) == [b"ends", b"new"]
-        with pytest.raises(OutOfRange, match=f"promoted that had revision {last}: "):
+        with pytest.raises(OutOfRange, match=f"promoted at revision {last}: "):
             keys_since(client, lost, 1)
     wait_for_state(ahead, "table", "changes that the leader has lost")
-    nodes[-1].wait_for_line(f"a follower was promoted that had revision {last}")
+    nodes[-1].wait_for_line(f"a follower cluster was promoted at revision {last}")
     assert "lost" in ahead.table("table")
-    assert not [node for node in nodes if "is copied anew" in node.stderr]
+    assert not [node for node in nodes if "again because" in node.stderr]
     here.table("table").delete_range(everything=True)
     assert keys_since(here, first, 2) == [b"ends", b"new"]
     region.kill_9()
@@ -91,7 +91,7 @@ def test_successively_promoted_followers_share_no_revisions(site: Site) -> None:
     nodes[0].kill_9()
     promote(two)
     assert two.table("table").put("new", "1").revision > lost
-    with pytest.raises(OutOfRange, match=f"promoted that had revision {shared}: "):
+    with pytest.raises(OutOfRange, match=f"promoted at revision {shared}: "):
         keys_since(two, lost, 1)
 
 
@@ -135,9 +135,9 @@ def test_old_leader_detects_promotion_steps_down_and_takes_over_again(site: Site
 
     region.kill_9()
     core.start()
-    wait_for_problem(below, "a promoted one has replaced")
+    wait_for_problem(below, "was replaced by a promotion")
     region.start()
-    wait_for_problem(there := site.client(core), "a follower was promoted in the place")
+    wait_for_problem(there := site.client(core), "a follower was promoted to replace")
     assert "a follower was promoted" in fetch(core, "/readyz").text
     here = site.client(region)
     assert here.replication().is_promoted

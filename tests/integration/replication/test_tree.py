@@ -132,11 +132,11 @@ def test_emptied_or_restored_table_is_replicated(tree: Tree, name: str, tmp_path
     table.delete_range(everything=True)
     table.put("third", "3")
     assert len(wait_until_equal(tree.core, tree.edge, name)) == 1
-    with pytest.raises(FailedPrecondition, match="restore the table there"):
+    with pytest.raises(FailedPrecondition, match="restore the table on the leader cluster"):
         tree.region.restore(tmp_path)
     tree.core.restore(tmp_path)
     assert len(wait_until_equal(tree.core, tree.edge, name)) == 2
-    tree.nodes[1].wait_for_line(f"{name} is copied anew")
+    tree.nodes[1].wait_for_line(f"copying table {name} again")
 
 
 def test_deleted_table_is_kept_until_recreated(tree: Tree, name: str) -> None:

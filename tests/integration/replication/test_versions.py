@@ -65,7 +65,7 @@ def test_follower_stops_a_table_at_an_unknown_command(site: Site) -> None:
     node = site.node("follower", f"--replication.leader-address=http://127.0.0.1:{port}")
     site.start(node)
     here = site.client(node)
-    wait_for_state(here, "table", "a command of type 999")
+    wait_for_state(here, "table", "a command of unknown type 999")
     node.wait_for_line("upgrade this cluster")
     wait_until(lambda: content(here, "table"), "the entry before the unknown one")
     assert list(here.table("table").keys()) == [b"before"]
@@ -77,7 +77,7 @@ def test_follower_cannot_fall_back_to_go_regatta_protocol(site: Site) -> None:
     with core.channel() as channel:
         get = unary(channel, "replication.v1.Metadata", "Get", MetadataResponse)
         assert [table.name for table in get(MetadataRequest()).tables] == ["table"]
-        with pytest.raises(grpc.RpcError, match="a version without followers"):
+        with pytest.raises(grpc.RpcError, match="too old to serve follower clusters"):
             get(MetadataRequest(), metadata=[(OWN_FOLLOWER, "1")])
 
 
@@ -104,7 +104,7 @@ def test_raised_revision_reaches_writes_watches_followers_and_a_new_table(site: 
     last = here.table("table").put("c", "1").revision
     revisions = [pair.mod_revision for pair in wait_until_equal(there, here, "table")]
     assert revisions == [5003, 5002, last, old]
-    with pytest.raises(FailedPrecondition, match="follows that of another cluster"):
+    with pytest.raises(FailedPrecondition, match="follows a leader cluster"):
         here.tables.raise_revision("table", 9000)
     with pytest.raises(NotFound):
         there.tables.raise_revision("missing", 9000)

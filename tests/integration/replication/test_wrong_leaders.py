@@ -69,10 +69,10 @@ def copy_directories(node: Daemon, to: Path) -> None:
 def test_leader_that_lost_its_directories_is_not_followed(two: Two) -> None:
     put_back(two.core, None)
     two.write("of another cluster", "second", "third")
-    wait_for_problem(two.here, "of another cluster")
+    wait_for_problem(two.here, "belong to another cluster")
     assert two.keys() == [b"first"]
     assert "regatta_replication_connected 0.0" in fetch(two.follower, "/metrics").text
-    with pytest.raises(Unavailable, match=r"nothing was written: .* of another cluster"):
+    with pytest.raises(Unavailable, match=r"nothing was written: .* belong to another cluster"):
         two.here.table("table").put("key", "1")
     two.here.tables.delete("table")
     assert len(wait_until_equal(two.there(), two.here, "table")) == 3
@@ -110,7 +110,7 @@ def test_diverged_history_with_same_revisions_is_detected(two: Two, tmp_path: Pa
     put_back(two.core, tmp_path / "copy")
     two.write("other", "later")
     two.follower.start()
-    two.follower.wait_for_line("the leader has another write as revision")
+    two.follower.wait_for_line("the leader has a different write at revision")
     assert two.keys() == [b"first", b"lost"]
 
 
@@ -122,7 +122,7 @@ def test_comparison_detects_divergence_before_equal_entries(two: Two, tmp_path: 
     put_back(two.core, tmp_path / "copy")
     two.write("other", "same")
     two.follower.start()
-    wait_for_state(two.here, "table", "the leader has another pair for the key lost, or none")
+    wait_for_state(two.here, "table", "the key lost is different or missing at the leader")
     assert "regatta_replication_stopped_tables 1.0" in fetch(two.follower, "/metrics").text
     two.here.tables.delete("table")
     wait_until_equal(two.there(), two.here, "table")
@@ -178,7 +178,7 @@ def test_table_stays_read_only_without_leader_until_restored(two: Two) -> None:
     two.follower.start()
     assert two.keys() == [b"first"]
     for write in (lambda t: t.put("key", "1"), lambda t: t.delete_range(everything=True)):
-        with pytest.raises(FailedPrecondition, match="follows that of another cluster"):
+        with pytest.raises(FailedPrecondition, match="follows a leader cluster"):
             write(two.here.table("table"))
     (backup := two.site.directory / "backup").mkdir()
     two.here.backup(backup)
@@ -188,7 +188,7 @@ def test_table_stays_read_only_without_leader_until_restored(two: Two) -> None:
     two.follower.kill_9()
     two.follower.flags = two.site.following(two.core)
     two.follower.start()
-    wait_for_state(two.here, "table", "a table of this cluster has its name")
+    wait_for_state(two.here, "table", "a local table has the same name")
     two.here.table("table").put("third", "3")
     assert len(two.keys()) == 3
     assert two.there().table("table").count() == 1
@@ -207,7 +207,7 @@ def test_node_that_loses_its_parent_serves_children_and_fails_over(site: Site) -
         node.kill_9()
     site.start(parent, child)
     wait_until_equal(there, below, "table")
-    wait_for_problem(here, "has its tables from the cluster that asks")
+    wait_for_problem(here, "replication loop")
     wait_until(lambda: below.replication().tables[0].lag_s > 2, "the lag of the parent")
     there.table("table").put("key", "2")
     second.start()

@@ -16,7 +16,7 @@ from testing.nodes import set_members
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.daemon.tables import ZERO, Table
 from tests.integration.replication.clusters import Site
-from tests.integration.upgrade.releases import NEW, install
+from tests.integration.upgrade.releases import NEW, install, runs
 
 
 class Record(NamedTuple):
@@ -238,9 +238,15 @@ def compact(nodes: Sequence[Daemon], name: bytes, writer: Daemon) -> None:
     wait_until(write_more, "log compaction")
 
 
+def has_copied_again(node: Daemon) -> bool:
+    """Return whether a follower of any version has logged that it copies a table again."""
+    return any(words in node.stderr for words in ("again because", "is copied anew"))
+
+
 def start_from_snapshot(node: Daemon, group: int) -> None:
     """Start a node, and wait until it has installed snapshots of the catalogue and a table."""
-    lines = [f"group {one} is there as of entry" for one in (META_GROUP, group)]
+    line = "installed snapshot of group {} at" if runs(node, NEW) else "group {} is there as of"
+    lines = [line.format(one) for one in (META_GROUP, group)]
     logged = len(node.stderr)
     node.start()
     wait_until(

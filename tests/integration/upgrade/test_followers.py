@@ -29,6 +29,7 @@ from tests.integration.upgrade.nodes import (
     elect,
     equal_records,
     group_of,
+    has_copied_again,
     records,
     restore,
     shut_down,
@@ -348,7 +349,7 @@ def test_snapshots_carry_the_state_of_a_follower(site: Site) -> None:
         assert_stopped(site, nodes, "is held", expected)
         assert site.client(behind).release("table") == 1
         caught_up(leader, nodes)
-    assert not [node for node in nodes if "is copied anew" in node.stderr]
+    assert not [node for node in nodes if has_copied_again(node)]
 
 
 @pytest.mark.parametrize("raft_leader", [OLD, NEW])

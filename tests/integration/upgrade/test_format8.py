@@ -12,6 +12,7 @@ from tests.integration.replication.clusters import Site, wait_until_equal
 from tests.integration.upgrade.nodes import (
     backup,
     equal_records,
+    has_copied_again,
     records,
     restore,
     start_cluster,
@@ -93,7 +94,7 @@ def test_older_followers_get_same_expiry_times_and_revisions(
         table.increment("counter", ttl_s=HOUR_S)
     table.touch("counter", 2 * HOUR_S, add_ttl=True)
     wait_for_followers()
-    assert not any("copied anew" in one.stderr for one in followers)
+    assert not any(map(has_copied_again, followers))
     table.touch("plain", HOUR_S, add_ttl=True)
     wait_for_followers()
     assert any("upgrade all its nodes" in one.stderr for one in followers)
