@@ -35,7 +35,7 @@ def browser_path() -> str | None:
 @contextmanager
 def running_browser() -> "Iterator[Browser]":
     """Run headless Chromium. Raises ProgramError if it is not installed."""
-    from playwright.sync_api import sync_playwright  # slow import that most tests do not need
+    from playwright.sync_api import sync_playwright  # slow to import, and rarely needed
 
     path = browser_path()
     if path is None:

@@ -204,9 +204,11 @@ def test_python_modules_have_no_import_cycles():
         for path in CLIENT
         if path.match("*.py") and "regatta_client" in path.parts
     }
+    # `from regatta_client import pb` imports a generated package, not a name of regatta_client.
+    modules = paths.keys() | {module_of(path) for path in FILES if is_generated(path)}
     graph = {
         module: {
-            name if name in paths else name.rpartition(".")[0]
+            name if name in modules else name.rpartition(".")[0]
             for name in imports_of((ROOT / path).read_text())
         }
         - {module}
