@@ -1,9 +1,8 @@
-"""What the load client asks and what it accepts for an answer.
+"""Builds the load clients' requests and checks the responses.
 
-Pair *n* of a family has the key "<family><n in 12 digits>", and as its value the key's last eight
-digits over and over. So every answer tells whether it is the right one, and a Put stores what was
-there before. etcd's messages are the same but for the table, which they lack, and for some numbers of
-fields.
+Key *n* of a family is "<family><n in 12 digits>", and its value repeats the key's last eight
+digits. A response can therefore be checked by itself, and a Put never changes a value. etcd's
+messages are the same, except that they have no table and some field numbers differ.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
@@ -16,8 +15,8 @@ cdef enum:
     FAMILY_BYTES = 4
     DIGIT_COUNT = 12
     KEY_BYTES = 16
-    PATTERN_BYTES = 8           # of the key's end, repeated in the value
-    PREFIX_BYTES = 5            # of gRPC, before each message
+    PATTERN_BYTES = 8           # key suffix that is repeated in the value
+    PREFIX_BYTES = 5            # gRPC message prefix
     TABLE_BYTES_MAX = 127
     # A request without its table and value: tags, lengths, up to three keys.
     REQUEST_BYTES_MAX = 128
@@ -27,11 +26,39 @@ cdef struct Spec:
     size_t table_size
     uint8_t[FAMILY_BYTES] family
     size_t value_size
-    uint64_t ttl_ms             # of pairs that are put; 0: they stay
-    uint32_t pair_count         # of a range; 0 asks for one key by itself
+    uint64_t ttl_ms             # of written keys; 0: no TTL
+    uint32_t pair_count         # keys per range; 0: a single-key read
     bint linearizable
     bint snappy
     bint etcd
+
+
+cdef inline uint32_t read_u32(const uint8_t *at) noexcept nogil:
+    return <uint32_t>at[0] << 24 | <uint32_t>at[1] << 16 | <uint32_t>at[2] << 8 | at[3]
+
+
+cdef inline void write_u32(uint8_t *at, size_t value) noexcept nogil:
+    at[0], at[1] = value >> 24 & 0xFF, value >> 16 & 0xFF
+    at[2], at[3] = value >> 8 & 0xFF, value & 0xFF
+
+
+cdef inline void write_prefix(uint8_t *at, bint is_compressed, size_t size) noexcept nogil:
+    """Write the gRPC prefix of a message of *size* bytes."""
+    at[0] = is_compressed
+    write_u32(at + 1, size)
+
+
+cdef inline size_t message_size(const uint8_t *prefix) noexcept nogil:
+    return read_u32(prefix + 1)
+
+
+cdef inline int parse_status(const uint8_t *value, size_t size) noexcept nogil:
+    """Return the code in a grpc-status header."""
+    cdef int status = 0
+    cdef size_t i
+    for i in range(min(size, <size_t>3)):
+        status = 10 * status + value[i] - c'0'
+    return status
 
 
 cdef inline void key_write(uint8_t *at, const Spec *spec, uint64_t number) noexcept nogil:
@@ -58,7 +85,7 @@ cdef inline uint8_t *begin_request(uint8_t *at, const Spec *spec, uint32_t numbe
 
 
 cdef inline uint8_t *begin_second(uint8_t *at, const Spec *spec, size_t size) noexcept nogil:
-    """Begin the field behind the key: the range's end, or the value."""
+    """Begin the field after the key: the range end or the value."""
     return field_begin(at, 0x12 if spec.etcd else 0x1A, size)
 
 
@@ -69,7 +96,7 @@ cdef inline size_t write_range(uint8_t *to, const Spec *spec, uint32_t number) n
         at = begin_second(at, spec, KEY_BYTES)
         key_write(at, spec, <uint64_t>number + spec.pair_count)
         at += KEY_BYTES
-    if spec.linearizable != spec.etcd:      # etcd has to be told if it need not be
+    if spec.linearizable != spec.etcd:      # etcd reads are linearizable by default
         at[0], at[1] = 0x38 if spec.etcd else 0x28, 1
         at += 2
     return <size_t>(at - to)
@@ -96,7 +123,7 @@ cdef inline size_t write_put(uint8_t *to, const Spec *spec, uint32_t number) noe
 
 
 cdef inline bint is_value(const Slice *value, const Spec *spec, const uint8_t *pattern) noexcept nogil:
-    # A value that begins with the pattern and equals itself eight bytes on is the pattern all over.
+    # If a value starts with the pattern and equals itself shifted by eight bytes, it repeats it.
     if value.size != spec.value_size or memcmp(value.data, pattern, min(value.size, <size_t>PATTERN_BYTES)):
         return False
     return value.size <= PATTERN_BYTES or not memcmp(
@@ -112,23 +139,23 @@ cdef inline const char *check_pair(Slice pair, const Spec *spec, uint64_t number
     while code > 0:
         if field.kind == KIND_BYTES and field.number == 1:
             if field.bytes.size != KEY_BYTES or memcmp(field.bytes.data, expected, KEY_BYTES):
-                return b"another key"
+                return b"wrong key"
             key_seen = True
         elif field.kind == KIND_BYTES and field.number == (5 if spec.etcd else 4):
             if not is_value(&field.bytes, spec, expected + KEY_BYTES - PATTERN_BYTES):
-                return b"another value"
+                return b"wrong value"
             value_seen = True
         code = field_next(&pair, &field)
     if code < 0 or not key_seen or not value_seen:
-        return b"half a pair"
+        return b"missing key or value"
     return NULL
 
 
 cdef inline const char *check_range(Slice answer, const Spec *spec, uint32_t number) noexcept nogil:
-    """Return what is wrong with a RangeResponse, or NULL."""
+    """Return a description of the error in a RangeResponse, or NULL."""
     cdef uint64_t wanted = spec.pair_count if spec.pair_count else 1
     cdef uint64_t count = 0, counted = 0
-    cdef uint32_t first = 2 if spec.etcd else 3     # of the fields behind the header
+    cdef uint32_t first = 2 if spec.etcd else 3     # the first field number after the header
     cdef const char *fault
     cdef Field field
     cdef int code = field_next(&answer, &field)
@@ -139,25 +166,25 @@ cdef inline const char *check_range(Slice answer, const Spec *spec, uint32_t num
                 return fault
             count += 1
         elif field.kind == KIND_VARINT and field.number == first + 1 and field.value:
-            return b"only a part of the pairs"
+            return b"truncated range"
         elif field.kind == KIND_VARINT and field.number == first + 2:
             counted = field.value
         code = field_next(&answer, &field)
     if code < 0:
-        return b"a malformed message"
+        return b"malformed message"
     if count != wanted or counted != wanted:
-        return b"another number of pairs"
+        return b"wrong number of keys"
     return NULL
 
 
 cdef inline const char *check_put(Slice answer) noexcept nogil:
-    """Return what is wrong with a PutResponse, or NULL: its header must hold a revision."""
+    """Return a description of the error in a PutResponse, or NULL. It must have a revision."""
     cdef Field field
     cdef Slice header
     if field_next(&answer, &field) != 1 or field.number != 1 or field.kind != KIND_BYTES:
-        return b"no header"
+        return b"missing header"
     header = field.bytes
     while field_next(&header, &field) == 1:
         if field.number == 3 and field.kind == KIND_VARINT and field.value > 0:
             return NULL
-    return b"no revision"
+    return b"missing revision"

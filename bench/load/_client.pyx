@@ -1,20 +1,21 @@
-"""A load generator for regatta.v1.KV that checks every answer, in C from the socket to the check.
+"""A load generator for regatta.v1.KV that checks every response and runs entirely in C.
 
-One thread, non-blocking sockets and epoll, TLS by OpenSSL, HTTP/2 by libnghttp2. Each connection
-keeps a number of calls under way. Closed loop: an answer brings the next call. Open loop: calls
-have their moments on a schedule, and a latency counts from that moment, sent late or not.
+It uses one thread, non-blocking sockets, epoll, OpenSSL and libnghttp2. Each connection keeps a
+number of requests in flight. In a closed loop, each response triggers the next request. In an open
+loop, requests follow a schedule, and latency counts from the scheduled time even if sent late.
 """
 cimport cython
-from cpython.exc cimport PyErr_CheckSignals
-from libc.errno cimport EAGAIN, EINTR, errno
 from libc.stdint cimport int32_t, uint8_t, uint32_t, uint64_t
 from libc.stdlib cimport calloc, free, malloc
 from libc.string cimport memcmp, memcpy, memset
-from posix.time cimport CLOCK_MONOTONIC, clock_gettime, timespec
 
+from _loop cimport (
+    Loop, Socket, check_stall, clock_ns, close_files, fail, open_poller, open_socket,
+    percentile_bucket, poll_sockets, receive_some, run_until, send_some, start_run, want_write,
+)
 from _messages cimport (
     FAMILY_BYTES, PREFIX_BYTES, REQUEST_BYTES_MAX, TABLE_BYTES_MAX, Spec, check_put, check_range,
-    write_put, write_range,
+    message_size, parse_status, write_prefix, write_put, write_range,
 )
 from _nghttp2_client_h cimport (
     NGHTTP2_SETTINGS_ENABLE_PUSH, nghttp2_session_client_new, nghttp2_submit_request2,
@@ -31,56 +32,37 @@ from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
 from regatta.base.wire._reader cimport Slice
 
 import os
-import select
-import socket
-
-cdef extern from "sys/epoll.h" nogil:
-    ctypedef union epoll_data_t:
-        void *ptr
-    struct epoll_event:
-        uint32_t events
-        epoll_data_t data
-    int EPOLLIN, EPOLLOUT, EPOLL_CTL_ADD, EPOLL_CTL_MOD
-    int epoll_ctl(int, int, int, epoll_event *)
-    int epoll_wait(int, epoll_event *, int, int)
-
-cdef extern from "sys/socket.h" nogil:
-    int MSG_NOSIGNAL
-    Py_ssize_t recv(int, void *, size_t, int)
-    Py_ssize_t send(int, const void *, size_t, int)
 
 cdef enum:
     RECEIVE_BYTES = 65536
-    OUTPUT_BYTES = 16384            # handed to TLS at once: one record
-    EVENTS_MAX = 64
+    OUTPUT_BYTES = 16384            # per TLS write: one record
     WINDOW_BYTES = 1 << 30
     HEADERS_MAX = 9
-    SLICE_NS = 100_000_000          # then Python looks for signals
-    STALL_NS = 30_000_000_000       # without an answer the server is given up
-    UNIMPLEMENTED = 12              # of gRPC
+    STALL_NS = 30_000_000_000       # fail after this long without a response
+    UNIMPLEMENTED = 12              # gRPC status code
 
-cdef uint32_t WRITE = 1 << 31       # in a call's number: a Put, not a Range
-cdef const char *CUT = b"the connection ended"
+cdef uint32_t WRITE = 1 << 31       # flag in a request's key number: a Put instead of a Range
+cdef const char *CUT = b"connection closed"
 
 writes_from = WRITE
 cdef dict KINDS = {"Put": PUT, "Touch": TOUCH, "Increment": INCREMENT, "Txn": SWAP}
 
 
-cdef struct Slot:                   # a call under way, or room for one
+cdef struct Slot:                   # holds one request in flight
     Connection *connection
-    Slot *next                      # in the list of free ones
+    Slot *next                      # in the free list
     uint32_t number
-    int status                      # grpc-status; -1 while there is none
+    int status                      # grpc-status, or -1 until it arrives
     uint64_t due_ns
     uint8_t *request
     size_t request_size
     size_t sent
     Buffer answer
-    Seen seen                       # of the counter, where it is swapped
+    Seen seen                       # last known state of the counter, for compare-and-swap
 
 cdef struct Connection:
+    Socket sock                     # must be first
     Load *load
-    int descriptor
     SSL *tls                        # NULL: plain text
     nghttp2_session *session
     Slot *slots
@@ -88,59 +70,47 @@ cdef struct Connection:
     uint32_t free_count
     Buffer output
     size_t written
-    bint waits                      # for room in the socket
-    bint dirty                      # has calls to send
+    bint dirty                      # has requests to send
 
 cdef struct Load:
+    Loop loop                       # must be first
     Spec spec
     Kind kind                       # of the writes
     Connection *connections
     uint32_t connection_count
     uint32_t stream_count
-    int poller
-    const uint32_t *numbers         # what is asked, over and over
+    const uint32_t *numbers         # key numbers to request, cyclically
     size_t number_count
     size_t position
     uint64_t interval_ns            # of the open loop; 0: closed loop
-    uint64_t next_ns                # when its next call is due
+    uint64_t next_ns                # when the open loop's next request is due
     uint32_t next_connection
-    uint64_t left                   # calls that may still begin
-    uint64_t now_ns
-    uint64_t heard_ns
+    uint64_t left                   # requests that may still start
     uint64_t answered
-    uint64_t refused                # swaps of a counter that somebody else had changed
-    uint64_t answer_bytes           # messages of answers, as they came
+    uint64_t refused                # compare-and-swaps that lost to another writer
+    uint64_t answer_bytes           # size of the response messages as received
     uint64_t under_way
     uint64_t latency_sum_ns
     uint64_t latency_max_ns
     uint64_t[BUCKET_COUNT] latencies
-    const char *fault               # NULL, or what ended it all
     uint32_t fault_number
     int fault_status
-    Buffer plain                    # an answer after decompression
-    nghttp2_nv[HEADERS_MAX] headers[2]      # of a Range, of a Put
+    Buffer plain                    # a decompressed response
+    nghttp2_nv[HEADERS_MAX] headers[2]      # for a Range and for a write
     uint8_t[RECEIVE_BYTES] received
 
 
 cdef nghttp2_session_callbacks *CALLBACKS
 
 
-cdef inline uint64_t clock_ns() noexcept nogil:
-    cdef timespec now
-    clock_gettime(CLOCK_MONOTONIC, &now)
-    return <uint64_t>now.tv_sec * 1_000_000_000 + <uint64_t>now.tv_nsec
+cdef void fail_call(Load *load, const char *fault, const Slot *slot) noexcept nogil:
+    """Record the first error, and the request that caused it."""
+    if load.loop.fault == NULL:
+        load.fault_number, load.fault_status = slot.number, slot.status
+    fail(&load.loop, fault)
 
 
-cdef int fail(Load *load, const char *fault, const Slot *slot) noexcept nogil:
-    """Note the first fault, which ends the run."""
-    if load.fault == NULL:
-        load.fault = fault
-        load.fault_number = slot.number if slot != NULL else 0
-        load.fault_status = slot.status if slot != NULL else -1
-    return -1
-
-
-# --- What libnghttp2 calls ---------------------------------------------------
+# --- libnghttp2 callbacks ----------------------------------------------------
 
 cdef nghttp2_ssize on_read(nghttp2_session *session, int32_t stream, uint8_t *to, size_t size,
                            uint32_t *flags, nghttp2_data_source *source, void *user) noexcept nogil:
@@ -157,15 +127,11 @@ cdef int on_header(nghttp2_session *session, const nghttp2_frame *frame, const u
                    size_t name_size, const uint8_t *value, size_t value_size, uint8_t flags,
                    void *user) noexcept nogil:
     cdef Slot *slot
-    cdef size_t i
     if name_size != 11 or memcmp(name, b"grpc-status", 11) != 0:
         return 0
     slot = <Slot *>nghttp2_session_get_stream_user_data(session, frame.hd.stream_id)
-    if slot == NULL:
-        return 0
-    slot.status = 0
-    for i in range(min(value_size, <size_t>3)):
-        slot.status = 10 * slot.status + value[i] - c'0'
+    if slot != NULL:
+        slot.status = parse_status(value, value_size)
     return 0
 
 
@@ -187,8 +153,8 @@ cdef int on_close(nghttp2_session *session, int32_t stream, uint32_t error, void
         return 0
     fault = check_answer(load, slot)
     if fault != NULL:
-        fail(load, fault, slot)
-    latency_ns = load.now_ns - slot.due_ns
+        fail_call(load, fault, slot)
+    latency_ns = load.loop.now_ns - slot.due_ns
     load.latencies[bucket_of(latency_ns)] += 1
     load.latency_sum_ns += latency_ns
     load.latency_max_ns = max(load.latency_max_ns, latency_ns)
@@ -201,32 +167,32 @@ cdef int on_close(nghttp2_session *session, int32_t stream, uint32_t error, void
 
 
 cdef const char *check_answer(Load *load, Slot *slot) noexcept nogil:
-    """Return what is wrong with a call's answer, or NULL."""
+    """Return a description of the error in a response, or NULL."""
     cdef Slice message
     cdef const uint8_t *at = slot.answer.data
     if slot.status != 0:
-        return b"no success"
+        return b"request failed"
     if slot.answer.size < PREFIX_BYTES:
-        return b"no message"
+        return b"missing message"
     message.data, message.size = at + PREFIX_BYTES, slot.answer.size - PREFIX_BYTES
-    if message.size != (<size_t>at[1] << 24 | <size_t>at[2] << 16 | <size_t>at[3] << 8 | at[4]):
-        return b"not one message"
+    if message.size != message_size(at):
+        return b"not exactly one message"
     if at[0] == 1:
         load.plain.size = 0
         if not load.spec.snappy or snappy_decode(message.data, message.size, &load.plain) < 0:
-            return b"badly compressed"
+            return b"invalid compressed data"
         message.data, message.size = load.plain.data, load.plain.size
     if not slot.number & WRITE:
         return check_range(message, &load.spec, slot.number)
     if load.kind == TOUCH and number_at(message, 2) != 1:
-        return b"not renewed"
+        return b"TTL not renewed"
     if load.kind == SWAP:
         load.refused += not read_swap(message, &slot.seen)
     return check_put(message)
 
 
 cdef size_t write_update(uint8_t *to, Load *load, const Slot *slot) noexcept nogil:
-    """Write the request of a call that writes; return its size."""
+    """Encode a write request; return its size."""
     cdef uint32_t number = slot.number & ~WRITE
     if load.kind == TOUCH:
         return write_touch(to, &load.spec, number)
@@ -240,7 +206,7 @@ cdef size_t write_update(uint8_t *to, Load *load, const Slot *slot) noexcept nog
 # --- Sending and receiving ---------------------------------------------------
 
 cdef void begin_call(Connection *connection, uint64_t due_ns) noexcept nogil:
-    """Take a free slot of the connection for the next call."""
+    """Start the next request in a free slot of the connection."""
     cdef Load *load = connection.load
     cdef Slot *slot = connection.free
     cdef nghttp2_data_provider2 provider
@@ -261,22 +227,20 @@ cdef void begin_call(Connection *connection, uint64_t due_ns) noexcept nogil:
     if load.spec.snappy:
         snappy_begin(slot.request + PREFIX_BYTES, slot.request + head, size)
     slot.request_size = head + size
-    size = slot.request_size - PREFIX_BYTES
-    slot.request[0] = load.spec.snappy
-    slot.request[1], slot.request[2] = size >> 24, size >> 16 & 0xFF
-    slot.request[3], slot.request[4] = size >> 8 & 0xFF, size & 0xFF
+    write_prefix(slot.request, load.spec.snappy, slot.request_size - PREFIX_BYTES)
     provider.source.ptr = slot
     provider.read_callback = on_read
     if nghttp2_submit_request2(connection.session, NULL, load.headers[is_write],
                                HEADERS_MAX if load.spec.snappy else HEADERS_MAX - 2,
                                &provider, slot) < 0:
-        fail(load, b"no stream left", slot)
+        fail_call(load, b"cannot open a stream", slot)
     load.left -= 1
     load.under_way += 1
 
 
 cdef int flush(Connection *connection) noexcept nogil:
-    """Hand all that there is to send to the socket, or as much as it takes."""
+    """Send pending output until the socket would block."""
+    cdef Loop *loop = &connection.load.loop
     cdef const uint8_t *piece
     cdef nghttp2_ssize size
     connection.dirty = False
@@ -284,40 +248,28 @@ cdef int flush(Connection *connection) noexcept nogil:
         while connection.output.size < OUTPUT_BYTES:
             size = nghttp2_session_mem_send2(connection.session, &piece)
             if size < 0 or buffer_append(&connection.output, piece, <size_t>size) < 0:
-                return fail(connection.load, b"HTTP/2 can't go on", NULL)
+                return fail(loop, b"cannot encode HTTP/2 frames")
             if size == 0:
                 break
         if connection.output.size == 0:
-            return watch(connection, False)
+            return want_write(loop, &connection.sock, False)
         while connection.written < connection.output.size:
             size = write_some(connection, connection.output.data + connection.written,
                               connection.output.size - connection.written)
             if size < 0:
-                return fail(connection.load, CUT, NULL)
+                return fail(loop, CUT)
             if size == 0:
-                return watch(connection, True)
+                return want_write(loop, &connection.sock, True)
             connection.written += size
         connection.output.size = connection.written = 0
 
 
-cdef int watch(Connection *connection, bint waits) noexcept nogil:
-    """See to it that the poller tells of room in the socket, or no longer does."""
-    cdef epoll_event event
-    if connection.waits == waits:
-        return 0
-    connection.waits = waits
-    event.events = EPOLLIN | (EPOLLOUT if waits else 0)
-    event.data.ptr = connection
-    return epoll_ctl(connection.load.poller, EPOLL_CTL_MOD, connection.descriptor, &event)
-
-
 cdef nghttp2_ssize write_some(Connection *connection, const void *data, size_t size) noexcept nogil:
-    """Return how many bytes were taken, 0 if there is no room, -1 at the connection's end."""
+    """Like send_some, but through TLS if the connection uses it."""
     cdef nghttp2_ssize taken
     cdef int code
     if connection.tls == NULL:
-        taken = send(connection.descriptor, data, size, MSG_NOSIGNAL)
-        return 0 if taken < 0 and errno == EAGAIN else taken
+        return send_some(&connection.sock, data, size)
     taken = SSL_write(connection.tls, data, <int>size)
     if taken > 0:
         return taken
@@ -326,14 +278,11 @@ cdef nghttp2_ssize write_some(Connection *connection, const void *data, size_t s
 
 
 cdef nghttp2_ssize read_some(Connection *connection, void *to, size_t size) noexcept nogil:
-    """Return how many bytes came, 0 if there are none now, -1 at the connection's end."""
+    """Like receive_some, but through TLS if the connection uses it."""
     cdef nghttp2_ssize taken
     cdef int code
     if connection.tls == NULL:
-        taken = recv(connection.descriptor, to, size, 0)
-        if taken < 0 and errno == EAGAIN:
-            return 0
-        return taken if taken > 0 else -1
+        return receive_some(&connection.sock, to, size)
     taken = SSL_read(connection.tls, to, <int>size)
     if taken > 0:
         return taken
@@ -341,45 +290,46 @@ cdef nghttp2_ssize read_some(Connection *connection, void *to, size_t size) noex
     return 0 if code == SSL_ERROR_WANT_READ or code == SSL_ERROR_WANT_WRITE else -1
 
 
-cdef int receive(Connection *connection) noexcept nogil:
-    """Take what has come, and in the closed loop begin a call for each answer."""
+cdef int receive(Socket *sock) noexcept nogil:
+    """Process received data; in a closed loop, start a request for each response."""
+    cdef Connection *connection = <Connection *>sock
     cdef Load *load = connection.load
     cdef nghttp2_ssize size
-    load.now_ns = clock_ns()
+    load.loop.now_ns = clock_ns()
     while True:
         size = read_some(connection, load.received, RECEIVE_BYTES)
         if size < 0:
-            return fail(load, CUT, NULL)
+            return fail(&load.loop, CUT)
         if size > 0:
-            load.heard_ns = load.now_ns
+            load.loop.heard_ns = load.loop.now_ns
         if nghttp2_session_mem_recv2(connection.session, load.received, <size_t>size) < 0:
-            return fail(load, b"malformed HTTP/2", NULL)
+            return fail(&load.loop, b"malformed HTTP/2")
         if size == 0 or connection.tls == NULL or not SSL_has_pending(connection.tls):
             break
     if load.interval_ns == 0:
         fill(connection)
-    return flush(connection) if load.fault == NULL else -1
+    return flush(connection) if load.loop.fault == NULL else -1
 
 
 cdef void fill(Connection *connection) noexcept nogil:
-    """Begin as many calls as there are free slots."""
+    """Start a request in each free slot."""
     cdef Load *load = connection.load
-    while connection.free != NULL and load.left > 0 and load.fault == NULL:
-        begin_call(connection, load.now_ns)
+    while connection.free != NULL and load.left > 0 and load.loop.fault == NULL:
+        begin_call(connection, load.loop.now_ns)
 
 
 cdef void begin_due_calls(Load *load) noexcept nogil:
-    """Begin the calls whose moment has come, as far as there are free slots."""
+    """Start the requests that are due, while there are free slots."""
     cdef Connection *connection
     cdef uint32_t _tried, i
-    while load.next_ns <= load.now_ns and load.left > 0:
+    while load.next_ns <= load.loop.now_ns and load.left > 0:
         for _tried in range(load.connection_count):
             connection = &load.connections[load.next_connection]
             load.next_connection = (load.next_connection + 1) % load.connection_count
             if connection.free != NULL:
                 break
         else:
-            break               # all are busy: the schedule goes on counting
+            break               # all slots are busy; latency still counts from the schedule
         begin_call(connection, load.next_ns)
         connection.dirty = True
         load.next_ns += load.interval_ns
@@ -388,36 +338,30 @@ cdef void begin_due_calls(Load *load) noexcept nogil:
             flush(&load.connections[i])
 
 
-cdef void serve(Load *load, uint64_t until_ns) noexcept nogil:
-    """Go on until *until_ns*, a fault, or until no call is under way and none may begin."""
-    cdef epoll_event[EVENTS_MAX] events
-    cdef Connection *connection
-    cdef int count, wait_ms, i
-    load.now_ns = clock_ns()
-    while load.now_ns < until_ns and load.fault == NULL and (load.left > 0 or load.under_way > 0):
-        # The poller knows milliseconds alone, so the last one before a call is due is waited awake.
-        wait_ms = 100
-        if load.interval_ns and load.left > 0:
-            begin_due_calls(load)
-            wait_ms = 0
-            if load.next_ns > load.now_ns + 2_000_000:
-                wait_ms = <int>min((load.next_ns - load.now_ns) // 1_000_000 - 1, <uint64_t>100)
-        count = epoll_wait(load.poller, events, EVENTS_MAX, wait_ms)
-        if count < 0 and errno != EINTR:
-            fail(load, b"the poller failed", NULL)
-        for i in range(count):
-            connection = <Connection *>events[i].data.ptr
-            if load.fault == NULL:
-                receive(connection)
-        load.now_ns = clock_ns()
-        if load.now_ns > load.heard_ns + STALL_NS and load.under_way > 0:
-            fail(load, b"no answer for a long time", NULL)
+cdef bint is_busy(const Loop *loop) noexcept nogil:
+    cdef const Load *load = <const Load *>loop
+    return load.left > 0 or load.under_way > 0
 
 
-# --- The face for Python -----------------------------------------------------
+cdef void step(Loop *loop) noexcept nogil:
+    """Start the requests that are due, and poll once."""
+    cdef Load *load = <Load *>loop
+    cdef int wait_ms = 100
+    if load.interval_ns and load.left > 0:
+        begin_due_calls(load)
+        # epoll timeouts are in milliseconds, so busy-wait for the last one before a request is due.
+        wait_ms = 0
+        if load.next_ns > loop.now_ns + 2_000_000:
+            wait_ms = <int>min((load.next_ns - loop.now_ns) // 1_000_000 - 1, <uint64_t>100)
+    poll_sockets(loop, wait_ms, receive)
+    if load.under_way > 0:
+        check_stall(loop, STALL_NS)
+
+
+# --- Python interface --------------------------------------------------------
 
 class WrongAnswer(Exception):
-    """A call failed, or its answer was not the right one."""
+    """A request failed, or its response was wrong."""
 
 
 class Unimplemented(WrongAnswer):
@@ -425,28 +369,29 @@ class Unimplemented(WrongAnswer):
 
 
 @cython.final
+@cython.no_gc_clear     # so that close() in __dealloc__ still finds the sockets
 cdef class Client:
-    """Connections to one server, and calls under way on them.
+    """Connections to one server, with requests in flight.
 
-    *numbers*, an array of "I", says what is asked, over and over: the number of a pair (of the
-    first pair of a range), plus `writes_from` for a Put. *pairs_a_range* 0 asks for single keys
-    without a range. *method* takes the place of Put: Touch renews pairs for *ttl_ms*, and Increment and
-    Txn count, the latter by the revision that was seen last. *certificate* is the PEM file to trust,
-    None means plain text. *rate* is in calls a second, 0 for a closed loop.
+    *numbers*, an array of "I", lists the keys to request, cyclically. Each item is the number of a
+    key (or of the first key of a range), plus `writes_from` for a Put. With *pairs_a_range* 0,
+    reads are for single keys. *method* replaces Put: Touch sets the TTL to *ttl_ms*, Increment adds
+    to a counter, and Txn does so by compare-and-swap on the last revision. *certificate* is the
+    PEM file to trust, or None for plain text. *rate* is in requests per second; 0: closed loop.
     """
 
     cdef Load *load
     cdef SSL_CTX *context
-    cdef object numbers         # keeps the memory of load.numbers
-    cdef object poller
-    cdef list sockets
-    cdef list texts             # keeps the memory of the headers
+    cdef object numbers         # keeps load.numbers alive
+    cdef list files             # the poller and the sockets
+    cdef list texts             # keeps the headers alive
 
     def __cinit__(self, *_, **__):
         self.load = <Load *>calloc(1, sizeof(Load))
         if self.load == NULL:
             raise MemoryError
-        self.sockets, self.texts = [], []
+        self.load.fault_status = -1
+        self.files, self.texts = [], []
 
     def __init__(self, str host, int port, numbers not None, *, certificate=None, bytes table=b"regatta",
                  bytes family=b"key-", size_t value_size=100, uint32_t connections=8,
@@ -456,7 +401,7 @@ cdef class Client:
         cdef const uint32_t[::1] view = numbers
         cdef Spec *spec = &self.load.spec
         if not 0 < len(table) <= TABLE_BYTES_MAX or len(family) != FAMILY_BYTES or view.shape[0] == 0:
-            raise ValueError("the table's or family's name, or the numbers, can't be used")
+            raise ValueError("invalid table name or family, or no key numbers")
         if snappy and value_size + REQUEST_BYTES_MAX + TABLE_BYTES_MAX > CHUNK_BYTES_MAX:
             raise ValueError("values are too large for one chunk")
         memcpy(spec.table, <const char *>table, len(table))
@@ -502,26 +447,19 @@ cdef class Client:
 
     cdef object connect(self, str host, int port, uint32_t count):
         cdef Connection *connection
-        cdef epoll_event event
-        self.poller = select.epoll()
-        self.load.poller = self.poller.fileno()
+        open_poller(&self.load.loop, self.files)
         self.load.connections = <Connection *>calloc(count, sizeof(Connection))
         if self.load.connections == NULL:
             raise MemoryError
         for _ in range(count):
-            plain = socket.create_connection((host, port))
-            self.sockets.append(plain)
-            plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             connection = &self.load.connections[self.load.connection_count]
             self.load.connection_count += 1
-            connection.load, connection.descriptor = self.load, plain.fileno()
-            plain.settimeout(None)
+            connection.load = self.load
+            plain = open_socket(&self.load.loop, &connection.sock, (host, port), self.files)
             if self.context != NULL:
                 self.shake_hands(connection)
             plain.setblocking(False)
             self.begin_session(connection)
-            event.events, event.data.ptr = EPOLLIN, connection
-            epoll_ctl(self.load.poller, EPOLL_CTL_ADD, connection.descriptor, &event)
 
     cdef object shake_hands(self, Connection *connection):
         cdef const unsigned char *protocol = NULL
@@ -529,12 +467,12 @@ cdef class Client:
         connection.tls = SSL_new(self.context)
         if connection.tls == NULL:
             raise MemoryError
-        SSL_set_fd(connection.tls, connection.descriptor)
+        SSL_set_fd(connection.tls, connection.sock.descriptor)
         if SSL_connect(connection.tls) != 1:
             raise OSError(f"TLS: {tls_error()}")
         SSL_get0_alpn_selected(connection.tls, &protocol, &size)
         if size != 2 or memcmp(protocol, b"h2", 2) != 0:
-            raise OSError("TLS: the server doesn't speak HTTP/2")
+            raise OSError("TLS: the server does not support HTTP/2")
 
     cdef object begin_session(self, Connection *connection):
         cdef nghttp2_settings_entry[2] settings
@@ -562,64 +500,58 @@ cdef class Client:
             self.raise_fault()
 
     def run(self, double seconds, uint64_t calls_max=<uint64_t>-1):
-        """Make calls for *seconds*, or *calls_max* of them and wait for all of their answers.
+        """Send requests for *seconds*, or until *calls_max* of them have completed.
 
-        Return the seconds that it took. Calls under way at the end stay so until the next run.
-        Raises WrongAnswer, which leaves the client of no more use.
+        Return the elapsed seconds. Requests in flight at the end carry over to the next run.
+        Raises WrongAnswer, after which the client is unusable.
         """
         cdef Load *load = self.load
-        cdef uint64_t start_ns = clock_ns(), end_ns, now_ns
+        cdef uint64_t start_ns = start_run(&load.loop)
         cdef uint32_t i
-        end_ns = start_ns + <uint64_t>(seconds * 1e9)
-        load.left, load.now_ns, load.heard_ns, load.next_ns = calls_max, start_ns, start_ns, start_ns
+        load.left, load.next_ns = calls_max, start_ns
         if load.interval_ns == 0:
             for i in range(load.connection_count):
                 fill(&load.connections[i])
                 flush(&load.connections[i])
-        now_ns = start_ns
-        while now_ns < end_ns and load.fault == NULL and (load.left or load.under_way):
-            with nogil:
-                serve(load, min(end_ns, now_ns + SLICE_NS))
-            PyErr_CheckSignals()
-            now_ns = clock_ns()
-        if load.fault != NULL:
+        run_until(&load.loop, start_ns + <uint64_t>(seconds * 1e9), is_busy, step)
+        if load.loop.fault != NULL:
             self.raise_fault()
         return (clock_ns() - start_ns) / 1e9
 
     def finish(self, double seconds):
-        """Wait for the answers to all calls under way, at most for *seconds*."""
+        """Wait up to *seconds* for the responses to all requests in flight."""
         self.run(seconds, 0)
         if self.load.under_way:
-            raise WrongAnswer(f"{self.load.under_way} calls had no answer after {seconds} s")
+            raise WrongAnswer(f"no response to {self.load.under_way} requests after {seconds} s")
 
     cdef object raise_fault(self):
         cdef Load *load = self.load
-        if load.fault == CUT or load.fault_number == 0 and load.fault_status < 0:
-            raise WrongAnswer(load.fault.decode())
+        if load.loop.fault == CUT or load.fault_number == 0 and load.fault_status < 0:
+            raise WrongAnswer(load.loop.fault.decode())
         what = "Put" if load.fault_number & WRITE else "Range"
         status = f"grpc-status {load.fault_status}" if load.fault_status >= 0 else "no grpc-status"
         raise (Unimplemented if load.fault_status == UNIMPLEMENTED else WrongAnswer)(
-            f"{what} of {load.fault_number & ~WRITE}: {load.fault.decode()}, {status}")
+            f"{what} of {load.fault_number & ~WRITE}: {load.loop.fault.decode()}, {status}")
 
     def forget(self):
-        """Begin to count anew."""
+        """Reset the statistics."""
         cdef Load *load = self.load
         load.answered = load.refused = load.answer_bytes = load.latency_sum_ns = load.latency_max_ns = 0
         memset(load.latencies, 0, sizeof(load.latencies))
 
     @property
     def answered(self):
-        """How many calls were answered, every one of them right."""
+        """The number of responses, all of them verified."""
         return self.load.answered
 
     @property
     def refused(self):
-        """How many steps of a counter were not made, as it had another revision."""
+        """The number of compare-and-swaps that failed because the revision had changed."""
         return self.load.refused
 
     @property
     def ttl_ms(self):
-        """The time to live of pairs that are put from now on."""
+        """The TTL of keys written from now on."""
         return self.load.spec.ttl_ms
 
     @ttl_ms.setter
@@ -628,7 +560,7 @@ cdef class Client:
 
     @property
     def answer_bytes(self):
-        """The bytes of their messages, as they came, gRPC's prefix included."""
+        """The total size of the response messages as received, including the gRPC prefixes."""
         return self.load.answer_bytes
 
     @property
@@ -640,17 +572,12 @@ cdef class Client:
         return self.load.latency_max_ns / 1e9
 
     def latency_s(self, double share):
-        """Return the latency below which a *share* of all calls stayed, within 2 %."""
-        cdef uint64_t seen = 0, wanted = <uint64_t>(share * self.load.answered)
-        cdef uint32_t i
-        for i in range(BUCKET_COUNT):
-            seen += self.load.latencies[i]
-            if seen > wanted:
-                return (bucket_begin_ns(i) + bucket_begin_ns(i + 1)) / 2e9
-        return self.latency_max_s
+        """Return the *share* quantile of the latencies, accurate to 2 %."""
+        cdef int i = percentile_bucket(self.load.latencies, self.load.answered, share)
+        return self.latency_max_s if i < 0 else (bucket_begin_ns(i) + bucket_begin_ns(i + 1)) / 2e9
 
     def close(self):
-        """Cut all connections."""
+        """Close all connections."""
         cdef Connection *connection
         cdef uint32_t i, j
         for i in range(self.load.connection_count):
@@ -667,12 +594,7 @@ cdef class Client:
         free(self.load.connections)
         self.load.connections, self.load.connection_count = NULL, 0
         buffer_free(&self.load.plain)
-        for plain in self.sockets:
-            plain.close()
-        self.sockets.clear()
-        if self.poller is not None:
-            self.poller.close()
-            self.poller = None
+        close_files(self.files)
         if self.context != NULL:
             SSL_CTX_free(self.context)
             self.context = NULL
@@ -687,7 +609,7 @@ cdef str tls_error():
     cdef char[256] text
     cdef unsigned long code = ERR_get_error()
     if code == 0:
-        return "the connection ended"
+        return "connection closed"
     ERR_error_string_n(code, text, sizeof(text))
     return text.decode()
 

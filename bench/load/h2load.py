@@ -1,7 +1,7 @@
-"""Drives a server with nghttp2's h2load, which sends one body over and over.
+"""Sends load to a server with nghttp2's h2load, which repeats a single request body.
 
-It takes an answer with any gRPC status for a success. So its answers are checked by their size: all
-messages together must be as large as that many right ones.
+h2load counts a response with any gRPC status as a success. The responses are therefore checked by
+size: their total must equal that of the same number of correct responses.
 """
 
 import math
@@ -32,7 +32,7 @@ SECONDS = {"us": 1e-6, "ms": 1e-3, "s": 1.0}
 
 @dataclass(frozen=True)
 class Report:
-    """What h2load tells of its calls, as `drive.result_of` asks a client for it."""
+    """The statistics that h2load prints, with the client attributes that `drive.result_of` uses."""
 
     answered: int
     failed_count: int
@@ -43,10 +43,10 @@ class Report:
 
     @classmethod
     def read(cls, text: str) -> "Report":
-        """Read what it has printed; raise ProgramError if that makes no sense."""
+        """Parse h2load's output; raise ProgramError if that fails."""
         found = [pattern.search(text) for pattern in (COUNTS, DATA, FINISHED, TIMES)]
         if None in found:
-            raise ProgramError(f"h2load says:\n{text}")
+            raise ProgramError(f"cannot parse the output of h2load:\n{text}")
         counts, data, finished, times = (match.groups() for match in found if match)
         return cls(
             answered=int(counts[0]),
@@ -58,27 +58,27 @@ class Report:
         )
 
     def latency_s(self, share: float) -> float:
-        """It doesn't tell."""
+        """Return NaN, because h2load does not report percentiles."""
         return math.nan
 
     def is_right(self, message_bytes: int, under_way: int) -> bool:
-        """Say whether all answers are of *message_bytes*, but for some *under_way* at the end."""
+        """Return whether all responses had *message_bytes*; *under_way* may be incomplete."""
         more_bytes = self.answer_bytes - self.answered * message_bytes
         return not self.failed_count and 0 <= more_bytes <= under_way * message_bytes
 
 
 def is_there() -> bool:
-    """Say whether h2load is installed."""
+    """Return whether h2load is installed."""
     return shutil.which("h2load") is not None
 
 
 def drive(
     target: Target, family: Family, shape: str, seconds: float, cpus: str, message_bytes: int
 ) -> Result:
-    """Ask for one key of *family* for some *seconds*.
+    """Read one key of *family* repeatedly for *seconds*.
 
-    *message_bytes* is the size of a right answer with its prefix; raises ProgramError if the
-    answers were of another. CPU times have the connecting in them.
+    *message_bytes* is the size of a correct response, including its prefix. Raises ProgramError if
+    the responses had a different size. The CPU times include connection setup.
     """
     process = target.process_id
     connections, streams = map(int, shape.split("x"))
@@ -88,14 +88,14 @@ def drive(
     own_s = children_cpu_s() - own_s
     report = Report.read(text)
     if not report.is_right(message_bytes, connections * streams):
-        raise ProgramError(f"{target.name}: answers of other sizes than {message_bytes}:\n{text}")
+        raise ProgramError(f"{target.name}: expected responses of {message_bytes} bytes:\n{text}")
     if server_s is not None:
         server_s = processes.tree_cpu_s(process) - server_s
     return result_of(report, report.took_s, own_s, server_s, process)
 
 
 def request_for(family: Family) -> bytes:
-    """Return the gRPC message that asks for the pair in the middle of *family*."""
+    """Return the gRPC message that reads the middle key of *family*."""
     (number,) = pairs.numbers("one", family.pair_count)
     request = RangeRequest(table=pairs.TABLE, key=family.key(number)).SerializeToString()
     return b"\0" + len(request).to_bytes(4, "big") + request
@@ -104,7 +104,7 @@ def request_for(family: Family) -> bytes:
 def run(
     target: Target, message: bytes, connections: int, streams: int, seconds: float, cpus: str
 ) -> str:
-    """Run h2load and return what it prints."""
+    """Run h2load and return its output."""
     with tempfile.NamedTemporaryFile() as body:
         Path(body.name).write_bytes(message)
         command = [
@@ -120,6 +120,6 @@ def run(
 
 
 def children_cpu_s() -> float:
-    """Return the CPU time of all processes that were started here and have ended."""
+    """Return the CPU time of all child processes that have exited."""
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     return used.ru_utime + used.ru_stime

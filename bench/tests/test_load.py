@@ -1,4 +1,4 @@
-"""The load tools in bench/load must not rot, and must notice wrong answers."""
+"""Tests that the load tools in bench/load run and detect wrong responses."""
 
 import os
 import subprocess
@@ -26,7 +26,7 @@ from testing.prerequisites import needs_openssl
 from testing.program import ProgramError
 from testing.waiting import TIMEOUT_S
 
-# One process compiles the client. Others would only wait for it.
+# Run in one worker, because other workers would only wait for the client to compile.
 pytestmark = [pytest.mark.xdist_group("load client"), pytest.mark.long]
 PAIR_COUNT = 300
 FAMILY = Family(b"key-", PAIR_COUNT, 100)
@@ -44,7 +44,7 @@ strace: Process 13140 attached with 8 threads
 
 @contextmanager
 def client(server: Server, numbers: "array[int] | None" = None, **options: Any) -> Iterator[Any]:
-    """Connect a load client that asks for all pairs, or *numbers*."""
+    """Connect a load client that requests all keys, or those in *numbers*."""
     made = client_module().Client(
         "127.0.0.1",
         server.port,
@@ -59,7 +59,7 @@ def client(server: Server, numbers: "array[int] | None" = None, **options: Any) 
 
 
 def call_all(server: Server, call_count: int = PAIR_COUNT, **options: Any) -> None:
-    """Make *call_count* calls; raise WrongAnswer if one isn't answered rightly."""
+    """Send *call_count* requests; raise WrongAnswer if a response is wrong."""
     with client(server, **options) as load:
         load.run(TIMEOUT_S, call_count)
         assert load.answered == call_count
@@ -71,7 +71,7 @@ def puts() -> "array[int]":
 
 @pytest.fixture
 def filled(daemon: Daemon) -> Daemon:
-    """Return a daemon that holds all pairs of FAMILY, put by the load client."""
+    """Return a daemon that the load client has filled with all keys of FAMILY."""
     call_all(daemon, numbers=puts())
     return daemon
 
@@ -82,7 +82,7 @@ def change(daemon: Daemon, change: Callable[[KV], object]) -> None:
 
 
 @needs_openssl
-def test_the_client_puts_the_pairs_that_it_expects(filled: Daemon) -> None:
+def test_client_writes_expected_keys_and_values(filled: Daemon) -> None:
     with filled.channel() as channel:
         everything = RangeRequest(table=pairs.TABLE, key=b"key-", range_end=b"key.")
         answer = KV(channel).range(everything)
@@ -92,30 +92,30 @@ def test_the_client_puts_the_pairs_that_it_expects(filled: Daemon) -> None:
 
 @needs_openssl
 @pytest.mark.parametrize("options", [{}, {"linearizable": True}, {"connections": 1, "streams": 1}])
-def test_right_answers_are_accepted(filled: Daemon, options: dict[str, Any]) -> None:
+def test_correct_responses_are_accepted(filled: Daemon, options: dict[str, Any]) -> None:
     call_all(filled, **options)
 
 
 @needs_openssl
-def test_ranges_are_checked_pair_by_pair(filled: Daemon) -> None:
+def test_every_key_of_range_is_checked(filled: Daemon) -> None:
     starts = pairs.numbers("ascending", PAIR_COUNT - 100)
     call_all(filled, numbers=starts, pairs_a_range=100)
     change(filled, lambda calls: calls.delete_range(
         DeleteRangeRequest(table=pairs.TABLE, key=FAMILY.key(150))))  # fmt: skip
-    with pytest.raises(client_module().WrongAnswer, match=r"another (key|number of pairs)"):
+    with pytest.raises(client_module().WrongAnswer, match=r"wrong (key|number of keys)"):
         call_all(filled, numbers=starts, pairs_a_range=100)
 
 
 @needs_openssl
-def test_a_wrong_value_is_noticed(filled: Daemon) -> None:
+def test_wrong_value_is_detected(filled: Daemon) -> None:
     wrong = PutRequest(table=pairs.TABLE, key=FAMILY.key(7), value=FAMILY.value(8))
     change(filled, lambda calls: calls.put(wrong))
-    with pytest.raises(client_module().WrongAnswer, match="Range of 7: another value"):
+    with pytest.raises(client_module().WrongAnswer, match="Range of 7: wrong value"):
         call_all(filled)
 
 
 @needs_openssl
-def test_a_missing_pair_is_noticed(filled: Daemon) -> None:
+def test_missing_key_is_detected(filled: Daemon) -> None:
     delete = DeleteRangeRequest(table=pairs.TABLE, key=FAMILY.key(7))
     change(filled, lambda calls: calls.delete_range(delete))
     with pytest.raises(client_module().WrongAnswer, match="Range of 7"):
@@ -123,13 +123,13 @@ def test_a_missing_pair_is_noticed(filled: Daemon) -> None:
 
 
 @needs_openssl
-def test_an_error_of_grpc_is_no_success(filled: Daemon) -> None:
-    with pytest.raises(client_module().WrongAnswer, match="no success, grpc-status 5"):
+def test_grpc_error_is_reported(filled: Daemon) -> None:
+    with pytest.raises(client_module().WrongAnswer, match="request failed, grpc-status 5"):
         call_all(filled, table=b"none")
 
 
 @needs_openssl
-def test_compressed_answers_are_checked_too(filled: Daemon) -> None:
+def test_compressed_responses_are_checked(filled: Daemon) -> None:
     starts = pairs.numbers("ascending", PAIR_COUNT - 100)
     answer_bytes = []
     for snappy in (False, True):
@@ -141,12 +141,12 @@ def test_compressed_answers_are_checked_too(filled: Daemon) -> None:
     call_all(filled, numbers=puts(), snappy=True)
     wrong = PutRequest(table=pairs.TABLE, key=FAMILY.key(150), value=FAMILY.value(8))
     change(filled, lambda calls: calls.put(wrong))
-    with pytest.raises(client_module().WrongAnswer, match="another value"):
+    with pytest.raises(client_module().WrongAnswer, match="wrong value"):
         call_all(filled, numbers=starts, pairs_a_range=100, snappy=True)
 
 
 @needs_openssl
-def test_a_method_that_is_not_there_is_told_from_a_wrong_answer(
+def test_unimplemented_method_is_distinguished_from_wrong_response(
     certificate: Certificate, tmp_path: Path
 ) -> None:
     bare = grpc.server(ThreadPoolExecutor(1))
@@ -167,16 +167,16 @@ def test_a_method_that_is_not_there_is_told_from_a_wrong_answer(
 
 
 @needs_openssl
-def test_a_server_that_ends_is_noticed(filled: Daemon) -> None:
+def test_server_crash_is_detected(filled: Daemon) -> None:
     with client(filled) as load:
         load.run(0.05)
         filled.kill_9()
-        with pytest.raises(client_module().WrongAnswer, match="the connection ended"):
+        with pytest.raises(client_module().WrongAnswer, match="connection closed"):
             load.run(TIMEOUT_S)
 
 
 @needs_openssl
-def test_the_open_loop_keeps_its_rate(filled: Daemon) -> None:
+def test_open_loop_keeps_its_rate(filled: Daemon) -> None:
     with client(filled, rate=500.0) as load:
         took_s = load.run(0.5)
         load.finish(TIMEOUT_S)
@@ -186,9 +186,7 @@ def test_the_open_loop_keeps_its_rate(filled: Daemon) -> None:
 
 
 @needs_openssl
-def test_the_baseline_answers_what_the_daemon_does(
-    certificate: Certificate, tmp_path: Path
-) -> None:
+def test_baseline_returns_same_data_as_daemon(certificate: Certificate, tmp_path: Path) -> None:
     (tmp_path / "baseline").mkdir()
     other = Baseline(tmp_path / "baseline", certificate)
     other.fill([FAMILY])
@@ -203,7 +201,7 @@ def test_the_baseline_answers_what_the_daemon_does(
 @pytest.mark.skipif(
     not {table.SERVER_CPU, table.LOAD_CPU} <= os.sched_getaffinity(0), reason="needs two cores"
 )
-def test_the_table_has_a_line_for_each_server() -> None:
+def test_table_has_row_for_each_server() -> None:
     options = ["--runs=1", "--seconds=0.1", "--pairs=200", "--only=write 1x1"]
     done = subprocess.run(
         [sys.executable, "-m", "bench.load.table", *options], capture_output=True, text=True
@@ -216,25 +214,25 @@ def test_the_table_has_a_line_for_each_server() -> None:
 
 
 @needs_openssl
-def test_the_floor_commits_and_syncs_each_batch(tmp_path: Path) -> None:
+def test_floor_commits_and_syncs_each_batch(tmp_path: Path) -> None:
     found = floor.measure(tmp_path, 8, 0.2, 1000)
     assert found.put_count > 0
     assert found.put_count % 8 == 0
-    # One for the log's transaction; the data has its checkpoints.
+    # One sync per log transaction, plus the data checkpoints.
     assert found.sync_count >= found.put_count // 8 + 2
 
 
-def test_zipfian_numbers_prefer_few_pairs_and_are_the_same_each_time() -> None:
+def test_zipfian_numbers_are_skewed_and_deterministic() -> None:
     numbers = pairs.numbers("zipfian", 1000)
     assert numbers == pairs.numbers("zipfian", 1000)
     shares = [count / len(numbers) for _, count in Counter(numbers).most_common()]
-    # The harmonic sum of 1000 ** 0.99 is 7.7.
+    # The sum of 1 / r ** 0.99 for r up to 1000 is 7.7.
     assert shares[0] == pytest.approx(1 / 7.7, rel=0.05)
     assert shares[0] / shares[9] == pytest.approx(10**0.99, rel=0.1)
     assert len(shares) == 1000
 
 
-def test_a_share_of_calls_becomes_writes() -> None:
+def test_given_fraction_of_requests_becomes_writes() -> None:
     calls = pairs.mixed(pairs.numbers("uniform", 1000), 0.05, 1 << 31)
     assert sum(call >> 31 for call in calls) / len(calls) == pytest.approx(0.05, rel=0.1)
 
@@ -249,20 +247,20 @@ time for request:      107us      3.42ms       241us        75us    96.82%
 """  # noqa: E501
 
 
-def test_what_h2load_says_is_read_and_checked() -> None:
+def test_h2load_output_is_parsed_and_checked() -> None:
     report = Report.read(H2LOAD_SAYS)
     assert report == Report(1000, 0, 149149, 2.0, pytest.approx(241e-6), pytest.approx(3.42e-3))
     assert report.is_right(149, 1)
-    assert not report.is_right(149, 0)  # one more than were done
+    assert not report.is_right(149, 0)  # one more response than completed requests
     assert not report.is_right(150, 8)
-    # An error is a success to it, without a message.
+    # h2load counts a gRPC error, which has no message, as a success.
     failed = Report.read(H2LOAD_SAYS.replace("(149149) data", "(0) data"))
     assert not failed.is_right(149, 8)
-    with pytest.raises(ProgramError, match="h2load says"):
+    with pytest.raises(ProgramError, match="cannot parse the output of h2load"):
         Report.read("something else")
 
 
-def test_a_target_is_read() -> None:
+def test_target_is_parsed() -> None:
     found = Target.parse("other,https://127.0.0.1:8443,server.crt,77")
     assert found == Target("other", "https://127.0.0.1:8443", "server.crt", 77)
     assert Target.parse("plain,http://localhost:80").process_id is None
@@ -270,7 +268,7 @@ def test_a_target_is_read() -> None:
         Target.parse("https://127.0.0.1:8443")
 
 
-def test_what_a_tree_of_processes_uses_is_counted() -> None:
+def test_resource_usage_covers_process_tree() -> None:
     own_s = processes.tree_cpu_s(os.getpid())
     with subprocess.Popen([sys.executable, "-c", "sum(range(10**7)); input()"], stdin=-1) as child:
         members = processes.tree(os.getpid())
@@ -283,9 +281,9 @@ def test_what_a_tree_of_processes_uses_is_counted() -> None:
 @pytest.mark.parametrize(
     "found",
     [{b"a": b"1"}, {b"a": b"1", b"b": b"3"}, {b"b": b"2", b"a": b"1"}, {}],
-    ids=["missing", "changed", "other order", "nothing"],
+    ids=["missing", "changed", "reordered", "empty"],
 )
-def test_package_check_refuses_any_difference(found: dict[bytes, bytes]) -> None:
+def test_package_check_rejects_any_difference(found: dict[bytes, bytes]) -> None:
     with pytest.raises(packages.DifferenceError):
         packages.expect_equal("scan", found, {b"a": b"1", b"b": b"2"})
 

@@ -1,4 +1,4 @@
-"""The tool in bench/watch must measure, and must notice changes that are wrong or missing."""
+"""Tests that bench/watch runs and detects wrong or missing events."""
 
 import os
 import subprocess
@@ -16,7 +16,7 @@ from regatta.pb.regatta_pb2 import DeleteTableRequest, DeleteTableResponse, PutR
 from testing.daemon import KV, unary
 from testing.waiting import TIMEOUT_S
 
-# One process compiles the client. Others would only wait for it.
+# Run in one worker, because other workers would only wait for the client to compile.
 pytestmark = [pytest.mark.xdist_group("watch client"), pytest.mark.long]
 PAIR = Family(b"key-", 1, 100)
 
@@ -35,29 +35,29 @@ def put(server: Regatta, value: bytes) -> None:
         KV(channel).put(PutRequest(table=TABLE, key=PAIR.key(0), value=value))
 
 
-def test_every_watcher_gets_every_put_once(server: Regatta) -> None:
+def test_every_watcher_receives_every_put_once(server: Regatta) -> None:
     begun_s = time.monotonic()
     with watched(server, 2, 3) as client:
         client.run(TIMEOUT_S, puts=100)
         client.finish(TIMEOUT_S)
         assert (client.puts, client.changes) == (100, 600)
         assert 0 <= client.latency_s(0.5) <= client.latency_s(0.99) < time.monotonic() - begun_s
-        with pytest.raises(client_module().WatchFault, match="got 100 changes of 101"):
+        with pytest.raises(client_module().WatchFault, match="received 100 of 101 events"):
             client.expect(101, client.revision_sum)
-        with pytest.raises(client_module().WatchFault, match="got 100 changes of 100"):
+        with pytest.raises(client_module().WatchFault, match="received 100 of 100 events"):
             client.expect(100, client.revision_sum + 1)
 
 
-def test_a_pair_that_the_client_did_not_put_is_noticed(server: Regatta) -> None:
+def test_unexpected_value_is_detected(server: Regatta) -> None:
     with watched(server, 1, 1) as client:
         put(server, PAIR.value(0))
         client.run(TIMEOUT_S, changes=1)
         put(server, PAIR.value(1))
-        with pytest.raises(client_module().WatchFault, match="another pair"):
+        with pytest.raises(client_module().WatchFault, match="wrong key or value"):
             client.run(TIMEOUT_S, changes=2)
 
 
-def test_the_end_of_a_watch_is_told_with_its_reason(server: Regatta) -> None:
+def test_end_of_watch_is_reported_with_status(server: Regatta) -> None:
     with watched(server, 1, 1) as client:
         with server.channel() as channel:
             delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
@@ -66,14 +66,14 @@ def test_the_end_of_a_watch_is_told_with_its_reason(server: Regatta) -> None:
             client.run(TIMEOUT_S, changes=1)
 
 
-def test_headers_are_encoded_twice() -> None:
+def test_headers_are_encoded_as_literals_then_as_indexes() -> None:
     first, later = encoded_headers(b"/a")
     assert first.startswith(b"\x40\x07:method\x04POST\x40\x07:scheme")
     assert later == bytes([0xC3, 0xC2, 0xC1, 0xC0, 0xBF, 0xBE])
     assert varint(300) == b"\xac\x02"
 
 
-def test_all_measurements_print_a_row() -> None:
+def test_every_measurement_prints_row() -> None:
     done = subprocess.run(
         [sys.executable, "-m", "bench.watch", "--server=regatta", "--scale=0.002"],
         capture_output=True, text=True, timeout=300, env=os.environ,

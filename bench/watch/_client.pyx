@@ -1,27 +1,26 @@
-"""A client that puts pairs and has many watchers, and checks every change that each of them gets.
+"""A client that writes keys, runs many watchers, and checks every event that each one receives.
 
-One thread, non-blocking sockets without TLS, and epoll. It reads HTTP/2's frames itself, since a
-server may send a million small messages a second: only headers go through libnghttp2.
+It uses one thread, non-blocking sockets without TLS, and epoll. It parses HTTP/2 frames itself,
+because a server may send a million small messages per second. libnghttp2 only decodes headers.
 """
 cimport cython
-from cpython.exc cimport PyErr_CheckSignals
-from libc.errno cimport EAGAIN, EINTR, errno
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from libc.stdlib cimport calloc, free
 from libc.string cimport memcmp, memcpy, memmove, memset
-from posix.time cimport CLOCK_MONOTONIC, clock_gettime, timespec
 
+from _loop cimport (
+    Loop, Socket, check_stall, clock_ns, close_files, fail, open_poller, open_socket,
+    percentile_bucket, poll_sockets, receive_some, run_until, send_some, start_run, want_write,
+)
 from _messages cimport (
     KEY_BYTES, PATTERN_BYTES, PREFIX_BYTES, REQUEST_BYTES_MAX, TABLE_BYTES_MAX, Spec, is_value,
-    write_put,
+    message_size, parse_status, read_u32, write_prefix, write_put, write_u32,
 )
 from regatta.base.http2._latencies cimport BUCKET_COUNT, bucket_begin_ns, bucket_of
 from regatta.base.http2._nghttp2_h cimport nghttp2_nv
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffer_reserve
 from regatta.base.wire._reader cimport KIND_BYTES, Field, Slice, field_next
 
-import select
-import socket
 import time
 
 cdef extern from "nghttp2/nghttp2.h" nogil:
@@ -34,34 +33,16 @@ cdef extern from "nghttp2/nghttp2.h" nogil:
         nghttp2_hd_inflater *, nghttp2_nv *, int *, const uint8_t *, size_t, int)
     int nghttp2_hd_inflate_end_headers(nghttp2_hd_inflater *)
 
-cdef extern from "sys/epoll.h" nogil:
-    ctypedef union epoll_data_t:
-        void *ptr
-    struct epoll_event:
-        uint32_t events
-        epoll_data_t data
-    int EPOLLIN, EPOLLOUT, EPOLL_CTL_ADD, EPOLL_CTL_MOD
-    int epoll_ctl(int, int, int, epoll_event *)
-    int epoll_wait(int, epoll_event *, int, int)
-
-cdef extern from "sys/socket.h" nogil:
-    int MSG_NOSIGNAL
-    Py_ssize_t recv(int, void *, size_t, int)
-    Py_ssize_t send(int, const void *, size_t, int)
-
 cdef enum:
     RECEIVE_BYTES = 1 << 18
-    EVENTS_MAX = 64
-    HEADER_BYTES = 9                    # of a frame
-    WINDOW_BYTES = 0x7FFFFFFF
-    WINDOW_KEPT_BYTES = 1 << 30         # with fewer left, the window is opened again
-    SLICE_NS = 100_000_000              # then Python looks for signals
-    STALL_NS = 60_000_000_000           # without any byte the server is given up
-    PUTS_NOTED = 1 << 16                # the newest whose moment is known
+    HEADER_BYTES = 9                    # frame header
+    WINDOW_KEPT_BYTES = 1 << 30         # send WINDOW_UPDATE after receiving this much
+    STALL_NS = 60_000_000_000           # fail after this long without input
+    PUTS_NOTED = 1 << 16                # recent Puts whose response time is kept
     REASON_BYTES = 200
     OPENED_AT_ONCE = 5                  # connections whose watchers are opened together
 
-cdef enum:                              # frames of HTTP/2, and their flags
+cdef enum:                              # HTTP/2 frame types and flags
     DATA = 0
     HEADERS = 1
     RST_STREAM = 3
@@ -79,24 +60,23 @@ cdef bytes PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 
 cdef struct Watcher:
-    uint64_t revision                   # of its last change
+    uint64_t revision                   # of its last event
     uint64_t changes
     uint64_t revision_sum
 
-cdef struct Stream:                     # with watchers: etcd has several on one
-    Buffer begun                        # a message, as far as it came
+cdef struct Stream:                     # a watch stream; etcd multiplexes watchers on it
+    Buffer begun                        # an incomplete message
     Watcher *watchers
-    size_t received                     # since its window was opened
+    size_t received                     # bytes since the last WINDOW_UPDATE
 
 cdef struct Connection:
+    Socket sock                         # must be first
     Load *load
-    int descriptor
-    bint waits                          # for room in the socket
     nghttp2_hd_inflater *inflater
-    Buffer input                        # a frame, as far as it came
+    Buffer input                        # an incomplete frame
     Buffer output
-    size_t received                     # since its window was opened
-    Stream *streams                     # NULL: for Puts
+    size_t received                     # bytes since the last WINDOW_UPDATE
+    Stream *streams                     # NULL on the connection for Puts
     uint32_t stream_count
     uint32_t next_stream                # id
 
@@ -105,62 +85,46 @@ cdef struct Noted:
     uint64_t answered_ns
 
 cdef struct Load:
+    Loop loop                           # must be first
     Spec spec
     uint32_t key_count
-    int poller
     Connection *connections             # the first one is for Puts
     uint32_t connection_count
     uint32_t watchers_per_stream
     uint64_t watcher_count
-    const uint8_t *first_headers        # of a Put, and then of all later ones
+    const uint8_t *first_headers        # for the first Put; `headers` is for all later Puts
     size_t first_size
     const uint8_t *headers
     size_t headers_size
 
-    uint64_t puts_left                  # that may still begin
+    uint64_t puts_left                  # Puts that may still start
     uint64_t puts_begun
     uint64_t under_way
     uint64_t under_way_max
-    uint64_t interval_ns                # 0: an answer brings the next Put
+    uint64_t interval_ns                # 0: each response triggers the next Put
     uint64_t next_ns
-    uint64_t behind_max                 # changes that watchers may lack, on average
+    uint64_t behind_max                 # limit on the average watcher lag, in events
 
     uint64_t puts_answered
-    uint64_t revision_sum               # of their revisions
+    uint64_t revision_sum               # of the acknowledged Puts
     uint64_t opened                     # watchers that the server has confirmed
-    uint64_t changes                    # that came, to all watchers
+    uint64_t changes                    # events received by all watchers
     uint64_t messages
-    uint64_t changes_wanted             # ends the run
-    uint64_t now_ns
-    uint64_t heard_ns
-    uint64_t[BUCKET_COUNT] latencies    # from a Put's answer to each of its changes
-    const char *fault                   # NULL, or what ended it all
+    uint64_t changes_wanted             # the run ends after this many events
+    uint64_t[BUCKET_COUNT] latencies    # from a Put's response to each of its events
     int status                          # grpc-status
     char[REASON_BYTES + 1] reason
     Noted[PUTS_NOTED] noted
     uint8_t[RECEIVE_BYTES] received
 
 
-cdef inline uint64_t clock_ns() noexcept nogil:
-    cdef timespec now
-    clock_gettime(CLOCK_MONOTONIC, &now)
-    return <uint64_t>now.tv_sec * 1_000_000_000 + <uint64_t>now.tv_nsec
-
-
-cdef int fail(Load *load, const char *fault) noexcept nogil:
-    """Note the first fault, which ends the run."""
-    if load.fault == NULL:
-        load.fault = fault
-    return -1
-
-
 # --- Messages ----------------------------------------------------------------
 
 cdef int take_change(Load *load, Watcher *watcher, Slice change) noexcept nogil:
-    """Check a change: a pair that was put, with a revision above the last one."""
+    """Check that an event has the expected value and a higher revision than the previous one."""
     cdef Field field
     cdef Slice pair, key, value
-    cdef uint64_t revision = 0
+    cdef uint64_t revision = 0, latency_ns
     cdef Noted *noted
     pair.size = key.size = value.size = 0
     while field_next(&change, &field) > 0:
@@ -174,21 +138,22 @@ cdef int take_change(Load *load, Watcher *watcher, Slice change) noexcept nogil:
         elif field.number == (5 if load.spec.etcd else 4):
             value = field.bytes
     if key.size != KEY_BYTES or not is_value(&value, &load.spec, key.data + KEY_BYTES - PATTERN_BYTES):
-        return fail(load, b"a watcher got another pair than was put")
+        return fail(&load.loop, b"a watcher received a wrong key or value")
     if revision <= watcher.revision:
-        return fail(load, b"a watcher got a revision that is not above the last one")
+        return fail(&load.loop, b"a watcher received a revision out of order")
     watcher.revision = revision
     watcher.revision_sum += revision
     watcher.changes += 1
     load.changes += 1
-    # A change may come before the answer to the Put: that counts as no time at all.
+    # An event that arrives before the Put's response counts as zero latency.
     noted = &load.noted[revision % PUTS_NOTED]
-    load.latencies[bucket_of(load.now_ns - noted.answered_ns if noted.revision == revision else 0)] += 1
+    latency_ns = load.loop.now_ns - noted.answered_ns if noted.revision == revision else 0
+    load.latencies[bucket_of(latency_ns)] += 1
     return 0
 
 
 cdef int take_response(Load *load, Stream *stream, Slice message) noexcept nogil:
-    """Check a WatchResponse of either server."""
+    """Check a WatchResponse from Regatta or etcd."""
     cdef Field field
     cdef Slice rest = message
     cdef uint64_t watcher = 0, changes = load.changes
@@ -198,17 +163,17 @@ cdef int take_response(Load *load, Stream *stream, Slice message) noexcept nogil
             if field.number == 2:
                 watcher = field.value
         if watcher >= load.watchers_per_stream:
-            return fail(load, b"a change came for no watcher")
+            return fail(&load.loop, b"event for an unknown watcher")
     code = field_next(&message, &field)
     while code > 0:
         if field.kind == KIND_BYTES and field.number == (11 if load.spec.etcd else 2):
             if take_change(load, &stream.watchers[watcher], field.bytes) < 0:
                 return -1
         elif load.spec.etcd and field.number == 4 and field.value:
-            return fail(load, b"etcd has ended a watcher")
+            return fail(&load.loop, b"etcd cancelled a watcher")
         code = field_next(&message, &field)
     if code < 0:
-        return fail(load, b"a message is malformed")
+        return fail(&load.loop, b"malformed message")
     load.messages += 1
     if load.changes == changes:
         load.opened += 1
@@ -216,35 +181,34 @@ cdef int take_response(Load *load, Stream *stream, Slice message) noexcept nogil
 
 
 cdef int take_put(Load *load, Slice message) noexcept nogil:
-    """Note the revision of a Put from its response's header."""
+    """Record the revision in a PutResponse."""
     cdef Field field
     cdef Slice header
     cdef uint64_t revision = 0
     if field_next(&message, &field) <= 0 or field.number != 1 or field.kind != KIND_BYTES:
-        return fail(load, b"a Put has no header")
+        return fail(&load.loop, b"missing header in a PutResponse")
     header = field.bytes
     while field_next(&header, &field) > 0:
         if field.number == 3:
             revision = field.value
     if revision == 0:
-        return fail(load, b"a Put has no revision")
+        return fail(&load.loop, b"missing revision in a PutResponse")
     load.noted[revision % PUTS_NOTED].revision = revision
-    load.noted[revision % PUTS_NOTED].answered_ns = load.now_ns
+    load.noted[revision % PUTS_NOTED].answered_ns = load.loop.now_ns
     load.puts_answered += 1
     load.revision_sum += revision
     return 0
 
 
 cdef Py_ssize_t take_messages(Connection *connection, Stream *stream, Slice data) noexcept nogil:
-    """Take all messages that are whole; return their bytes, or -1."""
+    """Process all complete messages; return the number of bytes consumed, or -1."""
     cdef const uint8_t *begin = data.data
     cdef Slice message
     while data.size >= PREFIX_BYTES:
         message.data = data.data + PREFIX_BYTES
-        message.size = (<size_t>data.data[1] << 24 | <size_t>data.data[2] << 16
-                        | <size_t>data.data[3] << 8 | data.data[4])
+        message.size = message_size(data.data)
         if data.data[0] != 0:
-            return fail(connection.load, b"a message is compressed")
+            return fail(&connection.load.loop, b"unexpected compressed message")
         if data.size - PREFIX_BYTES < message.size:
             break
         if stream == NULL:
@@ -259,12 +223,12 @@ cdef Py_ssize_t take_messages(Connection *connection, Stream *stream, Slice data
 
 # --- Frames ------------------------------------------------------------------
 
-cdef inline uint8_t *write_frame(uint8_t *at, size_t size, int kind, int flags, uint32_t stream) noexcept nogil:
-    """Write the header of a frame; return the address behind it."""
+cdef inline void write_frame(uint8_t *at, size_t size, int kind, int flags,
+                             uint32_t stream) noexcept nogil:
+    """Write a frame header."""
     at[0], at[1], at[2] = size >> 16 & 0xFF, size >> 8 & 0xFF, size & 0xFF
     at[3], at[4] = <uint8_t>kind, <uint8_t>flags
-    at[5], at[6], at[7], at[8] = stream >> 24, stream >> 16 & 0xFF, stream >> 8 & 0xFF, stream & 0xFF
-    return at + HEADER_BYTES
+    write_u32(at + 5, stream)
 
 
 cdef int send_frame(Connection *connection, int kind, int flags, uint32_t stream,
@@ -273,17 +237,16 @@ cdef int send_frame(Connection *connection, int kind, int flags, uint32_t stream
     write_frame(header, size, kind, flags, stream)
     if (buffer_append(&connection.output, header, HEADER_BYTES) < 0
             or buffer_append(&connection.output, payload, size) < 0):
-        return fail(connection.load, b"no memory")
+        return fail(&connection.load.loop, b"out of memory")
     return 0
 
 
 cdef int open_window(Connection *connection, uint32_t stream, size_t *received) noexcept nogil:
-    """Give back the window of a stream, or of the connection (0), if much of it is used."""
+    """Send WINDOW_UPDATE for a stream, or for the connection (0), once half the window is used."""
     cdef uint8_t[4] size
     if received[0] < WINDOW_KEPT_BYTES:
         return 0
-    size[0], size[1] = received[0] >> 24 & 0xFF, received[0] >> 16 & 0xFF
-    size[2], size[3] = received[0] >> 8 & 0xFF, received[0] & 0xFF
+    write_u32(size, received[0])
     received[0] = 0
     return send_frame(connection, WINDOW_UPDATE, 0, stream, size, 4)
 
@@ -298,9 +261,9 @@ cdef int take_data(Connection *connection, uint32_t id, Slice data) noexcept nog
         return -1
     if connection.streams == NULL:
         return 0 if take_messages(connection, NULL, data) == <Py_ssize_t>data.size else fail(
-            load, b"the response to a Put is cut")
+            &load.loop, b"truncated PutResponse")
     if id // 2 >= connection.stream_count:
-        return fail(load, b"data came for no stream")
+        return fail(&load.loop, b"data for an unknown stream")
     stream = &connection.streams[id // 2]
     stream.received += data.size
     if open_window(connection, id, &stream.received) < 0:
@@ -308,7 +271,7 @@ cdef int take_data(Connection *connection, uint32_t id, Slice data) noexcept nog
     begun = &stream.begun
     if begun.size:
         if buffer_append(begun, data.data, data.size) < 0:
-            return fail(load, b"no memory")
+            return fail(&load.loop, b"out of memory")
         data.data, data.size = begun.data, begun.size
     taken = take_messages(connection, stream, data)
     if taken < 0:
@@ -323,25 +286,22 @@ cdef int take_data(Connection *connection, uint32_t id, Slice data) noexcept nog
 
 
 cdef int take_headers(Connection *connection, Slice block, bint ends) noexcept nogil:
-    """Look for a status that is an error; the end of a Put is that of its call."""
+    """Decode a header block. If it ends the stream, fail unless it completes a successful Put."""
     cdef Load *load = connection.load
     cdef nghttp2_nv header
     cdef int flags = 0, status = -1
     cdef Py_ssize_t size
-    cdef size_t i
     while not flags & NGHTTP2_HD_INFLATE_FINAL:
         flags = 0
         size = nghttp2_hd_inflate_hd3(connection.inflater, &header, &flags, block.data, block.size, 1)
         if size < 0:
-            return fail(load, b"headers are malformed")
+            return fail(&load.loop, b"malformed headers")
         block.data += size
         block.size -= size
         if not flags & NGHTTP2_HD_INFLATE_EMIT:
             continue
         if header.namelen == 11 and memcmp(header.name, b"grpc-status", 11) == 0:
-            status = 0
-            for i in range(min(header.valuelen, <size_t>3)):
-                status = 10 * status + header.value[i] - c'0'
+            status = parse_status(header.value, header.valuelen)
         elif header.namelen == 12 and memcmp(header.name, b"grpc-message", 12) == 0:
             size = <Py_ssize_t>min(header.valuelen, <size_t>REASON_BYTES)
             memcpy(load.reason, header.value, size)
@@ -351,9 +311,9 @@ cdef int take_headers(Connection *connection, Slice block, bint ends) noexcept n
         return 0
     load.status = status
     if connection.streams != NULL:
-        return fail(load, b"a watch has ended")
+        return fail(&load.loop, b"a watch stream ended")
     if status != 0:
-        return fail(load, b"a Put failed")
+        return fail(&load.loop, b"a Put failed")
     load.under_way -= 1
     return 0
 
@@ -368,16 +328,16 @@ cdef int take_frame(Connection *connection, int kind, int flags, uint32_t stream
     if kind == PING:
         return 0 if flags & ACK else send_frame(connection, PING, ACK, 0, payload.data, payload.size)
     if kind == RST_STREAM:
-        return fail(connection.load, b"the server reset a stream")
+        return fail(&connection.load.loop, b"the server reset a stream")
     if kind == GOAWAY:
-        return fail(connection.load, b"the server says that the connection ends")
+        return fail(&connection.load.loop, b"the server sent GOAWAY")
     if kind in (DATA, HEADERS, CONTINUATION):
-        return fail(connection.load, b"a frame of a form that this client doesn't know")
+        return fail(&connection.load.loop, b"unsupported frame type or flags")
     return 0
 
 
 cdef int receive(Connection *connection) noexcept nogil:
-    """Take all that has come, at most RECEIVE_BYTES."""
+    """Read up to RECEIVE_BYTES, and process all complete frames."""
     cdef Load *load = connection.load
     cdef uint8_t *at = load.received
     cdef uint8_t *end
@@ -385,20 +345,17 @@ cdef int receive(Connection *connection) noexcept nogil:
     cdef Slice payload
     cdef Py_ssize_t count
     memcpy(at, connection.input.data, kept)
-    count = recv(connection.descriptor, at + kept, RECEIVE_BYTES - kept, 0)
-    if count < 0 and errno == EAGAIN:
-        return 0
+    count = receive_some(&connection.sock, at + kept, RECEIVE_BYTES - kept)
     if count <= 0:
-        return fail(load, b"the connection ended")
-    load.now_ns = load.heard_ns = clock_ns()
+        return fail(&load.loop, b"connection closed") if count < 0 else 0
+    load.loop.now_ns = load.loop.heard_ns = clock_ns()
     end = at + kept + count
     while end - at >= HEADER_BYTES:
         size = <size_t>at[0] << 16 | <size_t>at[1] << 8 | at[2]
         if <size_t>(end - at) < HEADER_BYTES + size:
             break
         payload.data, payload.size = at + HEADER_BYTES, size
-        if take_frame(connection, at[3], at[4], <uint32_t>at[5] << 24 | <uint32_t>at[6] << 16
-                      | <uint32_t>at[7] << 8 | at[8], payload) < 0:
+        if take_frame(connection, at[3], at[4], read_u32(at + 5), payload) < 0:
             return -1
         at += HEADER_BYTES + size
     connection.input.size = 0
@@ -409,27 +366,27 @@ cdef int receive(Connection *connection) noexcept nogil:
 
 
 cdef int flush(Connection *connection) noexcept nogil:
-    """Hand the socket what it takes, and have the poller tell of room for the rest."""
+    """Send pending output until the socket would block."""
     cdef Buffer *output = &connection.output
     cdef size_t sent = 0
     cdef Py_ssize_t count
-    cdef epoll_event event
     while sent < output.size:
-        count = send(connection.descriptor, output.data + sent, output.size - sent, MSG_NOSIGNAL)
-        if count < 0 and errno != EAGAIN:
-            return fail(connection.load, b"the connection ended")
+        count = send_some(&connection.sock, output.data + sent, output.size - sent)
         if count < 0:
+            return fail(&connection.load.loop, b"connection closed")
+        if count == 0:
             break
         sent += count
     output.size -= sent
     if output.size:
         memmove(output.data, output.data + sent, output.size)
-    if connection.waits != (output.size > 0):
-        connection.waits = output.size > 0
-        event.events = EPOLLIN | (EPOLLOUT if connection.waits else 0)
-        event.data.ptr = connection
-        epoll_ctl(connection.load.poller, EPOLL_CTL_MOD, connection.descriptor, &event)
+    want_write(&connection.load.loop, &connection.sock, output.size > 0)
     return 0
+
+
+cdef int on_ready(Socket *sock) noexcept nogil:
+    cdef Connection *connection = <Connection *>sock
+    return flush(connection) if receive(connection) == 0 and connection.output.size else 0
 
 
 # --- Puts --------------------------------------------------------------------
@@ -445,13 +402,11 @@ cdef int begin_put(Load *load) noexcept nogil:
     if (send_frame(connection, HEADERS, END_HEADERS, stream, headers, headers_size) < 0
             or buffer_reserve(output, HEADER_BYTES + PREFIX_BYTES + REQUEST_BYTES_MAX
                               + load.spec.table_size + load.spec.value_size) < 0):
-        return fail(load, b"no memory")
+        return fail(&load.loop, b"out of memory")
     frame = output.data + output.size
     size = write_put(frame + HEADER_BYTES + PREFIX_BYTES, &load.spec, load.puts_begun % load.key_count)
     write_frame(frame, PREFIX_BYTES + size, DATA, END_STREAM, stream)
-    frame += HEADER_BYTES
-    frame[0], frame[1], frame[2] = 0, size >> 24 & 0xFF, size >> 16 & 0xFF
-    frame[3], frame[4] = size >> 8 & 0xFF, size & 0xFF
+    write_prefix(frame + HEADER_BYTES, False, size)
     output.size += HEADER_BYTES + PREFIX_BYTES + size
     connection.next_stream += 2
     load.puts_begun += 1
@@ -461,10 +416,10 @@ cdef int begin_put(Load *load) noexcept nogil:
 
 
 cdef int begin_puts(Load *load) noexcept nogil:
-    """Begin the Puts that are due, unless the watchers lack too many changes."""
+    """Start the Puts that are due, unless the watchers lag too far behind."""
     cdef uint64_t begun = load.puts_begun
     while load.puts_left > 0 and load.under_way < load.under_way_max:
-        if load.interval_ns and load.next_ns > load.now_ns:
+        if load.interval_ns and load.next_ns > load.loop.now_ns:
             break
         if (load.puts_answered + load.under_way) * load.watcher_count > (
                 load.changes + load.behind_max * load.watcher_count):
@@ -475,63 +430,54 @@ cdef int begin_puts(Load *load) noexcept nogil:
     return flush(load.connections) if load.puts_begun != begun else 0
 
 
-cdef void serve(Load *load, uint64_t until_ns) noexcept nogil:
-    """Go on until *until_ns*, a fault, or until all is answered and as many changes came as are wanted."""
-    cdef epoll_event[EVENTS_MAX] events
-    cdef Connection *connection
-    cdef int count, wait_ms, i
-    load.now_ns = clock_ns()
-    while load.now_ns < until_ns and load.fault == NULL and (
-            load.puts_left > 0 or load.under_way > 0 or load.changes < load.changes_wanted):
-        if begin_puts(load) < 0:
-            return
-        # The poller knows milliseconds alone, so the last one before a Put is due is waited awake.
-        wait_ms = 100
-        if load.interval_ns and load.puts_left > 0 and load.next_ns < load.now_ns + 100_000_000:
-            wait_ms = <int>((max(load.next_ns, load.now_ns) - load.now_ns) // 1_000_000)
-        count = epoll_wait(load.poller, events, EVENTS_MAX, wait_ms)
-        if count < 0 and errno != EINTR:
-            fail(load, b"the poller failed")
-        for i in range(count):
-            connection = <Connection *>events[i].data.ptr
-            if load.fault == NULL and receive(connection) == 0 and connection.output.size:
-                flush(connection)
-        load.now_ns = clock_ns()
-        if load.now_ns > load.heard_ns + STALL_NS:
-            fail(load, b"nothing came for a long time")
+cdef bint is_busy(const Loop *loop) noexcept nogil:
+    cdef const Load *load = <const Load *>loop
+    return load.puts_left > 0 or load.under_way > 0 or load.changes < load.changes_wanted
 
 
-# --- The face for Python -----------------------------------------------------
+cdef void step(Loop *loop) noexcept nogil:
+    """Start the Puts that are due, and poll once."""
+    cdef Load *load = <Load *>loop
+    cdef int wait_ms = 100
+    if begin_puts(load) < 0:
+        return
+    # epoll timeouts are in milliseconds, so busy-wait for the last one before a Put is due.
+    if load.interval_ns and load.puts_left > 0 and load.next_ns < loop.now_ns + 100_000_000:
+        wait_ms = <int>((max(load.next_ns, loop.now_ns) - loop.now_ns) // 1_000_000)
+    poll_sockets(loop, wait_ms, on_ready)
+    check_stall(loop, STALL_NS)
+
+
+# --- Python interface --------------------------------------------------------
 
 class WatchFault(Exception):
-    """A change, a response or a connection was not as it must be."""
+    """An event or a response was wrong, or a connection failed."""
 
 
 @cython.final
-@cython.no_gc_clear     # so that close() finds its sockets, whenever it is called
+@cython.no_gc_clear     # so that close() in __dealloc__ still finds the sockets
 cdef class Client:
-    """A connection for Puts, and others for watchers. The functions of bench.watch.requests make its bytes.
+    """One connection for Puts, and others for watchers. bench.watch.servers encodes its requests.
 
-    *put_headers* are two encoded header blocks: of the first Put, and of all later ones.
+    *put_headers* are two encoded header blocks: one for the first Put, and one for all later Puts.
     """
 
     cdef Load *load
-    cdef object poller
-    cdef list sockets
-    cdef tuple headers          # keeps their memory
+    cdef list files             # the poller and the sockets
+    cdef tuple headers          # keeps the header blocks alive
     cdef tuple address
 
     def __cinit__(self, *_, **__):
         self.load = <Load *>calloc(1, sizeof(Load))
         if self.load == NULL:
             raise MemoryError
-        self.sockets = []
+        self.files = []
 
     def __init__(self, tuple address, tuple put_headers, *, bytes table, bint etcd=False,
                  uint32_t watched_connections=0, size_t value_size=100, uint32_t key_count=10_000):
         cdef Load *load = self.load
         if not 0 < len(table) <= TABLE_BYTES_MAX or not key_count:
-            raise ValueError("the table's name or the number of keys can't be used")
+            raise ValueError("invalid table name or number of keys")
         memcpy(load.spec.table, <const char *>table, len(table))
         memcpy(load.spec.family, b"key-", 4)
         load.spec.table_size, load.spec.value_size, load.spec.etcd = len(table), value_size, etcd
@@ -542,37 +488,30 @@ cdef class Client:
         load.connections = <Connection *>calloc(1 + watched_connections, sizeof(Connection))
         if load.connections == NULL:
             raise MemoryError
-        self.poller = select.epoll()
-        load.poller = self.poller.fileno()
+        open_poller(&load.loop, self.files)
         for _ in range(1 + watched_connections):
             self.connect()
 
     cdef object connect(self):
         cdef Load *load = self.load
         cdef Connection *connection = &load.connections[load.connection_count]
-        cdef epoll_event event
-        made = socket.create_connection(self.address)
-        self.sockets.append(made)
-        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        made.setblocking(False)
+        open_socket(&load.loop, &connection.sock, self.address, self.files).setblocking(False)
         if nghttp2_hd_inflate_new(&connection.inflater):
             raise MemoryError
         load.connection_count += 1
-        connection.load, connection.descriptor, connection.next_stream = load, made.fileno(), 1
+        connection.load, connection.next_stream = load, 1
         preface = PREFACE
         buffer_append(&connection.output, <const char *>preface, len(preface))
-        # No pushes, and the largest windows.
+        # Disable server push, and use the largest windows.
         send_frame(connection, SETTINGS, 0, 0, b"\0\2\0\0\0\0\0\4\x7f\xff\xff\xff", 12)
         send_frame(connection, WINDOW_UPDATE, 0, 0, b"\x7f\xff\0\0", 4)
-        event.events, event.data.ptr = EPOLLIN, connection
-        epoll_ctl(load.poller, EPOLL_CTL_ADD, connection.descriptor, &event)
         self.check(flush(connection))
 
     def watch(self, tuple headers, bytes requests, *, uint32_t streams, uint32_t watchers_per_stream=1,
               double patience_s=0.0):
-        """Open so many streams on each connection but the first, each with *requests*, framed for gRPC.
+        """Open *streams* streams per watcher connection, and send gRPC-framed *requests* on each.
 
-        With *patience_s*, wait for a few connections at a time.
+        With *patience_s*, wait that long for confirmations after every few connections.
         """
         cdef Load *load = self.load
         cdef Connection *connection
@@ -591,7 +530,7 @@ cdef class Client:
                 connection.streams[j].watchers = watchers + <size_t>j * watchers_per_stream
                 block = later if j else first
                 send_frame(connection, HEADERS, END_HEADERS, 2 * j + 1, <const char *>block, len(block))
-                # etcd ends its watchers with the request's stream.
+                # etcd cancels the watchers when the request stream ends.
                 send_frame(connection, DATA, 0 if load.spec.etcd else END_STREAM, 2 * j + 1,
                            <const char *>requests, len(requests))
             load.watcher_count += streams * watchers_per_stream
@@ -601,36 +540,29 @@ cdef class Client:
 
     def run(self, double seconds, *, uint64_t puts=0, double rate=0.0, uint64_t under_way=64,
             uint64_t behind=1000, uint64_t changes=0):
-        """Put for so long, or so many pairs, and until so many changes have come; return the seconds.
+        """Run for *seconds*, or until *puts* Puts and *changes* events; return the duration.
 
-        *rate* is in Puts a second; 0 keeps as many *under_way*, as long as the watchers lack no more
-        than *behind* changes. Raises WatchFault.
+        *rate* is in Puts per second; 0 keeps *under_way* Puts in flight. Puts pause while the
+        watchers lag by more than *behind* events. Raises WatchFault.
         """
         cdef Load *load = self.load
-        cdef uint64_t start_ns = clock_ns(), end_ns, now_ns
-        end_ns = start_ns + <uint64_t>(seconds * 1e9)
+        cdef uint64_t start_ns = start_run(&load.loop)
         load.interval_ns = <uint64_t>(1e9 / rate) if rate > 0 else 0
         load.puts_left, load.under_way_max, load.behind_max = puts, under_way, behind
-        load.changes_wanted = changes
-        load.now_ns = load.next_ns = load.heard_ns = now_ns = start_ns
-        while now_ns < end_ns and load.fault == NULL and (
-                load.puts_left or load.under_way or load.changes < changes):
-            with nogil:
-                serve(load, min(end_ns, now_ns + SLICE_NS))
-            PyErr_CheckSignals()
-            now_ns = clock_ns()
+        load.changes_wanted, load.next_ns = changes, start_ns
+        run_until(&load.loop, start_ns + <uint64_t>(seconds * 1e9), is_busy, step)
         self.check(0)
         load.puts_left = 0
         return (clock_ns() - start_ns) / 1e9
 
     def finish(self, double seconds):
-        """Wait for all changes; raise WatchFault unless each watcher got every Put exactly once."""
+        """Wait for all events; raise WatchFault unless each watcher saw every Put exactly once."""
         self.run(seconds)
         self.run(seconds, changes=self.load.puts_answered * self.load.watcher_count)
         self.expect(self.load.puts_answered, self.load.revision_sum)
 
     def expect(self, uint64_t changes, uint64_t revision_sum):
-        """Raise WatchFault unless each watcher got so many changes, whose revisions have this sum."""
+        """Raise WatchFault unless each watcher received *changes* events with this revision sum."""
         cdef Load *load = self.load
         cdef Connection *connection
         cdef Watcher *watcher
@@ -641,7 +573,7 @@ cdef class Client:
             for j in range(<uint64_t>connection.stream_count * load.watchers_per_stream):
                 watcher = &connection.streams[0].watchers[j]
                 if watcher.changes != changes or watcher.revision_sum != revision_sum:
-                    raise WatchFault(f"a watcher got {watcher.changes} changes of {changes}")
+                    raise WatchFault(f"a watcher received {watcher.changes} of {changes} events")
 
     def wait_until_open(self, double seconds):
         """Wait until the server has confirmed each watcher."""
@@ -653,7 +585,7 @@ cdef class Client:
             self.run(0.01, changes=<uint64_t>-1)
 
     def forget(self):
-        """Begin to count anew; all changes must have come."""
+        """Reset the statistics. All events must have arrived."""
         cdef Load *load = self.load
         cdef uint32_t i
         cdef uint64_t j
@@ -666,42 +598,37 @@ cdef class Client:
 
     cdef object check(self, int code):
         cdef Load *load = self.load
-        if load.fault != NULL:
+        if load.loop.fault != NULL:
             reason = (<bytes>load.reason).decode(errors="replace")
-            raise WatchFault(f"{load.fault.decode()} (grpc-status {load.status}, {reason!r})")
+            raise WatchFault(f"{load.loop.fault.decode()} (grpc-status {load.status}, {reason!r})")
 
     @property
     def puts(self):
-        """How many Puts were answered."""
+        """The number of acknowledged Puts."""
         return self.load.puts_answered
 
     @property
     def revision_sum(self):
-        """The sum of their revisions."""
+        """The sum of the revisions of the acknowledged Puts."""
         return self.load.revision_sum
 
     @property
     def changes(self):
-        """How many changes came, every one of them right."""
+        """The number of events received, all of them verified."""
         return self.load.changes
 
     @property
     def messages(self):
-        """In how many messages."""
+        """The number of watch responses received."""
         return self.load.messages
 
     def latency_s(self, double share):
-        """Return the time from a Put's answer to a change below which a *share* of all changes stayed."""
-        cdef uint64_t seen = 0, wanted = <uint64_t>(share * self.load.changes)
-        cdef uint32_t i
-        for i in range(BUCKET_COUNT):
-            seen += self.load.latencies[i]
-            if seen > wanted:
-                return bucket_begin_ns(i + 1) / 1e9 if i else 0.0
-        return 0.0
+        """Return the *share* quantile of the time from a Put's response to its events."""
+        cdef int i = percentile_bucket(self.load.latencies, self.load.changes, share)
+        return bucket_begin_ns(i + 1) / 1e9 if i > 0 else 0.0
 
     def close(self):
-        """Cut all connections."""
+        """Close all connections."""
         cdef Connection *connection
         cdef uint32_t i, j
         for i in range(self.load.connection_count):
@@ -716,12 +643,7 @@ cdef class Client:
             free(connection.streams)
         free(self.load.connections)
         self.load.connections, self.load.connection_count = NULL, 0
-        for made in self.sockets:
-            made.close()
-        self.sockets.clear()
-        if self.poller is not None:
-            self.poller.close()
-            self.poller = None
+        close_files(self.files)
 
     def __dealloc__(self):
         if self.load != NULL:
