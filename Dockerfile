@@ -13,7 +13,7 @@ RUN python3 -m venv /opt/regatta && \
 
 FROM python:$PYTHON
 COPY --from=build /opt/regatta /opt/regatta
-# Charts start nodes by lines that bash alone understands, and ask sh to.
+# Helm charts start nodes with sh, but use bash-only syntax.
 RUN ln -sf bash /bin/sh && \
     useradd --uid 1000 --home-dir /data --shell /usr/sbin/nologin regatta && \
     install -d -o regatta -g regatta -m 700 /data
@@ -23,6 +23,6 @@ ENV PATH=/opt/regatta/bin:$PATH \
 USER 1000
 WORKDIR /data
 VOLUME /data
-# Clients, other nodes, metrics.
+# API, Raft and admin (metrics) ports.
 EXPOSE 8443 5012 8079
 ENTRYPOINT ["regatta"]

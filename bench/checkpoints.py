@@ -1,4 +1,4 @@
-"""Checkpoints beside a loop that commits, as a daemon makes them."""
+"""Runs checkpoints alongside a commit loop, as the daemon does."""
 
 import threading
 from collections.abc import Iterator
@@ -10,7 +10,7 @@ from regatta.storage._env import Environment
 
 @contextmanager
 def checkpointing(environment: Environment) -> Iterator[None]:
-    """Make checkpoints of *environment* meanwhile, and one at the end."""
+    """Checkpoint *environment* periodically during the block, and once at its end."""
     ended = threading.Event()
 
     def run() -> None:

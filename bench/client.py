@@ -1,10 +1,10 @@
-"""Measures the Python client and the command line, beside redis-py and Redis where both are there.
+"""Measures the Python client and the CLI, compared with redis-py and Redis if they are installed.
 
     python -m bench.client [--tls] [--rounds=15] [--only=get,get_many]
 
-The servers have one core and this process another. They take turns, and each figure is the median
-of the rounds. Redis syncs each write, as a node does. REGATTA_CLIENT_GRPC=1 measures the client
-without its compiled modules.
+The servers run on one core and this process on another. The servers are measured alternately, and
+each figure is the median of the rounds. Redis syncs every write, like Regatta.
+REGATTA_CLIENT_GRPC=1 measures the client without its compiled modules.
 """
 
 import argparse
@@ -27,7 +27,7 @@ from testing.program import ProgramError
 
 PAIRS = {b"key-%012d" % number: b"%0100d" % number for number in range(10_000)}
 KEYS, VALUES = list(PAIRS), list(PAIRS.values())
-# What is measured: the method of a store, how often it is called in a round, and for how many keys.
+# For each method of a store: the row title, the calls per round, and the keys per call.
 MEASURES = {
     "get": ("one get after the other", 1, 1000),
     "gather": ("300 gets at once with asyncio; a pipeline", 10, 300),
@@ -38,7 +38,7 @@ ON_SERVERS_CORE = ("taskset", "--cpu-list", str(min(os.sched_getaffinity(0))))
 
 
 class Regatta:
-    """A node and its clients. Each way of reading returns the values."""
+    """A Regatta node and its clients. Each read method returns the values."""
 
     def __init__(self, stack: ExitStack, certificate: Certificate, *, has_tls: bool) -> None:
         address = f"http{'s' * has_tls}://127.0.0.1:{free_port()}"
@@ -68,7 +68,7 @@ class Regatta:
 
 
 class Redis:
-    """The same of Redis."""
+    """A Redis server and its clients, with the same methods as Regatta."""
 
     def __init__(self, stack: ExitStack, certificate: Certificate, *, has_tls: bool) -> None:
         import redis
@@ -84,7 +84,7 @@ class Redis:
         server = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, text=True))
         stack.callback(server.kill)
         if not any("Ready to accept" in line for line in server.stdout):
-            raise ProgramError("Redis has not started")
+            raise ProgramError("Redis did not start")
         options = {"ssl": True, "ssl_ca_certs": ca} if has_tls else {}
         self.client = stack.enter_context(redis.Redis("127.0.0.1", port, **options))
         self.async_client = redis.asyncio.Redis(host="127.0.0.1", port=port, **options)
@@ -109,7 +109,7 @@ class Redis:
 
 
 def took_us(runner: asyncio.Runner, call: Callable, repeats: int, key_count: int) -> float:
-    """Return the time for each key. Raises ProgramError for a wrong value."""
+    """Return the time per key. Raises ProgramError for a wrong value."""
     keys = KEYS[:key_count]
 
     async def awaited() -> list:
@@ -122,12 +122,12 @@ def took_us(runner: asyncio.Runner, call: Callable, repeats: int, key_count: int
         answers = [call(keys) for _ in range(repeats)]
     took_s = time.perf_counter() - began_s
     if any(values not in (None, VALUES[:key_count]) for values in answers):
-        raise ProgramError(f"{call.__qualname__} has returned wrong values")
+        raise ProgramError(f"{call.__qualname__} returned wrong values")
     return took_s * 1e6 / repeats / key_count
 
 
 def command_ms(node: Regatta, rounds: int) -> tuple[float, float]:
-    """Return how long `regatta get` takes from start to end, and a Python that does nothing."""
+    """Return the total run time of `regatta get`, and that of an empty Python program."""
     command = [Path(sys.executable).with_name("regatta"), "get", "bench", KEYS[0], *node.flags]
     times: tuple[list[float], list[float]] = [], []
     for _ in range(rounds):
@@ -137,14 +137,14 @@ def command_ms(node: Regatta, rounds: int) -> tuple[float, float]:
         ):
             began_s = time.perf_counter()
             if subprocess.check_output(words) != value:
-                raise ProgramError("regatta get has printed a wrong value")
+                raise ProgramError("regatta get printed a wrong value")
             taken.append((time.perf_counter() - began_s) * 1000)
     return median(times[0]), median(times[1])
 
 
 @contextmanager
 def stores(*, has_tls: bool) -> Iterator[list]:
-    """Run the servers, with all pairs."""
+    """Start the servers and load all keys."""
     has_redis = find_spec("redis") and shutil.which("redis-server")
     if not has_redis:
         print("SKIPPED Redis: it needs redis-server and `pip install redis`", file=sys.stderr)
@@ -183,7 +183,7 @@ def main() -> None:
             print(f"| {title} | {' | '.join(cells)} |", flush=True)
         if "command" in chosen:
             whole_ms, python_ms = command_ms(found[0], options.rounds)
-            print(f"\nregatta get: {whole_ms:.0f} ms; Python's start alone: {python_ms:.0f} ms")
+            print(f"\nregatta get: {whole_ms:.0f} ms; Python startup alone: {python_ms:.0f} ms")
 
 
 if __name__ == "__main__":

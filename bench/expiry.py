@@ -1,9 +1,9 @@
-"""Measures what pairs with a time to live cost, how late they are deleted, and shared counters.
+"""Measures the cost of keys with a TTL, the delay of their expiry, and shared counters.
 
     python -m bench.expiry [--only=cost,sessions] [--scale=0.1]
 
-Server and client have a core each. CPU is the time of all of the server's threads, and holds on a
-busy machine; all else is time that passes, and so only says something on an idle one.
+Server and client have one core each. CPU time covers all server threads, and is valid even on a
+busy machine. All other figures are wall-clock times, and are only meaningful on an idle machine.
 """
 
 import argparse
@@ -32,21 +32,21 @@ from testing.program import ProgramError
 SERVER_CORE, CLIENT_CORE = 0, 1
 TIMEOUT_S = 300.0
 HOUR_MS = 3_600_000
-BUSY, ALONE = (8, 32), (1, 1)  # connections, calls on each
+BUSY, ALONE = (8, 32), (1, 1)  # connections, streams per connection
 ROUNDS = 20
 SESSIONS, RENEWAL_S = 10_000, 5.0
 AT_ONCE = 1_000_000
-TURN_S = 2.0  # of all writers beside them
-FILL_S, FILL_PAIRS = 20.0, 5000  # to store them; in one transaction
+TURN_S = 2.0  # one round of all the concurrent writers
+FILL_S, FILL_PAIRS = 20.0, 5000  # time allowed for storing the keys; keys per transaction
 LATE_PAIRS, LATE_TTL_S = 1000, 2.0
 COUNTING_CLIENTS = 32
 
 
 class Measures:
-    """The measurements, each of which has a new server."""
+    """The measurements. Each one runs against a new server."""
 
     def __init__(self, server: Daemon, kv: KV, scale: float) -> None:
-        """*scale* makes the times and numbers of the measurements smaller or larger."""
+        """*scale* multiplies the durations and counts of the measurements."""
         self._server, self._kv, self._scale = server, kv, scale
 
     @contextmanager
@@ -59,7 +59,7 @@ class Measures:
         writes: bool = True,
         **options: Any,
     ) -> Iterator[Any]:
-        """Connect a client that writes or reads so many pairs over and over, in one order."""
+        """Connect a client that writes or reads *count* keys repeatedly, in a fixed order."""
         module, numbers = client_module(), random.Random(count).sample(range(count), count)
         client = module.Client(
             "127.0.0.1",
@@ -93,7 +93,7 @@ class Measures:
         return revision
 
     def cost(self) -> None:
-        """Tell the CPU time of writes with deadlines beside Puts without, by turns."""
+        """Print the CPU time of writes with a TTL and of plain Puts, measured alternately."""
         each = max(int(5000 * self._scale), 100)
         count = ROUNDS * each
         with (
@@ -101,10 +101,10 @@ class Measures:
             self._client(b"ttl-", count, ttl_ms=HOUR_MS) as mortal,
             self._client(b"ttl-", count, ttl_ms=3 * HOUR_MS, method="Touch") as renewing,
         ):
-            self._compare("new keys with a deadline", mortal, plain, each)
+            self._compare("new keys with a TTL", mortal, plain, each)
             mortal.ttl_ms = 2 * HOUR_MS
-            self._compare("overwritten keys with a new deadline", mortal, plain, each)
-            self._compare("deadlines renewed by Touch", renewing, plain, each)
+            self._compare("overwritten keys with a new TTL", mortal, plain, each)
+            self._compare("TTLs renewed by Touch", renewing, plain, each)
 
     def _compare(self, what: str, client: Any, plain: Any, each: int) -> None:
         used_s = {client: 0.0, plain: 0.0}
@@ -115,16 +115,16 @@ class Measures:
                 used_s[one] += self._cpu_s() - before_s
         cost_us, plain_us = (used_s[one] / ROUNDS / each * 1e6 for one in (client, plain))
         say(
-            f"{what}: {cost_us:.1f} us each, a Put without one {plain_us:.1f} us: "
+            f"{what}: {cost_us:.1f} us each, a Put without a TTL {plain_us:.1f} us: "
             f"{cost_us / plain_us:.2f} times"
         )
 
     def sessions(self) -> None:
-        """Tell the share of a core that the renewal of many sessions takes, on 100 connections."""
+        """Print the CPU load of renewing many sessions over 100 connections."""
         self._renew(100)
 
     def connections(self) -> None:
-        """Tell the same if each session has a connection of its own."""
+        """Print the CPU load of renewing many sessions, each over its own connection."""
         self._renew(self._session_count)
 
     @property
@@ -139,11 +139,11 @@ class Measures:
         rate, share = self._share(shape, method="Touch", ttl_ms=2 * HOUR_MS)
         say(
             f"{count:,} sessions on {connections:,} connections, {rate:,.0f} renewals/s: "
-            f"{share:.1%} of a core; as many reads {self._share(shape, writes=False)[1]:.1%}"
+            f"{share:.1%} of a core; reads at that rate {self._share(shape, writes=False)[1]:.1%}"
         )
 
     def _share(self, shape: tuple[int, int], **options: Any) -> tuple[float, float]:
-        """Return the calls a second, and the share of a core, while each session has its calls."""
+        """Send one request per session and renewal interval; return the rate and the CPU load."""
         count = self._session_count
         with self._client(b"ses-", count, shape, rate=count / RENEWAL_S, **options) as client:
             client.run(max(min(self._scale, 1.0), 0.2))
@@ -155,7 +155,7 @@ class Measures:
         return found
 
     def at_once(self) -> None:
-        """Tell how long it takes to delete many pairs that end together, and what others notice."""
+        """Print how long a mass expiry takes, and its effect on other writers."""
         count = int(AT_ONCE * self._scale)
         end_s = self._fill(count)
         with (
@@ -171,16 +171,16 @@ class Measures:
             )
             took_s = time.monotonic() - end_s
             entries = self._next_revision() - 1 - first - busy.answered - alone.answered
-        say(f"{count:,} pairs that end together are gone after {took_s:.1f} s")
+        say(f"{count:,} keys that expire together are deleted after {took_s:.1f} s")
         for shape, before, meanwhile in zip((BUSY, ALONE), before_ms, meanwhile_ms, strict=True):
             say(
                 f"  p99 of writes on {shape[0]} x {shape[1]}: {before:.2f} ms before, "
-                f"{meanwhile:.2f} ms meanwhile"
+                f"{meanwhile:.2f} ms during"
             )
-        say(f"  {entries:,} log entries, {entries * ENTRY_BYTES / count:.3f} bytes a pair")
+        say(f"  {entries:,} log entries, {entries * ENTRY_BYTES / count:.3f} bytes per key")
 
     def _by_turns(self, writers: tuple[Any, ...], goes_on: Callable[[], bool]) -> list[float]:
-        """Return the p99 of each writer in milliseconds; they write one at a time."""
+        """Run the writers alternately; return the p99 latency of each in milliseconds."""
         for writer in writers:
             writer.forget()
         while goes_on():
@@ -190,7 +190,7 @@ class Measures:
         return [writer.latency_s(0.99) * 1e3 for writer in writers]
 
     def _fill(self, count: int) -> float:
-        """Put pairs that end in one second, in no order of their keys; return when that begins."""
+        """Put keys that expire in random order within one second; return that second's start."""
         draw, value = random.Random(count), bytes(100)
         end_s = time.monotonic() + FILL_S * self._scale + 2.5 * TURN_S
         for first in range(0, count, FILL_PAIRS):
@@ -202,11 +202,11 @@ class Measures:
                 put.ttl_ms = left_ms + draw.randrange(1000)
             self._kv.txn(request, timeout=TIMEOUT_S)
         if time.monotonic() > end_s - 2.0:
-            raise ProgramError("the machine is too busy to store the pairs in time")
+            raise ProgramError("the machine is too busy to store the keys in time")
         return end_s
 
     def late(self) -> None:
-        """Tell how long after their deadlines pairs are deleted, alone and under load."""
+        """Print how long after their expiry time keys are deleted, idle and under load."""
         for is_busy in (False, True):
             with self._client(b"oth-", 10_000) as writer:
                 stop = threading.Event()
@@ -220,8 +220,8 @@ class Measures:
                     if is_busy:
                         thread.join()
             say(
-                f"{len(late_s):,} pairs {'under load' if is_busy else 'alone'}: deleted "
-                f"{median(late_s):.2f} s after their deadlines, at most {max(late_s):.2f} s"
+                f"{len(late_s):,} keys, {'under load' if is_busy else 'idle'}: deleted "
+                f"{median(late_s):.2f} s after their expiry time, at most {max(late_s):.2f} s"
             )
 
     def _delays_s(self, count: int) -> list[float]:
@@ -246,11 +246,11 @@ class Measures:
                         late_s.append(time.monotonic() - ends_s[change.key])
                 putting.join()
         if min(late_s) < 0:
-            raise ProgramError(f"a pair was deleted {-min(late_s):.3f} s too early")
+            raise ProgramError(f"a key was deleted {-min(late_s):.3f} s too early")
         return late_s
 
     def counter(self) -> None:
-        """Tell how fast many clients count together, and see that no step is lost."""
+        """Print the throughput of a shared counter, and check that no increment is lost."""
         for method, family in (("Increment", b"inc-"), ("Txn", b"txn-")):
             shape = COUNTING_CLIENTS, 1
             with self._client(family, 1, shape, method=method) as client:
@@ -259,40 +259,40 @@ class Measures:
                 steps, calls = client.answered - client.refused, client.answered
             found = int(self._read(family + b"%012d" % 0).kvs[0].value)
             if found != steps:
-                raise ProgramError(f"{steps} steps by {method} were acknowledged, and {found} made")
+                raise ProgramError(f"{method}: {steps} increments acknowledged, {found} applied")
             say(
-                f"a counter of {COUNTING_CLIENTS} clients by {method}: "
-                f"{steps / took_s:,.0f} steps/s, {calls / steps:.1f} calls for each"
+                f"a counter shared by {COUNTING_CLIENTS} clients using {method}: "
+                f"{steps / took_s:,.0f} increments/s, {calls / steps:.1f} requests each"
             )
 
 
 NAMES = ("cost", "sessions", "connections", "at_once", "late", "counter")
-# A log entry that deletes many pairs has the last one's key.
+# The log entry for a batch of expired keys contains only the last key.
 ENTRY_BYTES = Command(
     type=Command.EXPIRE, time_ms=int(time.time() * 1000), kv=KeyValue(key=bytes(16))
 ).ByteSize()
 
 
 def write_until(client: Any, stop: threading.Event) -> None:
-    """Write until *stop*."""
+    """Write until *stop* is set."""
     while not stop.is_set():
         client.run(0.1)
     client.finish(TIMEOUT_S)
 
 
 def say(text: str) -> None:
-    """Print a line at once."""
+    """Print a line and flush it."""
     print(text, flush=True)
 
 
 def main() -> int:
-    """Measure and print; 1 if an answer was wrong, a pair deleted too early, or a step lost."""
+    """Run the benchmark; return 1 for a wrong response, an early expiry or a lost increment."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
-    parser.add_argument("--only", default=",".join(NAMES), help="which, with commas: %(default)s")
-    parser.add_argument("--scale", type=float, default=1.0, help="of times and numbers")
+    parser.add_argument("--only", default=",".join(NAMES), help="measurements to run: %(default)s")
+    parser.add_argument("--scale", type=float, default=1.0, help="factor for durations and counts")
     given = parser.parse_args()
     if unknown := set(given.only.split(",")) - set(NAMES):
-        parser.error(f"--only knows {', '.join(NAMES)}, not {', '.join(unknown)}")
+        parser.error(f"invalid --only: {', '.join(unknown)}; choose from {', '.join(NAMES)}")
     os.sched_setaffinity(0, {CLIENT_CORE})
     for name in given.only.split(","):
         with tempfile.TemporaryDirectory(prefix="regatta-expiry-") as directory:

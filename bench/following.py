@@ -1,8 +1,8 @@
-"""Measures how far a follower is behind, what it costs its leader, and how long a copy takes.
+"""Measures a follower cluster's lag, its cost to the leader cluster, and its initial copy.
 
     python -m bench.following [--only=lag,idle] [--scale=0.1]
 
-Leader, follower and clients share the cores. The distance is a proxy that delays each direction.
+Both clusters and the clients share the cores. A proxy that delays each direction adds distance.
 """
 
 import argparse
@@ -36,7 +36,7 @@ COPIED_BYTES, VALUE_BYTES = 2 << 30, 4000
 
 @contextmanager
 def far_away(port: int, delay_s: float) -> Iterator[int]:
-    """Yield a port that leads to another one, with a delay in each direction."""
+    """Yield the port of a proxy to *port* that delays each direction by *delay_s*."""
 
     async def pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while piece := await reader.read(1 << 20):
@@ -54,10 +54,10 @@ def far_away(port: int, delay_s: float) -> Iterator[int]:
 
 
 class Measures:
-    """The measurements, each of which has a new leader."""
+    """The measurements. Each one runs against a new leader cluster."""
 
     def __init__(self, place: Path, stack: ExitStack, scale: float) -> None:
-        """*scale* makes the times and numbers of the measurements smaller or larger."""
+        """*scale* multiplies the durations and counts of the measurements."""
         self._place, self._stack, self._scale = place, stack, scale
         self._certificate = Certificate.make(place)
         self._leader, self._there = self._start("--tables.max-made-per-second=10000")
@@ -78,15 +78,15 @@ class Measures:
         )
 
     def _wait_until_equal(self, here: Client) -> None:
-        wait_until(lambda: has_all(here), "all tables at the follower")
+        wait_until(lambda: has_all(here), "all tables on the follower cluster")
         expected = self._there.hash()
         wait_until(lambda: here.hash() == expected, "equal hashes")
 
     @contextmanager
     def _load(self, rate: float, burst: int = 0) -> Iterator[Any]:
-        """Have so many pairs put in a second, or as many as can be for 0; yield the client.
+        """Send *rate* Puts per second, or as many as possible for 0; yield the client.
 
-        Puts that come one by one keep a node busy at any rate, and hide other work: not a *burst*.
+        Evenly spaced Puts keep a node busy at any rate and hide other work; *burst* groups them.
         """
         module, stop = client_module(), threading.Event()
         client = module.Client(
@@ -116,7 +116,7 @@ class Measures:
             client.close()
 
     def lag(self) -> None:
-        """Tell how long after its acknowledgement a write reaches a watcher of the follower."""
+        """Print the time from a write's acknowledgement to its event on the follower cluster."""
         for delay_s in (0.0, DELAY_S):
             port = self._stack.enter_context(far_away(self._leader.port, delay_s)) if delay_s else 0
             follower, here = self._follower(port)
@@ -128,7 +128,7 @@ class Measures:
             follower.kill_9()
             for what, lags_ms in (("idle", idle_ms), (f"at {RATE:,} Puts/s", busy_ms)):
                 say(
-                    f"lag over {1000 * delay_s:.0f} ms, {what}: median {median(lags_ms):.1f} ms, "
+                    f"lag, {1000 * delay_s:.0f} ms delay, {what}: median {median(lags_ms):.1f} ms, "
                     f"p99 {lags_ms[int(0.99 * len(lags_ms))]:.1f} ms"
                 )
 
@@ -149,7 +149,7 @@ class Measures:
         return sorted(1000 * max(seen - at, 0) for at, seen in zip(written_s, seen_s, strict=True))
 
     def cost(self) -> None:
-        """Tell the leader's share of a core under load, with and without a follower by turns."""
+        """Print the leader cluster's CPU load, alternately with and without a follower cluster."""
         shares: dict[bool, list[float]] = {False: [], True: []}
         follower, here = self._follower()
         with self._load(RATE, burst=100):
@@ -163,14 +163,14 @@ class Measures:
         say(f"the leader at {RATE:,} Puts/s: {alone:.1%} of a core, {followed:.1%} with a follower")
 
     def _shares(self, nodes: list[Daemon], seconds: float) -> list[float]:
-        """Return the share of a core that each node takes in the next seconds."""
+        """Return the fraction of a core that each node uses during the next *seconds*."""
         before_s = [processes.tree_cpu_s(node.process_id) for node in nodes]
         time.sleep(took_s := max(seconds * self._scale, 0.2))
         after_s = [processes.tree_cpu_s(node.process_id) for node in nodes]
         return [(after - before) / took_s for before, after in zip(before_s, after_s, strict=True)]
 
     def idle(self) -> None:
-        """Tell what many tables cost while nothing happens."""
+        """Print the cost of following many idle tables."""
         count = max(int(IDLE_TABLES * self._scale), 2)
         for number in range(1, count):
             self._there.table(f"table {number}").put("key", "value")
@@ -181,12 +181,12 @@ class Measures:
         time.sleep(3 * self._scale)
         leader, followed = self._shares([self._leader, follower], 10)
         say(
-            f"{count:,} tables, copied in {took_s:.1f} s, then idle: the leader takes {leader:.2%} "
+            f"{count:,} tables, copied in {took_s:.1f} s, then idle: the leader uses {leader:.2%} "
             f"of a core, the follower {followed:.2%}"
         )
 
     def copy(self) -> None:
-        """Tell how long the first copy of a large table takes, beside writers at full rate."""
+        """Print the duration of the initial copy of a large table under full write load."""
         count, value = int(COPIED_BYTES * self._scale) // VALUE_BYTES, bytes(VALUE_BYTES)
         for first in range(0, count, 10_000):
             numbers = range(first, min(first + 10_000, count))
@@ -199,10 +199,10 @@ class Measures:
             took_s, rate = time.monotonic() - begun_s, load.answered
         self._wait_until_equal(here)
         if "restored or reset" in follower.stderr or "no longer known" in follower.stderr:
-            raise ProgramError(f"the copy has begun anew:\n{follower.stderr}")
+            raise ProgramError(f"the initial copy restarted:\n{follower.stderr}")
         say(
             f"{count * VALUE_BYTES / 1e6:,.0f} MB copied in {took_s:.1f} s, "
-            f"{count * VALUE_BYTES / 1e6 / took_s:.0f} MB/s, beside {rate / took_s:,.0f} Puts/s"
+            f"{count * VALUE_BYTES / 1e6 / took_s:.0f} MB/s, at {rate / took_s:,.0f} Puts/s"
         )
 
 
@@ -210,24 +210,24 @@ NAMES = ("lag", "cost", "idle", "copy")
 
 
 def has_all(follower: Client) -> bool:
-    """Return whether a node follows all tables of its leader."""
+    """Return whether a node is following all tables of its leader cluster."""
     status = follower.replication()
     return not status.problem and all(one.revision and not one.waits_for for one in status.tables)
 
 
 def say(text: str) -> None:
-    """Print a line at once."""
+    """Print a line and flush it."""
     print(text, flush=True)
 
 
 def main() -> int:
-    """Measure and print; 1 if a follower did not get the same pairs."""
+    """Run the benchmark; return 1 if the follower cluster's data differs."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
-    parser.add_argument("--only", default=",".join(NAMES), help="which, with commas: %(default)s")
-    parser.add_argument("--scale", type=float, default=1.0, help="of times and numbers")
+    parser.add_argument("--only", default=",".join(NAMES), help="measurements to run: %(default)s")
+    parser.add_argument("--scale", type=float, default=1.0, help="factor for durations and counts")
     given = parser.parse_args()
     if unknown := set(given.only.split(",")) - set(NAMES):
-        parser.error(f"--only knows {', '.join(NAMES)}, not {', '.join(unknown)}")
+        parser.error(f"invalid --only: {', '.join(unknown)}; choose from {', '.join(NAMES)}")
     for name in given.only.split(","):
         with (
             tempfile.TemporaryDirectory(prefix="regatta-following-") as place,

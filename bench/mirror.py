@@ -1,9 +1,9 @@
-"""Measures a mirror of the Python client beside a dict with the same pairs.
+"""Measures a mirror of the Python client, compared with a dict that has the same contents.
 
     python -m bench.mirror [--pairs=1000000] [--value-bytes=100]
 
-What a read takes is CPU time, the least of several runs; all else is time that passes, and so only
-says something on an idle machine.
+Reads are measured in CPU time, as the minimum of several runs. All other times are wall-clock
+times, and are only meaningful on an idle machine.
 """
 
 import argparse
@@ -32,14 +32,14 @@ READ_KEYS = 1000
 
 
 def own_bytes() -> int:
-    """Return how much memory this process holds, without what it could give back."""
+    """Return this process's private memory, after releasing whatever can be freed."""
     gc.collect()
     ctypes.CDLL(None).malloc_trim(0)
     return processes.own_bytes(os.getpid())
 
 
 def read_ns(pairs: Mirror | dict[bytes, bytes], keys: list[bytes]) -> float:
-    """Return what a read takes, without the loop around it."""
+    """Return the time per read, excluding the loop overhead."""
 
     def loop() -> None:
         for _ in keys:
@@ -54,25 +54,25 @@ def read_ns(pairs: Mirror | dict[bytes, bytes], keys: list[bytes]) -> float:
 
 
 def load(table: Table, family: Family, changes: list[float]) -> Mirror:
-    """Return a mirror; tell how long it took to fill it, and how much memory it takes."""
+    """Return a mirror, and print its load rate and memory usage."""
     before, began_s, began_cpu_s = own_bytes(), time.monotonic(), time.process_time()
     mirror = table.mirror(on_change=lambda key, value: changes.append(time.monotonic()))
     took_s, cpu_s = time.monotonic() - began_s, time.process_time() - began_cpu_s
-    print(f"filled with {len(mirror) / took_s:,.0f} pairs/s")
-    print(f"CPU of the client for each pair: {cpu_s / len(mirror) * 1e6:.2f} µs", flush=True)
+    print(f"loaded at {len(mirror) / took_s:,.0f} keys/s")
+    print(f"client CPU per key: {cpu_s / len(mirror) * 1e6:.2f} µs", flush=True)
     middle = own_bytes()
     same = {family.key(number): family.value(number) for number in range(family.pair_count)}
     taken, of_dict = middle - before, own_bytes() - middle
     print(f"memory: {taken / 2**20:.0f} MiB, {taken / of_dict:.2f} times that of the dict")
     if mirror != same:
-        raise SystemExit("the mirror has other pairs than the table")
+        raise SystemExit("the mirror differs from the table")
     keys = [family.key(number) for number in range(min(READ_KEYS, family.pair_count))]
-    print(f"a read: {read_ns(mirror, keys):.0f} ns, of the dict {read_ns(same, keys):.0f} ns")
+    print(f"read: mirror {read_ns(mirror, keys):.0f} ns, dict {read_ns(same, keys):.0f} ns")
     return mirror
 
 
 def measure_delay(table: Table, family: Family, changes: list[float]) -> None:
-    """Tell how long it takes until a change is called back."""
+    """Print the time from a put to the mirror's callback."""
     delays_ms, puts_ms = [], []
     for number in range(PUTS):
         changes.clear()
@@ -89,7 +89,7 @@ def measure_delay(table: Table, family: Family, changes: list[float]) -> None:
 
 @contextmanager
 def reading(mirror: Mirror, key: bytes, what: str) -> Iterator[None]:
-    """Read without a pause in this block, and tell the longest time between two reads."""
+    """Read continuously during the block, and print the longest gap between two reads."""
     is_over = threading.Event()
     longest_s = 0.0
 
@@ -112,7 +112,7 @@ def reading(mirror: Mirror, key: bytes, what: str) -> Iterator[None]:
 
 
 def wait_until(holds: Callable[[], bool]) -> float:
-    """Return how long it took until *holds* returned true."""
+    """Wait until *holds* returns true; return the elapsed seconds."""
     began_s = time.monotonic()
     while not holds():
         time.sleep(0.01)
@@ -120,7 +120,7 @@ def wait_until(holds: Callable[[], bool]) -> float:
 
 
 def measure(db: Client, family: Family, directory: Path, restore: list[str]) -> None:
-    """Fill a mirror, and change it in all ways; *restore* is a command, which takes its own CPU."""
+    """Load a mirror and change its table in various ways. *restore* is run as a subprocess."""
     table, changes = db.table(TABLE), list[float]()
     mirror = load(table, family, changes)
     measure_delay(table, family, changes)
@@ -128,19 +128,19 @@ def measure(db: Client, family: Family, directory: Path, restore: list[str]) -> 
     with reading(mirror, last, "while nothing changes"):
         time.sleep(1)
     db.backup(directory, tables=[TABLE.decode()])
-    with reading(mirror, last, "while half of the pairs are deleted"):
+    with reading(mirror, last, "while half of the keys are deleted"):
         table.delete_range(end=family.key(half))
         took_s = wait_until(lambda: len(mirror) == family.pair_count - half)
-    print(f"  that took {took_s:.2f} s after the response")
-    with reading(mirror, last, "while a restored table comes anew"):
+    print(f"  up to date {took_s:.2f} s after the response")
+    with reading(mirror, last, "while a restored table is reloaded"):
         subprocess.run(restore, check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         took_s = wait_until(lambda: len(mirror) == family.pair_count)
         time.sleep(1)
-    print(f"  that took {took_s:.2f} s after the response")
+    print(f"  up to date {took_s:.2f} s after the response")
 
 
 def main() -> None:
-    """Measure and print."""
+    """Run the benchmark and print the results."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--pairs", type=int, default=1_000_000)
     parser.add_argument("--value-bytes", type=int, default=100)

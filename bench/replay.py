@@ -1,14 +1,14 @@
-"""Replay recorded client bytes through a Session in memory: no socket, no TLS.
+"""Replays recorded client bytes through a Session in memory, without sockets or TLS.
 
     python -m bench.replay --streams 32
-    python -m bench.replay --call range100       # 100 pairs from a random key on; see CALLS
-    python -m bench.replay --same-key            # which is in the processor's cache
-    python -m bench.replay --snappy              # as the official clients ask
-    python -m bench.replay --echo                # the protocol alone: the tests' handler answers
+    python -m bench.replay --call range100       # 100 keys from a random start; see CALLS
+    python -m bench.replay --same-key            # the key stays in the CPU cache
+    python -m bench.replay --snappy              # compressed, like the official clients
+    python -m bench.replay --echo                # protocol only, using the tests' echo handler
 
-What it prints is the CPU time of a call in protocol, codec and store, and for answers larger than
-a kilobyte, what copying their bytes would take. Requests come in batches of --streams, as they do
-from a client that keeps so many calls in flight.
+It prints the CPU time per request in the protocol, codec and store. For responses larger than a
+kilobyte, it also prints the time that copying their bytes would take. Requests arrive in batches of
+--streams, as from a client that keeps that many in flight.
 """
 
 import argparse
@@ -35,8 +35,8 @@ from testing import dataset
 rounds = 7
 CODING_HEADERS = (b"grpc-encoding", b"grpc-accept-encoding")
 RANGE, ITERATE = b"/regatta.v1.KV/Range", b"/regatta.v1.KV/IterateRange"
-# What a call asks for beside the table and the first key: the method, how many keys from there to
-# range_end (0 for none), and options.
+# For each kind of request: the method, the number of keys up to range_end (0 for no range), and
+# options. The table and the first key are added later.
 CALLS: dict[str, tuple[bytes, int, dict[str, Any]]] = {
     "key": (RANGE, 0, {}),
     "key-linearizable": (RANGE, 0, {"linearizable": True}),
@@ -52,15 +52,15 @@ CALLS: dict[str, tuple[bytes, int, dict[str, Any]]] = {
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--echo", action="store_true", help="answer by the tests' echo handler")
-    parser.add_argument("--call", default="key", choices=CALLS, help="what is asked (%(default)s)")
-    parser.add_argument("--same-key", action="store_true", help="all calls ask for the same")
-    parser.add_argument("--snappy", action="store_true", help="requests are compressed")
+    parser.add_argument("--echo", action="store_true", help="use the tests' echo handler")
+    parser.add_argument("--call", default="key", choices=CALLS, help="request type (%(default)s)")
+    parser.add_argument("--same-key", action="store_true", help="always read the same key")
+    parser.add_argument("--snappy", action="store_true", help="compress the requests")
     parser.add_argument("--table", default="regatta")
-    parser.add_argument("--key", default="key-%012d", help="how keys look (%(default)s)")
-    parser.add_argument("--keys", type=int, default=100_000, help="how many there are")
-    parser.add_argument("--value-bytes", type=int, default=100, help="how long values are")
-    parser.add_argument("--streams", type=int, default=32, help="requests in a batch")
+    parser.add_argument("--key", default="key-%012d", help="key format (%(default)s)")
+    parser.add_argument("--keys", type=int, default=100_000, help="number of keys")
+    parser.add_argument("--value-bytes", type=int, default=100, help="value size")
+    parser.add_argument("--streams", type=int, default=32, help="requests per batch")
     parser.add_argument("--batches", type=int, default=400)
     return parser.parse_args()
 
@@ -68,7 +68,7 @@ def parse_arguments() -> argparse.Namespace:
 def make_target(
     arguments: argparse.Namespace,
 ) -> tuple[NativeHandler, bytes, Callable[[int], bytes]]:
-    """Return the handler, the method's path, and what makes the n-th key's request."""
+    """Return the handler, the method's path, and a function that builds the request for key n."""
     if arguments.echo:
         sys.path.insert(0, str(Path(__file__).parents[1] / "tests/unit/base/http2"))
         from echo_handler import load_echo
@@ -94,7 +94,7 @@ def make_target(
 
 
 def decline(call: object) -> None:
-    sys.exit(f"the handler declined a call: {call}")
+    sys.exit(f"the handler declined a request: {call}")
 
 
 def make_session(handler: NativeHandler) -> Session:
@@ -102,9 +102,9 @@ def make_session(handler: NativeHandler) -> Session:
 
 
 def record(arguments: argparse.Namespace) -> tuple[NativeHandler, list[bytes], int]:
-    """Return the handler, the client's bytes, one piece a batch, and the bytes of all answers.
+    """Return the handler, the client's bytes (one chunk per batch), and the total response size.
 
-    Every request was answered with status 0 by then.
+    Every request must succeed during the recording.
     """
     handler, path, request = make_target(arguments)
     session = make_session(handler)
@@ -125,7 +125,7 @@ def record(arguments: argparse.Namespace) -> tuple[NativeHandler, list[bytes], i
     def exchange() -> int:
         nonlocal output_bytes
         answered = 0
-        while piece := client.data_to_send():  # again for its window's updates
+        while piece := client.data_to_send():  # repeat for the client's window updates
             pieces.append(piece)
             session.receive(piece)
             while output := session.output(1 << 20):
@@ -148,13 +148,13 @@ def record(arguments: argparse.Namespace) -> tuple[NativeHandler, list[bytes], i
             prefix = bytes([arguments.snappy]) + len(message).to_bytes(4, "big")
             client.send_data(stream, prefix + message, end_stream=True)
         answered = exchange()
-        assert answered == arguments.streams, f"{answered} of {arguments.streams} answered"
+        assert answered == arguments.streams, f"{answered} of {arguments.streams} succeeded"
     session.close()
     return handler, pieces, output_bytes
 
 
 def replay(handler: NativeHandler, pieces: list[bytes], output_bytes: int) -> float:
-    """Return the seconds that one pass takes; the answers' size must be the recorded one."""
+    """Return the duration of one pass in seconds. The response size must match the recording."""
     session = make_session(handler)
     sent = 0
     start = time.perf_counter()
@@ -169,7 +169,7 @@ def replay(handler: NativeHandler, pieces: list[bytes], output_bytes: int) -> fl
 
 
 def copy(size: int) -> float:
-    """Return the seconds that copying *size* bytes takes, each time from another place."""
+    """Return the seconds needed to copy *size* bytes, from a different address each time."""
     source = memoryview(bytearray(64 << 20))
     target = memoryview(bytearray(size))
     places = [place * size for place in range(len(source) // size)]
@@ -185,12 +185,12 @@ def main() -> None:
     handler, pieces, output_bytes = record(arguments)
     requests = arguments.batches * arguments.streams
     best = min(replay(handler, pieces, output_bytes) for _ in range(rounds)) / requests
-    print(f"streams={arguments.streams}: {best * 1e9:.0f} ns a request, {1 / best:,.0f} requests/s")
+    print(f"streams={arguments.streams}: {best * 1e9:.0f} ns/request, {1 / best:,.0f} requests/s")
     answer_bytes = output_bytes // requests
     if answer_bytes > 1024:
         copy_s = min(copy(answer_bytes) for _ in range(rounds))
         print(
-            f"  {answer_bytes:,} bytes an answer, {answer_bytes / best / 1e9:.2f} GB/s; "
+            f"  {answer_bytes:,} bytes per response, {answer_bytes / best / 1e9:.2f} GB/s; "
             f"copying them {copy_s * 1e9:,.0f} ns, {answer_bytes / copy_s / 1e9:.2f} GB/s"
         )
 

@@ -1,6 +1,6 @@
-"""Builds packages for pip: setuptools does, once all is there that it needs.
+"""The build backend for pip: checks the prerequisites, then delegates to setuptools.
 
-pip calls these functions, each in a process of its own.
+pip calls each of these functions in a separate process.
 """
 
 import os
@@ -23,21 +23,21 @@ IS_COMPILING = os.environ.get("REGATTA_BUILD") != "none"
 
 
 def prepare_metadata_for_build_wheel(folder: str, config_settings: Settings = None) -> str:
-    """Write the metadata to *folder*; a machine that can't build is told here, before it tries."""
+    """Write the metadata to *folder*. Fail early if the machine lacks the build tools."""
     prepare()
     os.environ["REGATTA_BUILD"] = "none"
     return build_meta.prepare_metadata_for_build_wheel(folder, config_settings)
 
 
 def build_wheel(folder: str, config_settings: Settings = None, metadata: str | None = None) -> str:
-    """Compile what isn't compiled yet, and write the wheel to *folder*."""
+    """Compile the modules that are out of date, and write the wheel to *folder*."""
     prepare()
     forget_modules()
     return build_meta.build_wheel(folder, config_settings, metadata)
 
 
 def build_sdist(folder: str, config_settings: Settings = None) -> str:
-    """Write the source archive to *folder*: it has the C sources, and so needs no network later."""
+    """Write the source archive to *folder*. It includes the C sources, so it builds offline."""
     sources.prepare()
     os.environ["REGATTA_BUILD"] = "none"
     return build_meta.build_sdist(folder, config_settings)
@@ -46,20 +46,20 @@ def build_sdist(folder: str, config_settings: Settings = None) -> str:
 def build_editable(
     folder: str, config_settings: Settings = None, metadata: str | None = None
 ) -> str:
-    """Compile beside the sources, and write a wheel that leads there to *folder*."""
+    """Compile in place, and write a wheel that points to the source tree to *folder*."""
     prepare()
     return build_meta.build_editable(folder, config_settings, metadata)
 
 
 def prepare() -> None:
-    """Have the C sources, and make sure that they can be compiled."""
+    """Check the build tools and download the C sources."""
     if IS_COMPILING:
         check_tools()
         sources.prepare()
 
 
 def check_tools() -> None:
-    """End the build if git, a C compiler or Python.h is missing, and say how to get them."""
+    """Exit with installation instructions if git, a C compiler or Python.h is missing."""
     missing = [] if sources.are_there() or shutil.which("git") else ["git"]
     try:
         command = [*COMPILER, f"-I{INCLUDE}", "-include", "Python.h", "-E", "-xc", os.devnull]
@@ -70,13 +70,13 @@ def check_tools() -> None:
         missing.append(f"Python.h (in {INCLUDE})")
     if missing:
         python = "python{}.{}".format(*sys.version_info)
-        sys.exit(f"Regatta is compiled here, and this machine has no {' and no '.join(missing)}.\n"
-                 "On Debian and Ubuntu, this brings it: "
+        sys.exit(f"Cannot compile Regatta: this machine has no {' and no '.join(missing)}.\n"
+                 "On Debian and Ubuntu, run: "
                  f"apt-get install gcc git libc6-dev {python}-dev")  # fmt: skip
 
 
 def forget_modules() -> None:
-    """Delete what earlier builds copied: modules that are no more would be packed."""
+    """Delete files copied by earlier builds, so that obsolete modules are not packaged."""
     for path in Path("build").glob("lib.*/**/*"):
         if path.is_file() and path.suffix != ".so":
             path.unlink()

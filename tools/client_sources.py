@@ -1,4 +1,4 @@
-"""Writes the C sources of the Python client's compiled modules, and libnghttp2, to a new folder.
+"""Writes the C sources of the Python client's compiled modules and libnghttp2 to a new directory.
 
 Usage: python -m tools.client_sources FOLDER. The client's build backend runs this, and falls
 back to the pure client if it fails. It writes nothing to the source tree.

@@ -18,5 +18,5 @@ if __name__ == "__main__":
     if not modules:
         sys.exit("The client is not compiled: run `make build` first.")
     os.chdir(CLIENT)
-    wheels.write_pure(directory, "this is the wheel for any system. Install the one for yours.")
+    wheels.write_pure(directory, "this is the pure Python wheel. Install your platform's wheel.")
     wheels.write_compiled(directory, modules, NGHTTP2 / "COPYING")

@@ -1,6 +1,6 @@
-"""Makes manual pages and completion scripts, laid out as in /usr/share.
+"""Generates manual pages and completion scripts, laid out as in /usr/share.
 
-Usage: share.py DIRECTORY. SOURCE_DATE_EPOCH is the date that the pages have.
+Usage: share.py DIRECTORY. SOURCE_DATE_EPOCH sets the date of the pages.
 """
 
 import sys

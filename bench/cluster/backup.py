@@ -1,8 +1,8 @@
-"""Backs up a large table beside clients that write, and restores it into an empty cluster.
+"""Backs up a large table under write load, and restores it into an empty cluster.
 
 python -m bench.cluster.backup --gigabytes=1
 
-The restore is interrupted once. At the end all nodes must have what the first one has.
+The restore is interrupted once. At the end, all nodes must have the same data as the source node.
 """
 
 import argparse
@@ -31,12 +31,12 @@ def run(word: str, node: Daemon, directory: Path, *flags: str) -> float:
 
 
 def p99_ms(results: list[Result | None]) -> float:
-    """Return the worst of some runs."""
+    """Return the highest p99 latency of the runs."""
     return max(one.p99_ms for one in results if one is not None)
 
 
 def write_beside(node: Daemon, pairs: int, directory: Path) -> None:
-    """Take a backup while clients write, and print what they notice."""
+    """Take a backup while clients write, and print the effect on their latency."""
     slices = [drive(node, pairs, "--writes=1", "--shape=8x1", "--seconds=5") for _ in range(4)]
     stop = threading.Event()
 
@@ -52,24 +52,24 @@ def write_beside(node: Daemon, pairs: int, directory: Path) -> None:
         stop.set()
         during = writing.result()
     size = sum(path.stat().st_size for path in directory.iterdir())
-    print(f"{size >> 20:,} MiB taken in {took_s:.1f} s")
+    print(f"{size >> 20:,} MiB backed up in {took_s:.1f} s")
     print(
-        f"p99 of Puts, the worst 5 s: {p99_ms(slices):.1f} ms before, {p99_ms(during):.1f} during"
+        f"p99 of Puts in the worst 5 s: {p99_ms(slices):.1f} ms before, {p99_ms(during):.1f} during"
     )
 
 
 def restore_twice(nodes: list[Daemon], directory: Path) -> None:
-    """Restore, with an interruption after some seconds."""
+    """Start a restore, kill it after 5 s, and run it again."""
     cut = subprocess.Popen(nodes[0].asking("restore", f"--dir={directory}"))
     time.sleep(5)
     cut.kill()
     cut.wait()
     print("the restore was killed after 5 s")
-    print(f"restored in {run('restore', nodes[1], directory):.1f} s more")
+    print(f"the second restore took {run('restore', nodes[1], directory):.1f} s")
 
 
 def main() -> None:
-    """Measure, and print what came of it."""
+    """Run the benchmark and print the results."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--gigabytes", type=float, default=1.0)
     pairs = int(parser.parse_args().gigabytes * 2**30 / VALUE_BYTES)
@@ -89,7 +89,7 @@ def main() -> None:
             wait_until(
                 lambda: {hash_of(one, HASH_S) for one in nodes} == {expected}, "equal hashes"
             )
-            print(f"hash of the first node and of all three: {expected:016x}")
+            print(f"hash of the source node and of all three restored nodes: {expected:016x}")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Copies a large table to a node that is new, beside clients that write at full rate.
+"""Measures the snapshot transfer of a large table to a new node, under full write load.
 
 python -m bench.cluster.copying --gigabytes=2
 """
@@ -22,7 +22,7 @@ VALUE_BYTES = 1024
 
 
 def drive(node: Daemon, pairs: int, *options: str) -> Result | None:
-    """Run the load client at a node."""
+    """Run the load client against a node."""
     command = [
         *(sys.executable, "-m", "bench.load.drive", f"https://127.0.0.1:{node.port}"),
         *(f"--certificate={node.certificate.certificate_path}", "--family=kib-"),
@@ -36,18 +36,18 @@ def drive(node: Daemon, pairs: int, *options: str) -> Result | None:
 
 
 def data_bytes(node: Daemon) -> int:
-    """Return the size of a node's data on the disk."""
+    """Return the size of a node's data files."""
     return sum(path.stat().st_size for path in node.directory.glob("state-machine*/data.mdb"))
 
 
 def peak_bytes(node: Daemon, stop: threading.Event, found: list[int]) -> None:
-    """Note the most memory that a node has of its own."""
+    """Sample a node's private memory into *found* until *stop* is set."""
     while not stop.wait(0.2):
         found.append(own_bytes(node.process_id))
 
 
 def main() -> None:
-    """Measure, and print what came of it."""
+    """Run the benchmark and print the results."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--gigabytes", type=float, default=2.0)
     given = parser.parse_args()
@@ -65,7 +65,7 @@ def main() -> None:
             node.wait_until_serving()
         begin_s = time.monotonic()
         drive(nodes[0], pairs, "--fill")
-        print(f"{pairs:,} pairs written in {time.monotonic() - begin_s:.0f} s", flush=True)
+        print(f"{pairs:,} keys written in {time.monotonic() - begin_s:.0f} s", flush=True)
         before = drive(nodes[0], pairs, "--writes=1", "--shape=8x1", "--seconds=10")
         file_bytes = data_bytes(nodes[0]), data_bytes(nodes[1])
         stop, peaks = threading.Event(), [[own_bytes(node.process_id)] for node in nodes[:2]]
@@ -99,16 +99,17 @@ def main() -> None:
             print(
                 f"writes: p99 {before.p99_ms:.1f} ms before, "
                 f"{max(one.p99_ms for one in during):.1f} ms during; "
-                f"{before.request_count / before.took_s:,.0f} a second before, "
+                f"{before.request_count / before.took_s:,.0f} per second before, "
                 f"{count / spent_s:,.0f} during"
             )
         grown = [
             (data_bytes(node) - size) >> 20 for node, size in zip(nodes, file_bytes, strict=False)
         ]
-        print(f"copied in {took_s:.1f} s; files of the others grew by {grown} MiB")
+        print(f"transferred in {took_s:.1f} s; the other nodes' files grew by {grown} MiB")
         more = [(max(peak) - size) >> 20 for peak, size in zip(peaks, begun, strict=False)]
         print(
-            f"memory of the others grew by {more} MiB; the new node had {max(peaks[2]) >> 20} MiB"
+            f"the other nodes' memory grew by {more} MiB; the new node's peak was "
+            f"{max(peaks[2]) >> 20} MiB"
         )
         print(f"copies begun: {nodes[2].stderr.count('group 10001 is copied from')}")
 

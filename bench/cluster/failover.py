@@ -1,4 +1,4 @@
-"""How long a cluster takes no writes when the leader's node dies or stops, under load.
+"""Measures how long a cluster under load is unavailable when the leader is killed or stopped.
 
 python -m bench.cluster.failover --rounds=20 [--gracefully] [--flag=...]
 """
@@ -21,7 +21,7 @@ TABLE = b"t"
 
 
 class Writer:
-    """Keeps *width* Puts or linearizable reads under way at one node, and notes when each ended."""
+    """Keeps *width* Puts or linearizable reads in flight to a node, and records their end times."""
 
     def __init__(self, node: Daemon, width: int, *, reads: bool) -> None:
         self.ends: list[float] = []
@@ -30,7 +30,7 @@ class Writer:
         self._free = threading.Semaphore(width)
 
     def run(self, stop: threading.Event) -> None:
-        """Call until *stop*."""
+        """Send requests until *stop* is set."""
         with self._node.channel() as channel:
             stub = KV(channel)
             number = 0
@@ -56,14 +56,14 @@ class Writer:
 
 
 def leader_of(node: Daemon, table: bytes = TABLE) -> int:
-    """Return which node leads a table."""
+    """Return the ID of the node that leads a table."""
     with node.channel() as channel:
         put = KV(channel).put(PutRequest(table=table, key=b"k", value=b"v"), timeout=20)
         return int(put.header.raft_leader_id)
 
 
 def round_s(nodes: list[Daemon], *, gracefully: bool) -> tuple[float, float]:
-    """Return how long there were no writes and no reads around the end of the leader's node."""
+    """Kill or stop the leader; return the longest gap between writes and between reads."""
     lost = nodes[leader_of(nodes[0]) - 1]
     others = [node for node in nodes if node is not lost]
     crew = [Writer(node, 8, reads=reads) for node in others for reads in (False, True)]
@@ -92,10 +92,10 @@ def round_s(nodes: list[Daemon], *, gracefully: bool) -> tuple[float, float]:
 
 
 def main() -> None:
-    """Measure, and print the median and the worst."""
+    """Run the benchmark and print the median and the longest gap."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=20)
-    parser.add_argument("--gracefully", action="store_true", help="with SIGTERM")
+    parser.add_argument("--gracefully", action="store_true", help="use SIGTERM instead of SIGKILL")
     options, flags = parser.parse_known_args()
     with (
         tempfile.TemporaryDirectory() as folder,
@@ -104,7 +104,7 @@ def main() -> None:
         found = [round_s(nodes, gracefully=options.gracefully) for _ in range(options.rounds)]
     for what, gaps in zip(("writes", "reads"), zip(*found, strict=True), strict=True):
         median = statistics.median(gaps)
-        print(f"no {what}: median {median:.2f} s, worst {max(gaps):.2f} s, of {len(gaps)} rounds")
+        print(f"{what} paused: median {median:.2f} s, max {max(gaps):.2f} s, {len(gaps)} rounds")
 
 
 if __name__ == "__main__":

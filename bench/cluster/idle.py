@@ -1,4 +1,4 @@
-"""What a cluster costs that has many tables and nothing to do, and how soon it has new leaders.
+"""Measures the cost of an idle cluster with many tables, and how fast it elects new leaders.
 
 python -m bench.cluster.idle --tables=1000
 """
@@ -18,7 +18,7 @@ SYNCS = 'regatta_store_sync_seconds_count{environment="log"'
 
 
 def make_tables(node: Daemon, count: int) -> None:
-    """Make so many tables, many at a time."""
+    """Create *count* tables, 64 at a time."""
     with node.channel() as channel:
         create = unary(channel, "regatta.v1.Tables", "Create", CreateTableResponse)
         for begin in range(0, count, 64):
@@ -31,7 +31,7 @@ def make_tables(node: Daemon, count: int) -> None:
 
 
 def write_all(node: Daemon, count: int) -> int:
-    """Write a pair to each table; return how many were refused at first."""
+    """Write a key to each table, with retries; return the number of failed attempts."""
     refused_count = 0
     with node.channel() as channel:
         put = KV(channel).put
@@ -53,7 +53,7 @@ def syncs_of(node: Daemon) -> float:
 
 
 def main() -> None:
-    """Measure, and print a few lines."""
+    """Run the benchmark and print the results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--tables", type=int, default=200)
     options, flags = parser.parse_known_args()
@@ -64,7 +64,7 @@ def main() -> None:
     ):
         begin_s = time.monotonic()
         make_tables(nodes[0], options.tables)
-        print(f"{options.tables} tables made in {time.monotonic() - begin_s:.1f} s")
+        print(f"{options.tables} tables created in {time.monotonic() - begin_s:.1f} s")
         time.sleep(SETTLE_S)
         before = [node.cpu_time_s() for node in nodes]
         time.sleep(MEASURED_S)
@@ -76,19 +76,19 @@ def main() -> None:
         refused_count = write_all(nodes[1], options.tables)
         took_s = time.monotonic() - begin_s
         print(
-            f"node 1 killed: all tables are written to after {took_s:.1f} s; "
-            f"answers that a leader was lost: {refused_count}"
+            f"node 1 killed: all tables accept writes after {took_s:.1f} s; "
+            f"Puts that failed in the meantime: {refused_count}"
         )
         begin_s, before = time.monotonic(), syncs_of(nodes[1])
         write_all(nodes[1], options.tables)
         took_s = time.monotonic() - begin_s
         syncs = syncs_of(nodes[1]) - before
         print(
-            f"once more: {options.tables / took_s:,.0f} Puts/s with {syncs / took_s:,.0f} syncs/s"
+            f"second pass: {options.tables / took_s:,.0f} Puts/s with {syncs / took_s:,.0f} syncs/s"
         )
         begin_s = time.monotonic()
         nodes[0].start()
-        print(f"node 1 serves {time.monotonic() - begin_s:.1f} s after it was started again")
+        print(f"node 1 is serving {time.monotonic() - begin_s:.1f} s after its restart")
 
 
 if __name__ == "__main__":

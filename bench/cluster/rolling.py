@@ -1,9 +1,9 @@
-"""What clients notice while all nodes of a cluster are restarted, one after the other.
+"""Measures the effect of a rolling restart on clients.
 
 python -m bench.cluster.rolling [--connections=8] [--streams=32] [--flag=...]
 
-Half of the calls are Puts and half linearizable reads, by clients that know all nodes and take
-turns, as the official ones do.
+Half of the requests are Puts and half are linearizable reads. Like the official clients, each
+client knows all nodes and uses them round-robin.
 """
 
 import argparse
@@ -26,10 +26,10 @@ SETTLE_S = 2.0  # before the first restart and after the last
 
 
 class Client:
-    """Keeps so many calls under way, over one channel to all nodes."""
+    """Keeps *streams* requests in flight over one channel to all nodes."""
 
     def __init__(self, nodes: list[Daemon], streams: int, *, reads: bool) -> None:
-        self.took: list[tuple[float, float]] = []  # when each call ended, and what it took
+        self.took: list[tuple[float, float]] = []  # end time and latency of each request
         self.errors: Counter[str] = Counter()
         self._reads, self._streams = reads, streams
         self._free = threading.Semaphore(streams)
@@ -44,7 +44,7 @@ class Client:
         )
 
     def run(self, stop: threading.Event) -> None:
-        """Call until *stop*, and wait for what is under way then."""
+        """Send requests until *stop* is set, then wait for those in flight."""
         stub, number = KV(self._channel), 0
         while not stop.is_set():
             self._free.acquire()
@@ -73,14 +73,14 @@ class Client:
 
 
 def figures(clients: list[Client]) -> str:
-    """Return what came of the calls of some clients."""
+    """Return a summary of the clients' requests."""
     took = sorted(one for client in clients for one in client.took)
     errors = sum((client.errors for client in clients), Counter())
     times = sorted(s for _, s in took)
     pause_s = max(after - before for (before, _), (after, _) in pairwise(took))
     p99_ms = times[len(times) * 99 // 100] * 1000
     return (
-        f"{len(took)} answered, {errors.total()} failed, p99 {p99_ms:.0f} ms,"
+        f"{len(took)} succeeded, {errors.total()} failed, p99 {p99_ms:.0f} ms,"
         f" longest pause {pause_s * 1000:.0f} ms"
         + "".join(f"\n  {count} {error}" for error, count in errors.most_common(5))
     )

@@ -1,9 +1,9 @@
-"""Drives a cluster of three nodes, and one of etcd beside it if that is given, and prints a table.
+"""Benchmarks a three-node cluster, optionally compared with etcd, and prints a table.
 
     (cd bench/load/etcd && go build -o /tmp/etcd .)
     python -m bench.cluster.table --etcd=/tmp/etcd [--runs=3] [--seconds=3] [--only=TEXT]
 
-All nodes of a cluster share one core, and the load client has the other. Clusters take turns.
+All nodes share one core, and the load client has the other. The clusters are measured alternately.
 """
 
 import argparse
@@ -27,7 +27,7 @@ from testing.waiting import wait_until
 
 PAIRS = 10_000
 LINEARIZABLE = ("--linearizable",)
-# What is asked for, in which shape, and whether at the leader.
+# Row name, options of bench.load.drive, shape, and whether requests go to the leader.
 ROWS = (
     ("write", ("--writes=1",), "8x32", True),
     ("write", ("--writes=1",), "8x32", False),
@@ -38,14 +38,14 @@ ROWS = (
 
 
 class EtcdNode(Server):
-    """One of three nodes of etcd."""
+    """A node of a three-node etcd cluster."""
 
     def __init__(self, directory: Path, certificate: Certificate, program: Path) -> None:
         super().__init__(directory, certificate)
         self.program, self.peer_port, self.members = program, free_port(), ""
 
     def command(self) -> list[str]:
-        """Return its command line."""
+        """Return the node's command line."""
         client, peer = f"https://127.0.0.1:{self.port}", f"http://127.0.0.1:{self.peer_port}"
         return [
             *(str(self.program), f"--name=n{self.peer_port}", f"--data-dir={self.directory}/data"),
@@ -57,7 +57,7 @@ class EtcdNode(Server):
         ]
 
     def leads(self) -> bool:
-        """Tell whether it leads; it says so in its metrics."""
+        """Return whether the node is the leader, according to its metrics."""
         context = create_default_context(cafile=str(self.certificate.certificate_path))
         url = f"https://localhost:{self.port}/metrics"
         try:
@@ -69,15 +69,15 @@ class EtcdNode(Server):
 
 @dataclass
 class Cluster:
-    """Three nodes, and how to find out which one leads."""
+    """Three nodes, and a function that finds the leader."""
 
     name: str
     scheme: str
     nodes: list[Server]
-    leader: Callable[[], int]  # its place in *nodes*
+    leader: Callable[[], int]  # returns an index into *nodes*
 
     def drive(self, *options: str, at_leader: bool = True) -> tuple[Result, float]:
-        """Drive one node; return what was seen and the CPU time of all three, in seconds."""
+        """Send load to one node; return the result and the CPU seconds of all three nodes."""
         leader = self.leader()
         node = self.nodes[leader if at_leader else (leader + 1) % 3]
         command = [
@@ -102,7 +102,7 @@ def start(nodes: list[Server], stack: ExitStack) -> None:
 
 
 def regatta(folder: Path, stack: ExitStack) -> Cluster:
-    """Start our own cluster."""
+    """Start a Regatta cluster."""
     from bench.cluster.failover import leader_of
 
     nodes = make_nodes(folder, 3, "--log-level=WARN", short_elections=False)
@@ -113,7 +113,7 @@ def regatta(folder: Path, stack: ExitStack) -> Cluster:
 
 
 def etcd(folder: Path, program: Path, stack: ExitStack) -> Cluster:
-    """Start the other one."""
+    """Start an etcd cluster."""
     certificate = Certificate.make(folder)
     nodes = []
     for number in range(3):
@@ -125,7 +125,7 @@ def etcd(folder: Path, program: Path, stack: ExitStack) -> Cluster:
     start([*nodes], stack)
 
     def leader() -> int:
-        wait_until(lambda: any(node.leads() for node in nodes), "a leader of etcd")
+        wait_until(lambda: any(node.leads() for node in nodes), "an etcd leader")
         return next((place for place, node in enumerate(nodes) if node.leads()), 0)
 
     leader()
@@ -133,9 +133,9 @@ def etcd(folder: Path, program: Path, stack: ExitStack) -> Cluster:
 
 
 def main() -> None:
-    """Measure, and print the table."""
+    """Run the benchmark and print the table."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
-    parser.add_argument("--etcd", type=Path, help="the program that was built")
+    parser.add_argument("--etcd", type=Path, help="path of the etcd binary")
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=3.0)
     parser.add_argument("--only", default="")
@@ -169,9 +169,9 @@ def main() -> None:
 
 
 def cells(results: list[tuple[Result, float]], seconds: float) -> str:
-    """Return the medians of some runs."""
+    """Return the table cells with the medians of the runs."""
     rates = [one.request_count / one.took_s for one, _ in results]
-    # The client warms up for a second, in which the nodes work as well.
+    # The CPU time includes the client's one-second warm-up.
     cpu_us = [used_s / (one.request_count * (1 + 1.0 / seconds)) * 1e6 for one, used_s in results]
     return " | ".join(
         (

@@ -1,7 +1,7 @@
-"""What a daemon that consumes can't do without: batches of records into LMDB, durably.
+"""The minimum work of a consuming daemon: writing batches of records durably to LMDB.
 
-One thread, no log unless it is asked for, no agreement, no positions but a number for each
-partition: what is left is the cost of the store itself.
+It uses one thread, no consensus, an optional log, and a single number as each partition's position.
+What remains is the cost of the store itself.
 """
 from libc.stdint cimport int64_t, uint8_t, uint64_t
 
@@ -19,7 +19,7 @@ cdef enum:
     TABLE_ID = 1
     POSITION_KEY_BYTES = 9
 
-# Called through the class, a method needs no search for its name.
+# Calling the unbound methods avoids an attribute lookup per message.
 cdef object error_of = Message.error
 cdef object partition_of = Message.partition
 cdef object offset_of = Message.offset
@@ -28,10 +28,10 @@ cdef object value_of = Message.value
 
 
 cdef class Floor:
-    """One table that takes batches; its environments are the caller's."""
+    """One table that accepts batches. The caller owns the environments."""
 
     cdef Environment data
-    cdef Environment log        # None where there is none
+    cdef Environment log        # None without a log
     cdef Table table
     cdef uint64_t revision
 
@@ -41,11 +41,11 @@ cdef class Floor:
 
     @property
     def key_count(self):
-        """How many keys the table holds."""
+        """The number of keys in the table."""
         return self.table.key_count
 
     def write_log(self, bytes command not None):
-        """Commit what a log would hold of the next batch, synced."""
+        """Commit and sync the log entry for the next batch."""
         cdef uint8_t[8] index
         cdef MDB_txn *txn = NULL
         cdef MDB_val key, value
@@ -56,7 +56,7 @@ cdef class Floor:
         check(end(txn, put(txn, self.log.data, &key, &value, 0)))
 
     def write(self, list messages not None):
-        """Commit one poll's messages as one transaction; return how many records it had."""
+        """Commit one poll's messages in one transaction; return the number of records."""
         cdef MDB_txn *txn = NULL
         cdef dict positions = {}
         cdef object message

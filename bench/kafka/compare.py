@@ -1,27 +1,27 @@
-"""Measures how fast tables catch up with topics, and what reads cost meanwhile.
+"""Measures how fast tables catch up with topics, and the cost of reads during the catch-up.
 
     python -m bench.kafka.compare [--records=2000000] [--rounds=3] [--partitions=4]
         [--orders=ascending,random] [--contenders=bare,floor,logged,daemon] [--reads=2000]
 
-A broker on the loopback interface holds topics of records with 16-byte keys and 100-byte values,
-whose keys come in ascending or in random order, each once. Four contenders take turns in reading
-one from its beginning to its end:
+A broker on the loopback interface holds topics of records with 16-byte keys and 100-byte values.
+Each key occurs once, in ascending or random order. Four contenders take turns consuming a whole
+topic:
 
-    bare    polls as the daemon does and throws the records away
-    floor   polls as the daemon does and commits each poll, at most 1,000 records, to a data
-            environment with the daemon's checkpoints: a loop in Cython on the project's own store
-    logged  the same, and before that commits the log's share to a log environment, fully synced;
-            one after the other, in one thread
-    daemon  regatta, started on empty directories, everything included
+    bare    polls like the daemon and discards the records
+    floor   polls like the daemon and commits each poll, at most 1,000 records, to a data
+            environment with the daemon's checkpoints; a Cython loop on Regatta's store
+    logged  like floor, but first commits and fully syncs the log entry to a log environment,
+            sequentially in the same thread
+    daemon  the complete regatta daemon, started on empty directories
 
-All have the daemon's client properties. Time and CPU run from the assignment of the partitions to
-the last record: thrown away, committed, or applied as the stored positions say. All processes
-share all cores with the broker. Every table is checked: how many keys it has, and the values of
-a sample. Two shares are goals: daemon of floor for random keys, daemon of bare for ascending ones.
+All use the daemon's client properties. Time and CPU are measured from the partition assignment
+until the last record is discarded, committed, or applied according to the stored positions. All
+processes share all cores with the broker. Every table's key count and a sample of its values are
+checked. Two ratios have goals: daemon / floor for random keys, daemon / bare for ascending keys.
 
-Then single keys are read at a fixed rate, open loop (bench/kafka/reads.py), from a table that is
-at rest and from the very table that is catching up; first while a catch-up runs, then in the same
-daemon when it is over.
+Then single keys are read at a fixed rate in an open loop (bench/kafka/reads.py), from an idle table
+and from the table that is catching up: first during the catch-up, then from the same daemon after
+it has finished.
 """
 
 import argparse
@@ -53,7 +53,7 @@ from testing.program import ProgramError
 CONTENDERS = (*consume.CONTENDERS, "daemon")
 RUN_TIMEOUT_S = 300.0
 SETTLE_S = 1.0
-# What the daemon must reach, by the order of the keys.
+# By key order: the contender to compare with, and the fraction of its rate the daemon must reach.
 GOALS = {"random": ("floor", 0.7), "ascending": ("bare", 0.5)}
 READ_CPU_GROWTH_MAX = 1.5
 READ_P99_MS_MAX = 10.0
@@ -68,12 +68,12 @@ class Source:
 
 
 class WrongResult(Exception):
-    """A contender did not do what it was measured at."""
+    """A contender failed or produced wrong data."""
 
 
 @contextmanager
 def broker_of(given: argparse.Namespace, directory: Path) -> Iterator[Source]:
-    """Start a broker, or take the one that was given."""
+    """Start a broker, or use the one given on the command line."""
     if given.brokers:
         yield Source(given.brokers, given.broker_process)
         return
@@ -82,7 +82,7 @@ def broker_of(given: argparse.Namespace, directory: Path) -> Iterator[Source]:
 
 
 def fill(source: Source, order: str, given: argparse.Namespace) -> str:
-    """Return the topic of an order, filled unless it is full."""
+    """Return the topic for a key order, creating and filling it if necessary."""
     topic = f"{order}-{given.records}-{given.partitions}"
     if topics.record_count_of(source.address, topic) != given.records:
         topics.create(source.address, topic, given.partitions)
@@ -91,7 +91,7 @@ def fill(source: Source, order: str, given: argparse.Namespace) -> str:
 
 
 def consume_alone(contender: str, source: Source, topic: str, count: int) -> Result:
-    """Run bench.kafka.consume in a process of its own."""
+    """Run bench.kafka.consume in a separate process."""
     with tempfile.TemporaryDirectory(prefix=f"regatta-{contender}-") as directory:
         command = [sys.executable, "-m", "bench.kafka.consume", contender, directory]
         command += [f"--brokers={source.address}", f"--topic={topic}", f"--records={count}"]
@@ -104,7 +104,7 @@ def consume_alone(contender: str, source: Source, topic: str, count: int) -> Res
 def run(
     contender: str, source: Source, topic: str, count: int, certificate: Certificate
 ) -> tuple[Result, float]:
-    """Let a contender read a topic; return its result, checked, and the broker's CPU time."""
+    """Run a contender on a topic; return its verified result and the broker's CPU time."""
     broker_s = processes.cpu_s(source.process_id)
     if contender == "daemon":
         with tempfile.TemporaryDirectory(prefix="regatta-daemon-") as name:
@@ -115,7 +115,7 @@ def run(
     if contender != "bare":
         found, expected = (result.key_count, result.digest), (count, topics.expected_digest(count))
         if found != expected:
-            raise WrongResult(f"{contender} has {found} where {expected} was to be")
+            raise WrongResult(f"{contender} stored {found}, expected {expected}")
     return result, broker_s
 
 
@@ -128,11 +128,11 @@ class Runs:
 
     @property
     def per_s(self) -> float:
-        """The median of the records read in a second."""
+        """The median number of records read per second."""
         return statistics.median(result.record_count / result.took_s for result in self.results)
 
     def row(self, contender: str) -> str:
-        """Return the contender's line of the table."""
+        """Return the contender's table row."""
         rates = [result.record_count / result.took_s for result in self.results]
         last = self.results[-1]
         cpu_s = statistics.median(result.cpu_s for result in self.results)
@@ -172,7 +172,7 @@ def compare(
 
 
 def print_threads(runs: Runs) -> None:
-    """Print the CPU time of the daemon's threads, of the last run."""
+    """Print the CPU time of the daemon's threads in the last run."""
     last = runs.results[-1]
     assert isinstance(last, Daemons)
     busiest = sorted(last.threads_s.items(), key=lambda item: -item[1])
@@ -181,7 +181,7 @@ def print_threads(runs: Runs) -> None:
 
 
 def print_shares(order: str, runs: dict[str, Runs]) -> None:
-    """Print the daemon's rate in shares of the others', and which of them is a goal."""
+    """Print the daemon's rate relative to each other contender, and whether the goal is met."""
     daemon = runs.get("daemon")
     for contender in runs:
         if daemon is None or contender == "daemon":
@@ -196,7 +196,7 @@ def print_shares(order: str, runs: dict[str, Runs]) -> None:
 
 
 def read(daemon: TopicDaemon, table: str, seconds: float, given: argparse.Namespace) -> Reads:
-    """Run bench.kafka.reads in a process of its own."""
+    """Run bench.kafka.reads in a separate process."""
     command = [sys.executable, "-m", "bench.kafka.reads", f"--port={daemon.port}"]
     command += [f"--certificate={daemon.certificate.certificate_path}", f"--table={table}"]
     command += [f"--process={daemon.process_id}", f"--keys={given.records}"]
@@ -209,7 +209,7 @@ def read(daemon: TopicDaemon, table: str, seconds: float, given: argparse.Namesp
 
 @dataclass(frozen=True)
 class Used:
-    """What a daemon had used and done at a moment."""
+    """A daemon's progress and CPU time at one point in time."""
 
     record_count: int
     main_s: float
@@ -217,7 +217,7 @@ class Used:
 
     @classmethod
     def now(cls, daemon: TopicDaemon, topic: str) -> "Used":
-        """Look at *daemon*, which consumes *topic*."""
+        """Sample *daemon*, which consumes *topic*."""
         process_s, main_s = cpu_of(daemon.process_id)
         return cls(daemon.position(topic), main_s, process_s)
 
@@ -232,18 +232,18 @@ class Used:
 
 @dataclass(frozen=True)
 class Disturbed:
-    """The same reads during a catch-up and after it, and what the catch-up does by itself."""
+    """The same reads during and after a catch-up, and the cost of the catch-up alone."""
 
     disturbed: Reads
     undisturbed: Reads
     during: Used  # while the disturbed reads ran
-    alone: Used  # for a while without reads
+    alone: Used  # during the rest of the catch-up, without reads
 
 
 def read_while_catching_up(
     source: Source, at_rest: str, catching_up: str, table: str, given: argparse.Namespace
 ) -> Disturbed:
-    """Read from *table*, one of the two topics', while one of them catches up, and afterwards."""
+    """Read from *table*, one of the two topics, during and after the catch-up."""
     with tempfile.TemporaryDirectory(prefix="regatta-reads-") as name:
         directory = Path(name)
         certificate = Certificate.make(directory)
@@ -259,7 +259,7 @@ def read_while_catching_up(
             disturbed = read(daemon, table, given.disturbed_seconds, given)
             middle = Used.now(daemon, catching_up)
             if middle.record_count > given.records * 0.95:
-                raise WrongResult("the catch-up was over before the reads: take more records")
+                raise WrongResult("the catch-up finished before the reads did: increase --records")
             daemon.wait_until_applied(catching_up, given.records)
             end = Used.now(daemon, catching_up)
             time.sleep(SETTLE_S)
@@ -268,7 +268,7 @@ def read_while_catching_up(
 
 
 def print_reads(title: str, found: Disturbed) -> None:
-    """Print both measurements and what the one costs more than the other."""
+    """Print both measurements, and the extra cost of reads during the catch-up."""
     print(f"\n{found.disturbed.read_count / found.disturbed.took_s:,.0f} reads/s {title}")
     print(
         f"  {'':22}{'main µs':>9}{'all µs':>9}{'p50 ms':>9}{'p99 ms':>9}{'max ms':>9}{'found':>8}"
@@ -279,12 +279,12 @@ def print_reads(title: str, found: Disturbed) -> None:
     share = found.during.record_count / max(alone.record_count, 1)
     main_us = (found.during.main_s - alone.main_s * share) / count * 1e6
     all_us = (found.during.process_s - alone.process_s * share) / count * 1e6
-    print(f"  {'  less the catch-up':22}{main_us:>9.1f}{all_us:>9.1f}")
+    print(f"  {'  minus the catch-up':22}{main_us:>9.1f}{all_us:>9.1f}")
     growth = main_us / (found.undisturbed.main_cpu_s / found.undisturbed.read_count * 1e6)
     p99_ms = found.disturbed.p99_ms
     print(
-        f"  {found.during.record_count / found.disturbed.took_s:,.0f} records/s meanwhile; "
-        f"CPU a read grows {growth:.2f} times ({verdict(growth <= READ_CPU_GROWTH_MAX)}: at most "
+        f"  catch-up at {found.during.record_count / found.disturbed.took_s:,.0f} records/s; "
+        f"CPU per read grows {growth:.2f} times ({verdict(growth <= READ_CPU_GROWTH_MAX)}: at most "
         f"{READ_CPU_GROWTH_MAX}), p99 {p99_ms:.1f} ms "
         f"({verdict(p99_ms <= READ_P99_MS_MAX)}: at most {READ_P99_MS_MAX:.0f})"
     )
@@ -301,47 +301,47 @@ def read_row(reads: Reads) -> str:
 
 
 def verdict(is_reached: bool) -> str:
-    """Return how a goal is called."""
+    """Return the label for a reached or missed goal."""
     return "goal reached" if is_reached else "goal MISSED"
 
 
 def compare_reads(source: Source, given: argparse.Namespace) -> None:
-    """Read from the other table and from the very one that catches up."""
+    """Measure reads from an idle table and from the table that is catching up."""
     at_rest, catching_up = (fill(source, order, given) for order in topics.ORDERS)
-    for table, title in ((at_rest, "of a table at rest"), (catching_up, "of the same table")):
+    for table, title in ((at_rest, "from an idle table"), (catching_up, "from the same table")):
         print_reads(title, read_while_catching_up(source, at_rest, catching_up, table, given))
 
 
 def names(known: Sequence[str]) -> Callable[[str], list[str]]:
-    """Return a parser of some of the *known* names, or none, between commas."""
+    """Return a parser for a comma-separated, possibly empty list of *known* names."""
 
     def parse(text: str) -> list[str]:
         found = [name for name in text.split(",") if name]
         if unknown := set(found) - set(known):
-            raise argparse.ArgumentTypeError(f"{', '.join(unknown)} is none of {', '.join(known)}")
+            raise argparse.ArgumentTypeError(f"{', '.join(unknown)} is not in {', '.join(known)}")
         return found
 
     return parse
 
 
 def parse_arguments() -> argparse.Namespace:
-    """Read the command line."""
+    """Parse the command line."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--records", type=int, default=2_000_000)
     parser.add_argument("--partitions", type=int, default=4)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--orders", type=names(topics.ORDERS), default=list(topics.ORDERS))
     parser.add_argument("--contenders", type=names(CONTENDERS), default=list(CONTENDERS))
-    parser.add_argument("--reads", type=int, default=2_000, help="a second; 0 for none")
-    parser.add_argument("--seconds", type=float, default=10, help="of reads undisturbed")
-    parser.add_argument("--disturbed-seconds", type=float, default=5, help="while catching up")
-    parser.add_argument("--brokers", default="", help="a broker that runs, in place of a new one")
-    parser.add_argument("--broker-process", type=int, default=os.getpid(), help="its process")
+    parser.add_argument("--reads", type=int, default=2_000, help="reads per second; 0 for none")
+    parser.add_argument("--seconds", type=float, default=10, help="has no effect")
+    parser.add_argument("--disturbed-seconds", type=float, default=5, help="length of a read run")
+    parser.add_argument("--brokers", default="", help="use this broker instead of starting one")
+    parser.add_argument("--broker-process", type=int, default=os.getpid(), help="the broker's PID")
     return parser.parse_args()
 
 
 def main() -> int:
-    """Read the command line, measure, and return the exit code."""
+    """Run the benchmark and return the exit code."""
     given = parse_arguments()
     if not given.brokers and (missing := missing_programs()):
         print(f"bench-kafka: a broker needs {' and '.join(missing)}", file=sys.stderr)

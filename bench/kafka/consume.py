@@ -1,11 +1,11 @@
-"""Consumes a topic to its end in a process of its own, without a daemon.
+"""Consumes a whole topic in a separate process, without a daemon.
 
     python -m bench.kafka.consume bare|floor|logged --brokers=ADDRESS --topic=TOPIC \
         --records=COUNT DIRECTORY
 
-bare throws the records away; floor commits each poll's to a data environment in DIRECTORY; logged
-commits them to a log environment before that, fully synced, as the very command that the daemon
-would put into its log. All in one thread. Prints a Result as JSON.
+bare discards the records. floor commits each poll to a data environment in DIRECTORY. logged first
+commits and fully syncs each poll to a log environment, as the same command that the daemon would
+log. Everything runs in one thread. Prints a Result as JSON.
 """
 
 import argparse
@@ -37,21 +37,21 @@ BROKER_TIMEOUT_S = 10.0
 
 @dataclass(frozen=True)
 class Result:
-    """What it took to consume a topic, from the assignment to the last record."""
+    """The cost of consuming a topic, from the partition assignment to the last record."""
 
     record_count: int
     took_s: float
     cpu_s: float
     peak_bytes: int
-    own_bytes: int  # in RAM at the end, without pages of files
+    own_bytes: int  # resident memory at the end, excluding file-backed pages
     data_bytes: int  # size of the data file
     sync_count: int
-    key_count: int  # 0 where nothing is kept
+    key_count: int  # 0 if nothing is stored
     digest: str
 
 
 class Clock:
-    """Notes when the partitions are assigned, and what was used by then."""
+    """Records the time and the CPU time at which the partitions are assigned."""
 
     def __init__(self) -> None:
         self.begin_s = self.begin_cpu_s = self.end_s = self.end_cpu_s = 0.0
@@ -65,7 +65,7 @@ class Clock:
 
 
 def properties(address: str, group_id: str) -> dict[str, Any]:
-    """Return the client's properties, which are the daemon's."""
+    """Return the Kafka client properties that the daemon uses."""
     return dict(client_properties([address], group_id, BROKER_TIMEOUT_S, None, {}))
 
 
@@ -76,7 +76,7 @@ def consume(
     write: Callable[[list[Message]], int],
     clock: Clock,
 ) -> None:
-    """Poll as the daemon does until *write* has had all records."""
+    """Poll like the daemon until all records have been passed to *write*."""
     consumer = Consumer(properties(address, f"bench-{os.getpid()}"))
     consumer.subscribe([topic], on_assign=clock.on_assign)
     done, deadline_s = 0, time.monotonic() + STAND_STILL_S
@@ -87,19 +87,19 @@ def consume(
                 done += write([first, *consumer.consume(records_max - 1, 0)])
                 deadline_s = time.monotonic() + STAND_STILL_S
             elif time.monotonic() > deadline_s:
-                raise TimeoutError(f"{done:,} of {record_count:,} records came")
+                raise TimeoutError(f"received only {done:,} of {record_count:,} records")
     finally:
         clock.end_s, clock.end_cpu_s = time.monotonic(), processes.cpu_s(os.getpid())
         consumer.close()
 
 
 def throw_away(messages: list[Message]) -> int:
-    """Do nothing with a poll's messages; return how many of them are records."""
+    """Discard a poll's messages; return how many of them are records."""
     return sum(message.error() is None for message in messages)
 
 
 class Logging:
-    """Writes the log's share of a batch before the data's."""
+    """Writes each batch to the log before writing it to the data environment."""
 
     def __init__(self, floor: Any, topic: str) -> None:
         self._floor = floor
@@ -115,7 +115,7 @@ class Logging:
 
 
 def run(contender: str, address: str, topic: str, record_count: int, directory: Path) -> Result:
-    """Consume the whole topic; raise if what was kept is not what is in it."""
+    """Consume the whole topic; return the cost and a digest of the stored data."""
     data = Environment(directory / "data", checkpointed=True)
     log = Environment(directory / "log") if contender == "logged" else None
     floor = load_floor().Floor(data, log)
@@ -143,7 +143,7 @@ def run(contender: str, address: str, topic: str, record_count: int, directory: 
 
 
 def main() -> None:
-    """Read the command line and consume."""
+    """Parse the command line and consume the topic."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("contender", choices=CONTENDERS)
     parser.add_argument("directory", type=Path)

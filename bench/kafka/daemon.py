@@ -1,4 +1,4 @@
-"""A daemon that catches up with topics, and what that takes."""
+"""Runs a daemon that catches up with topics, and measures the cost."""
 
 import re
 import time
@@ -18,30 +18,30 @@ from testing.program import ProgramError
 ASSIGN_TIMEOUT_S = 60.0
 CATCH_UP_TIMEOUT_S = 300.0
 CALL_TIMEOUT_S = 60.0
-# A look costs the daemon some milliseconds, so it is taken when it can be expected to tell much.
+# Reading the metrics costs the daemon a few milliseconds, so poll less often far from the end.
 LOOK_S_MIN, LOOK_S_MAX = 0.02, 1.0
 ASSIGNED = r"^(\S+)\t.*\ttopic {topic}: reading partitions "
 
 
 @dataclass(frozen=True)
 class Daemons(Result):
-    """What it took a daemon, with the CPU time of each of its threads by name."""
+    """A daemon's result, with the CPU time of its threads by name."""
 
     threads_s: dict[str, float]
 
 
 class TopicDaemon(Daemon):
-    """A daemon that consumes topics, each with a thread name that the system knows."""
+    """A daemon that consumes topics, with thread names that are visible to the OS."""
 
     def __init__(
         self, directory: Path, certificate: Certificate, address: str, consumed: Sequence[str]
     ) -> None:
-        """Consume the topics *consumed* from the broker at *address*, in a group of its own."""
+        """Consume the topics *consumed* from the broker at *address*, in a new consumer group."""
         super().__init__(directory, certificate)
         self.consume(address, consumed)
 
     def consume(self, address: str, consumed: Sequence[str]) -> None:
-        """Consume other topics from the next start on."""
+        """Set the topics to consume from the next start."""
         self.flags = (
             f"--kafka.brokers={address}",
             f"--kafka.group-id=bench-{time.time_ns()}",
@@ -55,19 +55,19 @@ class TopicDaemon(Daemon):
         return [python, option, "bench.kafka.named", *flags]
 
     def metric(self, name: str) -> dict[str, float]:
-        """Return the values of a metric, by its labels as they are written."""
+        """Return the values of a metric, keyed by their label strings."""
         with urllib.request.urlopen(f"http://127.0.0.1:{self.rest_port}/metrics") as answer:
             text = answer.read().decode()
         found = re.findall(rf"^{name}(\{{.*?\}})? (\S+)$", text, re.M)
         return {labels: float(value) for labels, value in found}
 
     def position(self, topic: str) -> int:
-        """Return how many of a topic's records are applied, partitions added up."""
+        """Return the number of a topic's records that are applied, summed over all partitions."""
         stored = self.metric("regatta_kafka_position")
         return int(sum(value for labels, value in stored.items() if f'topic="{topic}"' in labels))
 
     def wait_until_assigned(self, topic: str) -> float:
-        """Return when the topic's partitions were assigned: seconds since 1970."""
+        """Wait for the topic's partitions to be assigned; return the Unix time of the event."""
         deadline_s = time.monotonic() + ASSIGN_TIMEOUT_S
         pattern = re.compile(ASSIGNED.format(topic=re.escape(topic)), re.M)
         while time.monotonic() < deadline_s:
@@ -77,7 +77,7 @@ class TopicDaemon(Daemon):
         raise ProgramError(f"no partition of {topic} was assigned in time:\n{self.stderr[-5000:]}")
 
     def wait_until_applied(self, topic: str, record_count: int) -> None:
-        """Return once all records are applied."""
+        """Wait until all records are applied."""
         begin_s = time.monotonic()
         while (done := self.position(topic)) < record_count:
             elapsed_s = time.monotonic() - begin_s
@@ -108,7 +108,7 @@ class TopicDaemon(Daemon):
             return topics.digest(record_count, read)
 
     def threads_s(self) -> dict[str, float]:
-        """Return the CPU time of the daemon's threads by name; those of one name are added up."""
+        """Return the CPU time of the daemon's threads, summed by thread name."""
         found: dict[str, float] = {}
         for (thread, name), used_s in processes.thread_cpu_s(self.process_id).items():
             shown = "main" if thread == self.process_id else name
@@ -119,7 +119,7 @@ class TopicDaemon(Daemon):
 def catch_up(
     directory: Path, certificate: Certificate, address: str, topic: str, record_count: int
 ) -> Daemons:
-    """Let a daemon with empty directories consume the whole topic; raise if its table is wrong."""
+    """Start a daemon on empty directories, and measure it while it consumes the whole topic."""
     with TopicDaemon(directory, certificate, address, [topic]) as daemon:
         begin_s = daemon.wait_until_assigned(topic)
         begin_cpu_s, begin_threads_s = daemon.cpu_time_s(), daemon.threads_s()

@@ -1,4 +1,4 @@
-"""Loads _floor.pyx, compiled against the project's own store."""
+"""Compiles _floor.pyx against Regatta's store and loads it."""
 
 from functools import cache
 from pathlib import Path
@@ -9,5 +9,5 @@ from testing.compiled import compiled
 
 @cache
 def load_floor() -> ModuleType:
-    """Return the module; its Floor is the table to write to."""
+    """Return the compiled module, which provides the class Floor."""
     return compiled(Path(__file__).with_name("_floor.pyx"))

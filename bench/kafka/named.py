@@ -1,4 +1,4 @@
-"""Runs regatta with the threads' names known to the system, as newer Pythons do by themselves.
+"""Runs regatta with its thread names visible to the OS, as newer Python versions do by default.
 
 python -m bench.kafka.named FLAGS
 """
@@ -12,7 +12,7 @@ from regatta.cli.main import main
 
 
 def name_thread(*_: object) -> None:
-    """Give the present thread its name; called once by each thread, before all else."""
+    """Set the current thread's OS name. Each thread calls this once, when it starts."""
     sys.setprofile(None)
     path = Path(f"/proc/self/task/{threading.get_native_id()}/comm")
     with contextlib.suppress(OSError):

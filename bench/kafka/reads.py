@@ -1,11 +1,11 @@
-"""Reads single keys at a fixed rate, from a process of its own, and tells what they cost.
+"""Reads single keys at a fixed rate from a separate process, and reports the cost.
 
     python -m bench.kafka.reads --port=PORT --certificate=FILE --process=ID --table=TABLE \
         --keys=COUNT --rate=2000 --seconds=10
 
-Open loop: each read has its moment on a schedule and is sent then, whether or not those before it
-have been answered, and its latency counts from that moment, so a server (or this client) that is
-late is late for everything that waits behind. Prints a Reads as JSON.
+This is an open loop: each read is sent at its scheduled time, even if earlier reads are pending,
+and its latency counts from that time. A stall of the server (or of this client) therefore counts
+against every read that it delays. Prints a Reads object as JSON.
 """
 
 import argparse
@@ -27,26 +27,26 @@ from testing import processes
 
 RECEIVE_BYTES = 1 << 16
 CONNECTION_COUNT = 4
-WAIT_S_MAX = 10.0  # for the answers that are still out at the end
+WAIT_S_MAX = 10.0  # for responses that are still pending at the end
 WARM_UP_S = 1.0
 
 
 @dataclass(frozen=True)
 class Reads:
-    """What so many reads have cost, and how long they took."""
+    """The CPU cost and the latencies of a run of reads."""
 
     read_count: int
-    found_count: int  # with a pair in the answer
+    found_count: int  # reads that returned a key
     took_s: float
     p50_ms: float
     p99_ms: float
     longest_ms: float
-    main_cpu_s: float  # of the server's main thread meanwhile
+    main_cpu_s: float  # of the server's main thread
     process_cpu_s: float  # of the whole server
 
 
 class Connection:
-    """One HTTP/2 connection over TLS, with reads under way on it."""
+    """One HTTP/2 connection over TLS, with reads in flight."""
 
     def __init__(self, port: int, certificate: Path) -> None:
         context = ssl.create_default_context(cafile=str(certificate))
@@ -55,7 +55,7 @@ class Connection:
         plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._socket = context.wrap_socket(plain, server_hostname="localhost")
         self._socket.setblocking(False)
-        self._due: dict[int, float] = {}  # by stream: when it should have been sent
+        self._due: dict[int, float] = {}  # scheduled send time, by stream
         self._unsent = b""
         self._session = ngh2.Connection(ngh2.Role.CLIENT)
         self._session.initiate_connection({})
@@ -70,7 +70,7 @@ class Connection:
 
     @property
     def waiting_count(self) -> int:
-        """How many reads have no answer yet."""
+        """The number of reads in flight."""
         return len(self._due)
 
     def send(self, headers: list[tuple[bytes, bytes]], body: bytes, due_s: float) -> None:
@@ -81,16 +81,16 @@ class Connection:
         self.flush()
 
     def flush(self) -> None:
-        """Write what there is to write."""
+        """Send pending output."""
         self._unsent += self._session.data_to_send()
         try:
             while self._unsent:
                 self._unsent = self._unsent[self._socket.send(self._unsent) :]
         except (ssl.SSLWantWriteError, BlockingIOError):
-            pass  # the next read, or the next answer, tries again
+            pass  # retried with the next request or response
 
     def receive(self) -> None:
-        """Take all answers that are there."""
+        """Process all available responses."""
         try:
             while data := self._socket.recv(RECEIVE_BYTES):
                 self._session.receive_data(data)
@@ -99,7 +99,7 @@ class Connection:
         now_s = time.monotonic()
         for event in self._session.events():
             if type(event) is ngh2.DataReceived:
-                # Without a pair there is a header alone.
+                # A response without a key has only a header.
                 self.found_count += len(event.data) > topics.VALUE_BYTES
             elif type(event) is ngh2.TrailersReceived:
                 self.latencies_s.append(now_s - self._due.pop(event.stream_id))
@@ -109,7 +109,7 @@ class Connection:
 
 
 def headers_of() -> list[tuple[bytes, bytes]]:
-    """Return the headers of a call of Range."""
+    """Return the headers of a Range request."""
     return [
         (b":method", b"POST"),
         (b":scheme", b"https"),
@@ -129,7 +129,7 @@ def body_of(table: str, number: int) -> bytes:
 def read_all(
     connections: list[Connection], bodies: list[bytes], rate: float
 ) -> tuple[float, float]:
-    """Send *rate* reads a second and wait for all answers; return the begin and the end."""
+    """Send *rate* reads per second and wait for all responses; return the start and end times."""
     headers = headers_of()
     begin_s = time.monotonic() + 0.01
     sent_count = 0
@@ -142,7 +142,7 @@ def read_all(
             one.send(headers, bodies[number], begin_s + number / rate)
         sent_count = max(due_count, sent_count)
         if now_s > deadline_s:
-            raise TimeoutError("reads were not answered in time")
+            raise TimeoutError("timed out waiting for responses")
         wait_s = 0.1
         if sent_count < len(bodies):
             wait_s = max(begin_s + sent_count / rate - time.monotonic(), 0)
@@ -152,7 +152,7 @@ def read_all(
 
 
 def measure(given: argparse.Namespace) -> Reads:
-    """Read at the given rate after a second of warm-up, and return what came of it."""
+    """Warm up for one second, read at the given rate, and return the results."""
     chance = random.Random(topics.SEED + 2)
     numbers = [chance.randrange(given.keys) for _ in range(int(given.rate * given.seconds))]
     bodies = [body_of(given.table, number) for number in numbers]
@@ -187,7 +187,7 @@ def cpu_of(process_id: int) -> tuple[float, float]:
 
 
 def main() -> None:
-    """Read the command line and measure."""
+    """Run the benchmark and print the results."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--port", type=int, required=True)
     parser.add_argument("--certificate", type=Path, required=True)

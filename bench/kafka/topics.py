@@ -1,4 +1,4 @@
-"""The topics that are caught up with: what is in them, and how they are filled."""
+"""Defines the contents of the benchmark's topics, and fills them."""
 
 import hashlib
 import random
@@ -27,7 +27,7 @@ def value_of(number: int) -> bytes:
 
 
 def numbers_of(order: str, record_count: int) -> list[int]:
-    """Return the records' numbers in the order in which they are produced; each comes once."""
+    """Return the record numbers in the order in which they are produced; each occurs once."""
     numbers = list(range(record_count))
     if order == "random":
         random.Random(SEED).shuffle(numbers)
@@ -35,14 +35,14 @@ def numbers_of(order: str, record_count: int) -> list[int]:
 
 
 def create(address: str, topic: str, partition_count: int) -> None:
-    """Make an empty topic."""
+    """Create an empty topic."""
     admin = AdminClient({"bootstrap.servers": address})
     (made,) = admin.create_topics([NewTopic(topic, partition_count, 1)]).values()
     made.result(ASK_TIMEOUT_S)
 
 
 def fill(address: str, topic: str, numbers: Iterable[int]) -> None:
-    """Produce the records; the client's own partitioner picks the partition by the key."""
+    """Produce the records; the client's partitioner chooses the partition by key."""
     failures: list[KafkaError] = []
 
     def on_delivery(error: KafkaError | None, _: Message) -> None:
@@ -71,7 +71,7 @@ def fill(address: str, topic: str, numbers: Iterable[int]) -> None:
 
 
 def record_count_of(address: str, topic: str) -> int:
-    """Return how many records a topic holds, 0 if it is not there."""
+    """Return the number of records in a topic, or 0 if it does not exist."""
     asking = Consumer({"bootstrap.servers": address, "group.id": "count", "log_level": 0})
     try:
         found = asking.list_topics(topic, ASK_TIMEOUT_S).topics[topic]
@@ -85,8 +85,8 @@ def record_count_of(address: str, topic: str) -> int:
 
 
 def sample(record_count: int) -> list[int]:
-    """Return the numbers of the records whose values are checked, the last one among them."""
-    chance = random.Random(SEED + 1)  # another one, or it would draw as the shuffling does
+    """Return the numbers of the records whose values are checked, including the last record."""
+    chance = random.Random(SEED + 1)  # a different seed, to be independent of the shuffle
     return [record_count - 1, *(chance.randrange(record_count) for _ in range(SAMPLE_COUNT - 1))]
 
 
@@ -99,5 +99,5 @@ def digest(record_count: int, read: Callable[[bytes], bytes | None]) -> str:
 
 
 def expected_digest(record_count: int) -> str:
-    """Return what digest() is for a table that holds every record."""
+    """Return the result of digest() for a table that holds every record."""
     return digest(record_count, lambda key: value_of(int(key.removeprefix(b"key-"))))

@@ -1,4 +1,4 @@
-"""Fixtures of the latency bounds, which `make bench-latency` checks on an idle machine."""
+"""Fixtures for the latency tests, which `make bench-latency` runs on an idle machine."""
 
 from testing import fixtures
 

@@ -20,7 +20,7 @@ def daemon(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Daemon]:
 
 
 @pytest.mark.parametrize("attack", attacks.ATTACKS, ids=lambda attack: attack.name)
-def test_attack_does_not_delay_another_client(daemon: Daemon, attack: attacks.Attack) -> None:
+def test_attack_does_not_delay_other_client(daemon: Daemon, attack: attacks.Attack) -> None:
     outcome, watched = attacks.watch(daemon, attack)
     assert watched.responses > 0
     assert watched.slowest_s < CALL_S_MAX, outcome

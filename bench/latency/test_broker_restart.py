@@ -1,4 +1,4 @@
-"""An upper bound on the restart of the broker, which the Kafka fault tests often kill."""
+"""An upper bound on the restart time of the broker, which the Kafka fault tests often kill."""
 
 import time
 
@@ -8,7 +8,7 @@ from testing.broker import Broker
 shared_broker, broker = fixtures.shared_broker, fixtures.broker
 
 
-def test_a_killed_broker_restarts_soon(broker: Broker) -> None:
+def test_killed_broker_restarts_quickly(broker: Broker) -> None:
     broker.create_topic("topic")
     broker.kill_9()
     begun_s = time.monotonic()

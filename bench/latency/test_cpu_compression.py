@@ -33,7 +33,9 @@ def both() -> Iterator[Peer]:
 @pytest.mark.parametrize("path", PATHS)
 @pytest.mark.parametrize("coding", CODINGS)
 @pytest.mark.parametrize("size", [request_bytes_max + 1, 64 * MIB])
-def test_a_bomb_is_refused_quickly(both: Peer, path: bytes, coding: str, size: int) -> None:
+def test_decompression_bomb_is_rejected_quickly(
+    both: Peer, path: bytes, coding: str, size: int
+) -> None:
     """Decompression stops at the size limit."""
     packed = pack(coding, bytes(size))
     begun_s = time.process_time()
@@ -44,7 +46,7 @@ def test_a_bomb_is_refused_quickly(both: Peer, path: bytes, coding: str, size: i
 
 
 @pytest.mark.parametrize("path", PATHS)
-def test_an_iteration_with_many_large_messages_is_short(both: Peer, path: bytes) -> None:
+def test_loop_iteration_with_many_large_messages_is_short(both: Peer, path: bytes) -> None:
     """Most of the messages wait for later iterations."""
     body = frame(pack("zstd", bytes(request_bytes_max)), flags=1)
     for _ in range(20):
@@ -57,7 +59,7 @@ def test_an_iteration_with_many_large_messages_is_short(both: Peer, path: bytes)
 
 
 @pytest.mark.parametrize("packed", SLOW_ZSTD, ids=range(len(SLOW_ZSTD)))
-def test_costly_zstd_is_refused_quickly(packed: bytes) -> None:
+def test_expensive_zstd_is_rejected_quickly(packed: bytes) -> None:
     """Frames, blocks and windows are limited."""
     begun_s = time.thread_time()
     with pytest.raises(ResourceExhausted):

@@ -9,7 +9,7 @@ from regatta.base.logs import LineHandler
 LINES = 2000
 
 
-def test_a_stalled_reader_does_not_delay_logging() -> None:
+def test_stalled_reader_does_not_delay_logging() -> None:
     """Lines that do not fit in the pipe are queued."""
     reading, writing = os.pipe()
     handler = LineHandler(logging.Formatter("%(message)s"), writing)

@@ -18,7 +18,7 @@ from tests.unit.tables.kv.large_txns import (
 )
 
 
-def test_the_most_operations_are_checked_quickly() -> None:
+def test_txn_with_maximum_operations_is_validated_quickly() -> None:
     """The bound is a tenth of what protobuf objects would take."""
     allowed, refused = most_operations(), too_many_operations()
     begun_s = time.thread_time()
@@ -32,7 +32,7 @@ def test_the_most_operations_are_checked_quickly() -> None:
 
 
 @pytest.mark.parametrize("unknown", UNKNOWN_FIELDS)
-def test_too_many_unknown_fields_are_refused_quickly(unknown: bytes) -> None:
+def test_too_many_unknown_fields_are_rejected_quickly(unknown: bytes) -> None:
     """The limit applies at every level of nesting."""
     for body in with_fields(unknown * MOST_FIELDS):
         begun_s = time.thread_time()
@@ -41,7 +41,7 @@ def test_too_many_unknown_fields_are_refused_quickly(unknown: bytes) -> None:
         assert time.thread_time() - begun_s < 0.02
 
 
-def test_the_search_for_an_invalid_field_ends_quickly() -> None:
+def test_search_for_invalid_field_ends_quickly() -> None:
     """Only the beginning of a long message is searched."""
     data = b"\x12\x01k" * 1_300_000 + b"\x07"
     timer = timeit.Timer(lambda: broken_field.describe(PutRequest, data), timer=time.process_time)

@@ -8,7 +8,7 @@ from tests.unit.storage import largest
 from tests.unit.storage.largest import Timed
 
 BOUND_S = 0.05
-TRIES = 5  # the best one counts, since other processes share the caches
+TRIES = 5  # the fastest counts, because other processes share the CPU caches
 
 applier = largest.applier
 
@@ -26,13 +26,13 @@ applier = largest.applier
         largest.refused_ranges,
     ],
 )
-def test_the_largest_command(applier: Timed, case: Callable[[Timed], float]) -> None:
+def test_largest_command_is_applied_quickly(applier: Timed, case: Callable[[Timed], float]) -> None:
     """No command delays the following ones for long."""
     case(applier)  # creates the value that a put replaces
     assert min(case(applier) for _ in range(TRIES)) < BOUND_S
 
 
 @pytest.mark.parametrize(("prev_kvs", "bound_s"), [(False, BOUND_S / 2), (True, BOUND_S)])
-def test_a_step_of_a_long_delete(applier: Timed, *, prev_kvs: bool, bound_s: float) -> None:
-    """A step that returns no pairs takes half of the bound."""
+def test_step_of_long_delete_is_short(applier: Timed, *, prev_kvs: bool, bound_s: float) -> None:
+    """A step that returns no previous values must stay within half of the limit."""
     assert min(largest.delete_step(applier, prev_kvs=prev_kvs) for _ in range(TRIES)) < bound_s

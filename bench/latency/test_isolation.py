@@ -1,4 +1,4 @@
-"""Upper bounds on the latency of calls beside slow clients and slow disks."""
+"""Upper bounds on request latency in the presence of slow clients and slow disks."""
 
 import statistics
 from collections.abc import Callable
@@ -21,7 +21,7 @@ def test_handshakes_do_not_delay_reads(node: Daemon, authority: Authority) -> No
     assert read_during_handshakes(node, authority) < 5
 
 
-def test_open_calls_do_not_delay_other_clients(tmp_path: Path, certificate: Certificate) -> None:
+def test_open_requests_do_not_delay_other_clients(tmp_path: Path, certificate: Certificate) -> None:
     with Node(tmp_path, certificate, "--api.workers=1") as one:
         one.wait_for_workers(1)
         assert put_beside_open_calls(one) < 5

@@ -14,11 +14,11 @@ from tests.integration.workers.processes import Node, end_all_processes
 nodes = filling.nodes
 
 
-def test_a_stalled_copy_does_not_delay_a_stop(nodes: list[Daemon]) -> None:
+def test_stalled_snapshot_transfer_does_not_delay_shutdown(nodes: list[Daemon]) -> None:
     assert stop_during_copy(nodes) < 10
 
 
-def test_the_wait_for_topics_does_not_delay_a_stop(stopped_daemon: Daemon) -> None:
+def test_waiting_for_topics_does_not_delay_shutdown(stopped_daemon: Daemon) -> None:
     assert stop_during_wait(stopped_daemon) < 2
 
 

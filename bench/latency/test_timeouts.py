@@ -16,7 +16,7 @@ from tests.integration.python_client.recreated_table import READS, recreated_tab
 from tests.integration.python_client.shared_node import options
 
 
-def test_a_pair_expires_within_a_second_of_its_deadline(daemon: Daemon) -> None:
+def test_key_is_deleted_within_one_second_of_expiry(daemon: Daemon) -> None:
     with Client(**options(daemon)) as client:
         table = client.table("table")
         table.put("key", "value", ttl_s=2)
@@ -25,17 +25,15 @@ def test_a_pair_expires_within_a_second_of_its_deadline(daemon: Daemon) -> None:
         assert time.monotonic() - begun_s < 2 + 1
 
 
-def test_the_lock_of_a_killed_command_is_soon_free(daemon: Daemon, tmp_path: Path) -> None:
+def test_lock_of_killed_command_is_released_soon(daemon: Daemon, tmp_path: Path) -> None:
     assert take_over_lock(User(tmp_path, variables_of(daemon))) < 13
 
 
-def test_the_read_timeout_replaces_the_default(stopped_daemon: Daemon) -> None:
+def test_read_timeout_overrides_default(stopped_daemon: Daemon) -> None:
     assert max(time_out_requests(stopped_daemon)) < 5
 
 
-def test_a_lost_revision_delays_only_the_first_read(
-    tmp_path: Path, certificate: Certificate
-) -> None:
+def test_lost_revision_delays_only_first_read(tmp_path: Path, certificate: Certificate) -> None:
     timeout_s = 8.0
     with recreated_tables(tmp_path, certificate, timeout_s) as tables:
         for name, read in READS.items():
@@ -47,7 +45,7 @@ def test_a_lost_revision_delays_only_the_first_read(
             assert time.monotonic() - begun_s < timeout_s / 2, name
 
 
-def test_a_request_to_an_unreachable_broker_times_out() -> None:
+def test_request_to_unreachable_broker_times_out() -> None:
     begun_s = time.monotonic()
     describe(BrokerAdmin(properties()), ["a", "b"], 0.5)
     assert time.monotonic() - begun_s < 5

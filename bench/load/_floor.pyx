@@ -1,7 +1,7 @@
-"""What a daemon that stores Puts can't do without: each batch into a log and into the data.
+"""The minimum work of a daemon that stores Puts: writing each batch to a log and to the data.
 
-One thread, no network, no agreement, no answers: for each batch one transaction of the log,
-synced, and one of the pairs, whose checkpoints are the caller's matter.
+It uses one thread, and no network, consensus or responses. Each batch takes one synced log
+transaction and one data transaction. The caller is responsible for checkpoints.
 """
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from libc.stdlib cimport free, malloc
@@ -24,9 +24,9 @@ cdef enum:
 
 
 cdef class Floor:
-    """One table that takes batches of Puts; its environments, a log and data, are the caller's.
+    """One table that accepts batches of Puts. The caller owns the log and data environments.
 
-    *numbers*, an array of "I", says which pairs are put, over and over.
+    *numbers*, an array of "I", lists the keys to put, cyclically.
     """
 
     cdef Environment log
@@ -36,13 +36,13 @@ cdef class Floor:
     cdef Spec spec
     cdef Table table
     cdef uint64_t index
-    cdef uint8_t *message       # room for one
+    cdef uint8_t *message       # buffer for one request
     cdef readonly uint64_t batch_count
 
     def __init__(self, Environment log not None, Environment data not None, numbers not None, *,
                  bytes table=b"regatta", bytes family=b"key-", size_t value_size=100):
         if not 0 < len(table) <= TABLE_BYTES_MAX or len(family) != FAMILY_BYTES or len(numbers) == 0:
-            raise ValueError("the table's or family's name, or the numbers, can't be used")
+            raise ValueError("invalid table name or family, or no key numbers")
         self.log, self.data, self.numbers = log, data, numbers
         memcpy(self.spec.table, <const char *>table, len(table))
         memcpy(self.spec.family, <const char *>family, FAMILY_BYTES)
@@ -57,13 +57,13 @@ cdef class Floor:
 
     @property
     def key_count(self):
-        """How many keys the table holds."""
+        """The number of keys in the table."""
         return self.table.key_count
 
     def run(self, double seconds, Py_ssize_t batch_size, uint64_t batches_max=<uint64_t>-1):
-        """Commit batches of *batch_size* Puts for *seconds*, or *batches_max* of them.
+        """Commit batches of *batch_size* Puts for *seconds*, but at most *batches_max* batches.
 
-        Return the seconds that it took; raise OSError if LMDB fails.
+        Return the elapsed seconds; raise OSError if LMDB fails.
         """
         cdef double start_s = clock_s(), now_s = start_s
         cdef uint64_t count = 0
@@ -80,7 +80,7 @@ cdef class Floor:
         return now_s - start_s
 
     cdef int write_log(self, Py_ssize_t batch_size) noexcept nogil:
-        """Store the Puts, one entry each, that write_pairs will apply."""
+        """Write one log entry for each Put that write_pairs will apply."""
         cdef uint8_t[8] index
         cdef MDB_txn *txn = NULL
         cdef MDB_val key, value

@@ -1,4 +1,4 @@
-"""The names of nghttp2.h that a client needs beside the server's; nothing of ours."""
+"""Declarations from nghttp2.h that a client needs in addition to the server's."""
 from libc.stdint cimport int32_t
 
 from regatta.base.http2._nghttp2_h cimport (

@@ -1,4 +1,4 @@
-"""The names of OpenSSL that the load client uses; nothing of ours."""
+"""Declarations of the OpenSSL functions that the load client uses."""
 
 cdef extern from "openssl/ssl.h" nogil:
     ctypedef struct SSL_CTX:

@@ -1,6 +1,6 @@
-"""Snappy's framed format, as far as a load client needs it: plain chunks out, all chunks in.
+"""Snappy framing for the load client: sends uncompressed chunks, and decodes all chunk types.
 
-It is not the daemon's own code, so that the one checks the other.
+It is independent of the daemon's implementation, so that each checks the other.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
@@ -18,7 +18,7 @@ cdef enum:
     SNAPPY_OVERHEAD_BYTES = 18
     CHUNK_COMPRESSED = 0x00
     CHUNK_PLAIN = 0x01
-    CHUNK_SKIPPABLE = 0x80      # and all above it
+    CHUNK_SKIPPABLE = 0x80      # and all higher types
 
 
 cdef inline uint32_t masked_checksum(const uint8_t *data, size_t size) noexcept nogil:
@@ -27,7 +27,7 @@ cdef inline uint32_t masked_checksum(const uint8_t *data, size_t size) noexcept 
 
 
 cdef inline void snappy_begin(uint8_t *at, const uint8_t *message, size_t size) noexcept nogil:
-    """Write what stands before a message of at most CHUNK_BYTES_MAX that is sent as it is."""
+    """Write the stream and chunk headers for an uncompressed message of at most CHUNK_BYTES_MAX."""
     cdef uint32_t checksum = masked_checksum(message, size)
     cdef size_t chunk_size = size + CHUNK_CHECKSUM_BYTES
     memcpy(at, b"\xff\x06\x00\x00sNaPpY", STREAM_HEAD_BYTES)
@@ -38,7 +38,7 @@ cdef inline void snappy_begin(uint8_t *at, const uint8_t *message, size_t size) 
 
 
 cdef inline int snappy_decode(const uint8_t *at, size_t size, Buffer *out) noexcept nogil:
-    """Append what a framed stream holds to *out*. Returns -1 if it is damaged."""
+    """Decode a framed stream and append it to *out*. Return -1 if it is corrupt."""
     cdef const uint8_t *end = at + size
     cdef size_t chunk_size, before
     cdef uint32_t checksum
@@ -100,7 +100,7 @@ cdef inline int _block_decode(const uint8_t *at, const uint8_t *end, Buffer *out
                 offset |= <size_t>at[i] << 8 * i
             if tag & 3 == 1:
                 offset |= <size_t>(tag >> 5) << 8
-                length = (tag >> 2 & 7) + 3         # and one, below
+                length = (tag >> 2 & 7) + 3         # 1 more is added below
         at += extra
         length += 1
         if length > total - done:
@@ -114,7 +114,7 @@ cdef inline int _block_decode(const uint8_t *at, const uint8_t *end, Buffer *out
             continue
         if offset == 0 or offset > done:
             return -1
-        while length > 0:                           # a copy may overlap what it makes
+        while length > 0:                           # source and target may overlap
             target[done] = target[done - offset]
             done += 1
             length -= 1

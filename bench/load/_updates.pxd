@@ -1,7 +1,7 @@
-"""Writes of other kinds than a Put: one that renews a pair, and two that count.
+"""Write requests other than Put: one that renews a TTL, and two that increment a counter.
 
-A counter's value has ten digits. It is counted by Increment, or by a Txn that wants the revision that
-was seen last. If the key has another one, the answer has the pair, and the next Txn goes by that.
+A counter's value has ten digits. It is incremented by Increment, or by a Txn that compares the last
+seen revision. If the comparison fails, the response has the current value for the next Txn to use.
 """
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from libc.string cimport memcpy
@@ -19,8 +19,8 @@ cdef enum Kind:
     INCREMENT
     SWAP
 
-cdef struct Seen:                   # of a counter
-    uint64_t revision               # 0: the key is not there
+cdef struct Seen:                   # last known state of a counter
+    uint64_t revision               # 0: the key does not exist
     uint64_t value
 
 
@@ -53,7 +53,7 @@ cdef inline size_t write_increment(uint8_t *to, const Spec *spec, uint32_t numbe
 
 
 cdef inline size_t write_swap(uint8_t *to, const Spec *spec, uint32_t number, Seen seen) noexcept nogil:
-    """Write a TxnRequest that adds 1 to what was seen; return its size."""
+    """Write a TxnRequest that adds 1 to the last seen value; return its size."""
     cdef uint8_t *at = begin_message(to, 0x0A)
     cdef uint8_t *outer
     cdef uint8_t *inner
@@ -67,7 +67,7 @@ cdef inline size_t write_swap(uint8_t *to, const Spec *spec, uint32_t number, Se
     at[0], at[1] = 0xA8, 0x06
     at = varint_write(at + 2, seen.revision)
     end_message(outer, at)
-    at = outer = begin_message(at, 0x1A)                        # if it is equal
+    at = outer = begin_message(at, 0x1A)                        # on success
     at = inner = begin_message(at, 0x12)                        # put
     at = key_field(at, 0x0A, spec, number)
     at[0], at[1] = 0x12, NUMBER_BYTES
@@ -77,7 +77,7 @@ cdef inline size_t write_swap(uint8_t *to, const Spec *spec, uint32_t number, Se
     at += 2 + NUMBER_BYTES
     end_message(inner, at)
     end_message(outer, at)
-    at = outer = begin_message(at, 0x22)                        # if not
+    at = outer = begin_message(at, 0x22)                        # on failure
     at = inner = begin_message(at, 0x0A)                        # read
     at = key_field(at, 0x0A, spec, number)
     end_message(inner, at)
@@ -86,7 +86,7 @@ cdef inline size_t write_swap(uint8_t *to, const Spec *spec, uint32_t number, Se
 
 
 cdef inline uint64_t number_at(Slice message, uint32_t number) noexcept nogil:
-    """Return the value of a field, 0 if it is not there."""
+    """Return the value of a varint field, or 0 if it is absent."""
     cdef Field field
     while field_next(&message, &field) == 1:
         if field.number == number and field.kind == KIND_VARINT:
@@ -95,7 +95,7 @@ cdef inline uint64_t number_at(Slice message, uint32_t number) noexcept nogil:
 
 
 cdef inline Slice message_at(Slice message, uint32_t number) noexcept nogil:
-    """Return the bytes of a field, none if it is not there."""
+    """Return the bytes of a field, or an empty slice if it is absent."""
     cdef Field field
     while field_next(&message, &field) == 1:
         if field.number == number and field.kind == KIND_BYTES:
@@ -104,14 +104,14 @@ cdef inline Slice message_at(Slice message, uint32_t number) noexcept nogil:
 
 
 cdef inline bint read_swap(Slice answer, Seen *seen) noexcept nogil:
-    """Read a TxnResponse, and what there is to know of the counter; tell whether it was written."""
+    """Update *seen* from a TxnResponse; return whether the counter was written."""
     cdef Slice pair, digits
     cdef size_t i
     if number_at(answer, 2):
         seen.revision = number_at(message_at(answer, 1), 3)
         seen.value += 1
         return True
-    pair = message_at(message_at(message_at(answer, 3), 1), 1)  # the first of its first response
+    pair = message_at(message_at(message_at(answer, 3), 1), 1)  # first key of the first response
     digits = message_at(pair, 4)
     seen.revision, seen.value = number_at(pair, 3), 0
     for i in range(digits.size):

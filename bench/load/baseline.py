@@ -1,9 +1,9 @@
-"""The obvious server to compare with: grpc.aio, uvloop and the lmdb package.
+"""A straightforward server to compare with, built on grpc.aio, uvloop and the lmdb package.
 
     python -m bench.load.baseline DIRECTORY --port=PORT --certificate=FILE --key=FILE
 
-It answers Range of one key or of a small range, and Put, as regatta does, and is written without
-tricks, but without waste either. A stored record is the encoded KeyValue.
+Like Regatta, it serves Put, and Range for one key or a small range. It uses no special tricks, but
+does no unnecessary work either. Each record is stored as an encoded KeyValue.
 """
 
 import argparse
@@ -29,7 +29,7 @@ from regatta.pb.regatta_pb2 import (
     ResponseHeader,
 )
 
-SHARD_ID = 10001  # of the first table, the only one here
+SHARD_ID = 10001  # ID of the first table, the only one here
 MAP_BYTES = 8 << 30
 _REVISION_KEY = b"revision"
 
@@ -43,7 +43,7 @@ class Store:
         self._meta = self._environment.open_db(b"meta")
 
     def fill(self, pairs: Iterable[tuple[bytes, bytes]]) -> None:
-        """Store *pairs* in one transaction, each with a revision of its own."""
+        """Store *pairs* in one transaction, each with its own revision."""
         with self._environment.begin(write=True) as transaction:
             revision = self._revision(transaction)
             for key, value in pairs:
@@ -61,7 +61,7 @@ class Store:
             return record
 
     def scan(self, start: bytes, end: bytes) -> list[bytes]:
-        """Return the encoded KeyValues of all keys from *start* to before *end*."""
+        """Return the encoded KeyValues of all keys in [start, end)."""
         found = []
         with self._environment.begin(db=self._pairs) as transaction:
             cursor = transaction.cursor()
@@ -73,7 +73,7 @@ class Store:
         return found
 
     def put(self, key: bytes, value: bytes) -> int:
-        """Store one pair durably; return the revision of the write."""
+        """Store one key durably; return the revision of the write."""
         with self._environment.begin(write=True) as transaction:
             revision = self._revision(transaction) + 1
             old = transaction.get(key, db=self._pairs)
@@ -103,13 +103,13 @@ class KVService:
         self._header = ResponseHeader(
             shard_id=SHARD_ID, replica_id=1, raft_term=1, raft_leader_id=1
         )
-        # LMDB has one writer at a time; a thread of its own keeps its syncs off the event loop.
+        # LMDB allows one writer at a time; a dedicated thread keeps its syncs off the event loop.
         self._writer = ThreadPoolExecutor(1, thread_name_prefix="writer")
 
     async def range(
         self, request: RangeRequest, context: grpc.aio.ServicerContext[RangeRequest, RangeResponse]
     ) -> RangeResponse:
-        """Answer one key or a range."""
+        """Return one key or a range."""
         if request.range_end:
             records = self._store.scan(request.key, request.range_end)
         else:
@@ -121,7 +121,7 @@ class KVService:
     async def put(
         self, request: PutRequest, context: grpc.aio.ServicerContext[PutRequest, PutResponse]
     ) -> PutResponse:
-        """Store one pair; answer when it is on disk."""
+        """Store one key, and respond once it is on disk."""
         loop = asyncio.get_running_loop()
         revision = await loop.run_in_executor(
             self._writer, self._store.put, request.key, request.value
@@ -132,7 +132,7 @@ class KVService:
         return PutResponse(header=header)
 
     def handler(self) -> grpc.GenericRpcHandler:
-        """Return what a gRPC server needs to route calls here."""
+        """Return the gRPC handler for this service."""
         return grpc.method_handlers_generic_handler(
             "regatta.v1.KV",
             {
@@ -172,7 +172,7 @@ async def serve(arguments: argparse.Namespace) -> None:
 
 
 def main() -> None:
-    """Read the command line and serve."""
+    """Parse the command line and serve."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("directory", type=Path)
     parser.add_argument("--port", type=int, required=True)

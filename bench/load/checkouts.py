@@ -1,12 +1,12 @@
-"""Compares the CPU time of a call in several checkouts: shows 1 % on a noisy machine, too.
+"""Compares the CPU time per request of several checkouts, to within 1 % even on a noisy machine.
 
     python -m bench.load.checkouts ../before . [--streams=32] [--puts] [--access] [--rounds=300]
 
-The first checkout is what the others are compared with. Each is built (`make build`) and serves on
-one core, which they share; this client, on another one, sends batches of --streams calls to each in
-turn, a tenth of a second at a time. Two starts of the same build differ by up to 2 %, so that each
-is started --starts times. With --access each call brings a token, whose rights all checkouts but
-the first one look for, among those of a hundred subjects.
+The first checkout is the baseline. All must be built (`make build`), and their servers share one
+core. This client runs on another core and sends batches of --streams requests to each server in
+turn, for 0.1 s at a time. Two starts of the same build differ by up to 2 %, so each checkout is
+started --starts times. With --access, each request carries a token, which all checkouts except the
+first check against an ACL file with 100 subjects.
 """
 
 import argparse
@@ -35,7 +35,7 @@ PUT_HEADERS = request_headers(b"/regatta.v1.KV/Put")
 PUT = frame(PutRequest(table=TABLE, key=KEY, value=bytes(100)).SerializeToString())
 RANGE_HEADERS = request_headers(b"/regatta.v1.KV/Range")
 RANGE = frame(RangeRequest(table=TABLE, key=KEY).SerializeToString())
-TOKEN = sha256(b"a client's").hexdigest()  # as long as good ones are
+TOKEN = sha256(b"a client's").hexdigest()  # of a realistic length
 SUBJECTS = 100
 BURST_S = 0.1
 SERVERS_CORE, CLIENT_CORE = 0, 1
@@ -45,20 +45,20 @@ class Checkout(Daemon):
     """The daemon of a checkout, with a client."""
 
     def __init__(self, root: Path, directory: Path, certificate: Certificate) -> None:
-        """*root* is where it was built."""
+        """*root* is the directory of the built checkout."""
         super().__init__(directory, certificate)
         self.root = root
         self.command_prefix = ("taskset", "--cpu-list", str(SERVERS_CORE))
-        self.costs_us: list[float] = []  # of a call, one for each burst
+        self.costs_us: list[float] = []  # CPU time per request, for each burst
         self._client = ngh2.Connection(ngh2.Role.CLIENT)
-        self.metadata: list[tuple[bytes, bytes]] = []  # of each call
+        self.metadata: list[tuple[bytes, bytes]] = []  # sent with each request
 
     def command(self) -> list[str]:
-        """Return its command line."""
+        """Return the daemon's command line."""
         return [str(self.root.resolve() / ".venv/bin/regatta"), *super().command()[3:]]
 
     def connect(self) -> None:
-        """Open the one connection, and store what is read."""
+        """Open the connection, and store the key that is read later."""
         context = ssl.create_default_context(cafile=str(self.certificate.certificate_path))
         context.set_alpn_protocols(["h2"])
         plain = socket.create_connection(("127.0.0.1", self.port))
@@ -68,7 +68,7 @@ class Checkout(Daemon):
         self.call(1, puts=True)
 
     def call(self, count: int, *, puts: bool) -> None:
-        """Send so many calls at once and wait for their answers. Raises ProgramError."""
+        """Send *count* requests at once and wait for the responses. Raises ProgramError."""
         for _ in range(count):
             headers = PUT_HEADERS if puts else RANGE_HEADERS
             stream = self._client.send_request([*headers, *self.metadata])
@@ -76,17 +76,17 @@ class Checkout(Daemon):
         self._socket.sendall(self._client.data_to_send())
         while count:
             if not (data := self._socket.recv(1 << 17)):
-                raise ProgramError("the connection was ended")
+                raise ProgramError("connection closed")
             self._client.receive_data(data)
             for event in self._client.events():
                 if type(event) is ngh2.TrailersReceived:
                     if event.headers[0] != (b"grpc-status", b"0"):
-                        raise ProgramError(f"a call failed: {event.headers}")
+                        raise ProgramError(f"request failed: {event.headers}")
                     count -= 1
 
     def burst(self, streams: int, *, puts: bool) -> None:
-        """Call for a while, and note what it has cost the daemon."""
-        self.call(streams, puts=puts)  # its code is in the processor's cache again
+        """Send requests for BURST_S, and record the daemon's CPU time per request."""
+        self.call(streams, puts=puts)  # warm the CPU caches
         calls, end_s = 0, time.monotonic() + BURST_S
         before_s = processes.tree_cpu_s(self.process_id)
         while time.monotonic() < end_s:
@@ -96,7 +96,7 @@ class Checkout(Daemon):
 
 
 def write_access(path: Path) -> Path:
-    """Write a file of rights in which the one who has TOKEN is among many."""
+    """Write an ACL file with many subjects, one of which has TOKEN."""
     tokens = [TOKEN, *map(str, range(1, SUBJECTS))]
     grants = [{"rights": ["read", "write"], "table-prefix": "che", "key-prefix": "k"}]
     subjects = {
@@ -106,7 +106,7 @@ def write_access(path: Path) -> Path:
         }
         for number, token in enumerate(tokens)
     }
-    path.write_text(json.dumps(subjects))  # which is YAML, too
+    path.write_text(json.dumps(subjects))  # JSON is valid YAML
     return path
 
 
@@ -134,13 +134,13 @@ def compare(given: argparse.Namespace, directory: Path) -> list[list[float]]:
 
 
 def main() -> None:
-    """Measure and print."""
+    """Run the benchmark and print the results."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
-    parser.add_argument("checkouts", type=Path, nargs="+", help="where each was built")
-    parser.add_argument("--streams", type=int, default=1, help="calls that are sent at once")
-    parser.add_argument("--puts", action="store_true", help="puts in place of reads")
-    parser.add_argument("--access", action="store_true", help="calls have a token, see above")
-    parser.add_argument("--rounds", type=int, default=100, help="bursts of each, for each start")
+    parser.add_argument("checkouts", type=Path, nargs="+", help="directories of built checkouts")
+    parser.add_argument("--streams", type=int, default=1, help="requests to send at once")
+    parser.add_argument("--puts", action="store_true", help="send Puts instead of reads")
+    parser.add_argument("--access", action="store_true", help="send a token with each request")
+    parser.add_argument("--rounds", type=int, default=100, help="bursts per checkout and start")
     parser.add_argument("--starts", type=int, default=4)
     given = parser.parse_args()
     os.sched_setaffinity(0, {CLIENT_CORE})
@@ -151,7 +151,7 @@ def main() -> None:
                 all_costs.extend(found)
     for root, found in zip(given.checkouts, costs_us, strict=True):
         ratio = median(one / other for one, other in zip(found, costs_us[0], strict=True))
-        print(f"{median(found):8.2f} us a call, {ratio - 1:+7.1%}  {root}")
+        print(f"{median(found):8.2f} us per request, {ratio - 1:+7.1%}  {root}")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""What the load tools share: many calls under way at once, and a table filled by Puts."""
+"""Helpers for the load tools: running many requests concurrently, and filling a table."""
 
 import asyncio
 import itertools
@@ -18,7 +18,7 @@ Job = TypeVar("Job")
 async def do_all(
     jobs: Iterable[Job], do: Callable[[Job], Awaitable[None]], concurrency: int
 ) -> None:
-    """Call *do* for every job, *concurrency* of them at a time; the first error ends it all."""
+    """Call *do* for every job, *concurrency* at a time; raise the first error."""
     remaining = iter(jobs)
 
     async def work() -> None:
@@ -31,9 +31,9 @@ async def do_all(
 async def put_all(
     server: Server, table: bytes, pairs: Iterable[tuple[bytes, bytes]], concurrency: int
 ) -> float:
-    """Put all *pairs* into *table*, one call each; return the seconds that it took.
+    """Put all *pairs* into *table*, one request each; return the elapsed seconds.
 
-    Calls overtake each other, so a key should be there only once.
+    Requests may be reordered, so each key should occur only once.
     """
     channels = [server.aio_channel() for _ in range(CHANNEL_COUNT)]
     calls = itertools.cycle([KV(channel).put for channel in channels])

@@ -1,13 +1,13 @@
-"""Drives one server with calls of one kind, checks every answer, and prints a Result as JSON.
+"""Sends one kind of load to one server, checks every response, and prints a Result as JSON.
 
     python -m bench.load.drive https://127.0.0.1:8443 --certificate=server.crt --shape=8x32 \
         [--keys=zipfian] [--writes=0.05] [--pairs-a-range=100] [--linearizable] [--snappy] \
         [--rate=5000] [--seconds=4] [--process=ID]
     python -m bench.load.drive URL --certificate=FILE --fill
 
-The second form stores the pairs that the first one asks for. Without --rate, the loop is closed:
-an answer brings the next call. With it, calls are due at fixed moments, and their latency counts
-from these. --process is the server, whose CPU time and memory are then told, too.
+The second form stores the keys that the first form reads. Without --rate, the loop is closed: each
+response triggers the next request. With --rate, requests follow a fixed schedule, and latency
+counts from the scheduled time. With --process, the server's CPU time and memory are also reported.
 """
 
 import argparse
@@ -30,14 +30,14 @@ from testing.compiled import compiled
 WARM_UP_S = 1.0
 ANSWER_TIMEOUT_S = 30.0
 FILL_TIMEOUT_S = 600.0
-UNIMPLEMENTED = 3  # exit code where the server has no such method or encoding
+UNIMPLEMENTED = 3  # exit code if the server does not support the method or encoding
 
 
 @dataclass(frozen=True)
 class Result:
-    """What a measured slice has shown.
+    """The result of one run.
 
-    Latencies are of single calls, in milliseconds, not a number where the client doesn't tell them.
+    Latencies are per request, in milliseconds, and NaN if the client does not report them.
     """
 
     request_count: int
@@ -49,8 +49,8 @@ class Result:
     longest_ms: float
     client_cpu_s: float
     server_cpu_s: float | None  # of the server and its children, all threads
-    own_bytes: int | None  # of the server in RAM at the end, without pages of files
-    resident_bytes: int | None  # with them
+    own_bytes: int | None  # the server's resident memory at the end, excluding file-backed pages
+    resident_bytes: int | None  # including file-backed pages
 
 
 @cache
@@ -61,30 +61,30 @@ def client_module() -> ModuleType:
 
 
 def parse_arguments() -> argparse.Namespace:
-    """Read the command line."""
+    """Parse the command line."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
-    parser.add_argument("url", help="of Regatta, or etcd+https://... of etcd")
+    parser.add_argument("url", help="server URL; use etcd+https://... for etcd")
     parser.add_argument("--certificate", help="PEM file to trust; needed for https")
     parser.add_argument("--shape", default="8x32", help="connections x streams (%(default)s)")
     parser.add_argument("--family", default="key-", help="first four bytes of the keys")
-    parser.add_argument("--pairs", type=int, default=100_000, help="in the table, of this family")
+    parser.add_argument("--pairs", type=int, default=100_000, help="number of keys in the family")
     parser.add_argument("--value-bytes", type=int, default=100)
     parser.add_argument("--keys", choices=pairs.DISTRIBUTIONS, default="zipfian")
-    parser.add_argument("--writes", type=float, default=0.0, help="share of Puts, 0 to 1")
-    parser.add_argument("--pairs-a-range", type=int, default=0, help="0: one key, no range")
+    parser.add_argument("--writes", type=float, default=0.0, help="fraction of Puts, 0 to 1")
+    parser.add_argument("--pairs-a-range", type=int, default=0, help="keys per range; 0: one key")
     parser.add_argument("--linearizable", action="store_true")
     parser.add_argument("--snappy", action="store_true")
-    parser.add_argument("--rate", type=float, default=0.0, help="calls a second; 0: closed loop")
+    parser.add_argument("--rate", type=float, default=0.0, help="requests/s; 0: closed loop")
     parser.add_argument("--seconds", type=float, default=4.0)
     parser.add_argument("--seed", type=int, default=pairs.SEED)
-    parser.add_argument("--process", type=int, help="the server's id")
-    parser.add_argument("--fill", action="store_true", help="put every pair once, then end")
-    parser.add_argument("--check", action="store_true", help="read every pair once, then end")
+    parser.add_argument("--process", type=int, help="the server's PID")
+    parser.add_argument("--fill", action="store_true", help="put every key once, then exit")
+    parser.add_argument("--check", action="store_true", help="read every key once, then exit")
     return parser.parse_args()
 
 
 def calls_of(given: argparse.Namespace, mark: int) -> "array[int]":
-    """Return the numbers of the calls to make."""
+    """Return the key numbers to request, with *mark* added for writes."""
     if given.fill or given.check:
         return pairs.mixed(pairs.numbers("ascending", given.pairs), float(given.fill), mark)
     starts = max(given.pairs - given.pairs_a_range, 1)  # so that each range is full
@@ -92,7 +92,7 @@ def calls_of(given: argparse.Namespace, mark: int) -> "array[int]":
 
 
 def measure(given: argparse.Namespace) -> Result:
-    """Warm up, make calls for the time that was asked for, and return what was seen."""
+    """Warm up, send requests for the given time, and return the result."""
     module = client_module()
     url = urlsplit(given.url)
     connections, streams = map(int, given.shape.split("x"))
@@ -118,7 +118,7 @@ def measure(given: argparse.Namespace) -> Result:
             took_s = client.run(FILL_TIMEOUT_S, given.pairs)
             client.finish(ANSWER_TIMEOUT_S)
             if client.answered != given.pairs:
-                raise module.WrongAnswer(f"only {client.answered} pairs in {took_s:.0f} s")
+                raise module.WrongAnswer(f"only {client.answered} keys done in {took_s:.0f} s")
             return result_of(client, took_s, 0.0, None, None)
         client.run(WARM_UP_S)
         client.forget()
@@ -138,7 +138,7 @@ def measure(given: argparse.Namespace) -> Result:
 def result_of(
     seen: Any, took_s: float, own_s: float, server_s: float | None, process: int | None
 ) -> Result:
-    """Ask the client *seen*, and the system about the server."""
+    """Build a Result from the statistics of the client *seen* and the server's memory usage."""
     return Result(
         request_count=seen.answered,
         took_s=took_s,
@@ -155,7 +155,7 @@ def result_of(
 
 
 def main() -> int:
-    """Measure and print; 1 if an answer was wrong, with one line that says which."""
+    """Run the benchmark; print a one-line error and return 1 if a response was wrong."""
     given = parse_arguments()
     try:
         result = measure(given)

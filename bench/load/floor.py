@@ -1,9 +1,9 @@
-"""Commits batches of Puts with the project's own store and nothing else; prints JSON.
+"""Commits batches of Puts using only Regatta's store, and prints the result as JSON.
 
     python -m bench.load.floor DIRECTORY [--batch=256] [--seconds=4]
 
-A daemon that answers Puts from so many callers at once can't beat it by much: it commits a log and
-the data, too, though at the same time.
+A daemon that serves --batch concurrent writers cannot be much faster: it also commits to both the
+log and the data, although in parallel.
 """
 
 import argparse
@@ -24,7 +24,7 @@ WARM_UP_S = 0.5
 
 @dataclass(frozen=True)
 class Floor:
-    """What the loop reached."""
+    """The result of one run."""
 
     put_count: int
     took_s: float
@@ -40,10 +40,10 @@ def floor_module() -> ModuleType:
 
 
 def measure(directory: Path, batch_size: int, seconds: float, pair_count: int) -> Floor:
-    """Fill a table below *directory*, then put over its pairs for some *seconds*."""
+    """Fill a table under *directory*, then overwrite its keys for *seconds*."""
     for name in ("log", "data"):
         make_directory(directory / name)
-    # As regatta.storage.opening opens them.
+    # The same options as in regatta.storage.opening.
     log, data = Environment(directory / "log"), Environment(directory / "data", checkpointed=True)
     module = floor_module()
     filling = module.Floor(log, data, pairs.numbers("ascending", pair_count))
@@ -63,10 +63,10 @@ def measure(directory: Path, batch_size: int, seconds: float, pair_count: int) -
 
 
 def main() -> None:
-    """Measure and print."""
+    """Run the benchmark and print the result."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("directory", type=Path)
-    parser.add_argument("--batch", type=int, default=256, help="Puts in a transaction")
+    parser.add_argument("--batch", type=int, default=256, help="Puts per transaction")
     parser.add_argument("--seconds", type=float, default=4.0)
     parser.add_argument("--pairs", type=int, default=100_000)
     given = parser.parse_args()

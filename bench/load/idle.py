@@ -1,10 +1,10 @@
-"""What connections cost that ask for nothing: memory of each, and how often the daemon wakes up.
+"""Measures the cost of idle connections: memory per connection, and the daemon's wake-ups.
 
     python -m bench.load.idle [--connections=10000] [--reads=1] [--seconds=60] [--flag=...]
 
-Every connection is TLS and HTTP/2 and has made --reads calls before it falls silent. Wake-ups are
-the times that any thread of the daemon has given up the CPU of itself, and with `strace` also
-its system calls.
+Every connection uses TLS and HTTP/2, and sends --reads requests before it goes idle. Wake-ups are
+the voluntary context switches of all of the daemon's threads. If `strace` is installed, system
+calls are counted as well.
 """
 
 import argparse
@@ -27,12 +27,12 @@ from testing.daemon import KV, Certificate, Daemon
 from testing.h2peer import frame, request_headers
 from testing.program import ProgramError
 
-QUIET_S = 5.0  # after the last call, before anything is counted
+QUIET_S = 5.0  # pause between the last request and the measurement
 HEADERS = request_headers(b"/regatta.v1.KV/Range")
 
 
 def connect(port: int, context: ssl.SSLContext, read_count: int) -> ssl.SSLSocket:
-    """Return a connection that has made so many reads; raise ProgramError if one fails."""
+    """Return a connection that has made *read_count* reads; raise ProgramError if it closes."""
     plain = socket.create_connection(("127.0.0.1", port))
     made = context.wrap_socket(plain, server_hostname="localhost")
     client = ngh2.Connection(ngh2.Role.CLIENT)
@@ -46,7 +46,7 @@ def connect(port: int, context: ssl.SSLContext, read_count: int) -> ssl.SSLSocke
         made.sendall(client.data_to_send())
         while not any(type(event) is ngh2.TrailersReceived for event in client.events()):
             if not (data := made.recv(65536)):
-                raise ProgramError("a connection was ended")
+                raise ProgramError("connection closed")
             client.receive_data(data)
     if rest := client.data_to_send():
         made.sendall(rest)
@@ -54,7 +54,7 @@ def connect(port: int, context: ssl.SSLContext, read_count: int) -> ssl.SSLSocke
 
 
 def count_calls(process_id: int, seconds: float) -> str:
-    """Return strace's table of system calls in *seconds*."""
+    """Return strace's summary of the system calls during the next *seconds*."""
     with tempfile.NamedTemporaryFile("r") as table:
         tracer = subprocess.Popen(
             ["strace", "-f", "-c", "-o", table.name, "-p", str(process_id)],
@@ -67,7 +67,7 @@ def count_calls(process_id: int, seconds: float) -> str:
 
 
 def measure(daemon: Daemon, given: argparse.Namespace, stack: ExitStack) -> None:
-    """Connect, fall silent, and tell what that costs."""
+    """Open the connections, leave them idle, and print the cost."""
     with daemon.channel() as channel:
         KV(channel).put(PutRequest(table=TABLE, key=b"key", value=b"v" * 100))
     context = ssl.create_default_context(cafile=str(daemon.certificate.certificate_path))
@@ -83,7 +83,7 @@ def measure(daemon: Daemon, given: argparse.Namespace, stack: ExitStack) -> None
         print(
             f"{given.connections:,} idle TLS connections, {given.reads} reads each: "
             f"{grown / given.connections / 1024:.1f} KiB each, "
-            f"{processes.own_bytes(daemon.process_id) / 2**20:.0f} MiB in all",
+            f"{processes.own_bytes(daemon.process_id) / 2**20:.0f} MiB in total",
             flush=True,
         )
     sleeps = processes.voluntary_switches(daemon.process_id)
@@ -94,19 +94,19 @@ def measure(daemon: Daemon, given: argparse.Namespace, stack: ExitStack) -> None
     print(f"{sleeps} wake-ups and {cpu_ms:.2f} ms of CPU in {given.seconds:g} s", flush=True)
     if shutil.which("strace"):
         print(f"strace, {given.seconds:g} s:")
-        print(count_calls(daemon.process_id, given.seconds) or "no system call at all")
+        print(count_calls(daemon.process_id, given.seconds) or "no system calls")
     with daemon.channel() as channel:
         found = KV(channel).range(RangeRequest(table=TABLE, key=b"key"))
     if found.count != 1:
-        raise ProgramError("the pair is not found any more")
+        raise ProgramError("the key has disappeared")
 
 
 def main() -> None:
-    """Measure and print."""
+    """Run the benchmark and print the results."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--connections", type=int, default=10_000)
-    parser.add_argument("--reads", type=int, default=1, help="of each connection")
-    parser.add_argument("--seconds", type=float, default=60.0, help="of silence that is watched")
+    parser.add_argument("--reads", type=int, default=1, help="reads per connection")
+    parser.add_argument("--seconds", type=float, default=60.0, help="idle time to measure")
     parser.add_argument("--flag", action="append", default=[], help="a flag for the daemon")
     given = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="regatta-idle-") as name, ExitStack() as stack:

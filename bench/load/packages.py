@@ -2,8 +2,8 @@
 
     python -m bench.load.packages
 
-The key is the package's name, the value its whole paragraph, some 60,000 on Debian. Whatever the
-daemon answers is compared with the source; the exit code is 1 if anything differs.
+The key is the package name and the value is its whole paragraph; Debian has about 60,000. Every
+response is compared with the source, and the exit code is 1 if anything differs.
 """
 
 import asyncio
@@ -32,7 +32,7 @@ Pairs = dict[bytes, bytes]
 
 
 class DifferenceError(Exception):
-    """The daemon's answer is not what was stored."""
+    """The daemon's response differs from the stored data."""
 
 
 def read_source() -> Pairs:
@@ -56,7 +56,7 @@ def read_source() -> Pairs:
 
 
 def expect_equal(what: str, found: object, expected: object) -> None:
-    """Raise DifferenceError unless both are equal; dicts are compared in order as well."""
+    """Raise DifferenceError unless both are equal; dicts must also have the same order."""
     if isinstance(found, dict) and isinstance(expected, dict):
         for left, right in zip(found.items(), expected.items(), strict=False):
             if left != right:
@@ -71,11 +71,11 @@ def timed(what: str) -> Iterator[None]:
     """Print *what* and how long the block took, if it succeeds."""
     started_s = time.perf_counter()
     yield
-    print(f"{what}: {time.perf_counter() - started_s:.2f} s, as in the source", flush=True)
+    print(f"{what}: {time.perf_counter() - started_s:.2f} s, matches the source", flush=True)
 
 
 def scan(calls: KV, start: bytes, end: bytes) -> tuple[Pairs, int]:
-    """Return all pairs of [start, end) and the number of Range calls that it took."""
+    """Return all keys and values in [start, end), and the number of Range requests needed."""
     pairs: Pairs = {}
     page_count = 0
     more = True
@@ -92,44 +92,42 @@ def scan(calls: KV, start: bytes, end: bytes) -> tuple[Pairs, int]:
 
 
 def iterate(calls: KV) -> tuple[Pairs, int]:
-    """Return all pairs of the table and the number of messages that they came in."""
+    """Return all keys and values in the table, and the number of response messages."""
     request = RangeRequest(table=TABLE, key=EVERY_KEY, range_end=EVERY_KEY)
     pairs: Pairs = {}
     pages = list(calls.iterate_range(request, timeout=CALL_TIMEOUT_S))
     for page in pages:
         expect_equal("count of a page", page.count, len(page.kvs))
         pairs.update((pair.key, pair.value) for pair in page.kvs)
-    expect_equal(
-        "more of the pages", [page.more for page in pages], [True] * (len(pages) - 1) + [False]
-    )
+    expect_equal("`more` flags", [page.more for page in pages], [True] * (len(pages) - 1) + [False])
     return pairs, len(pages)
 
 
 def check_reads(calls: KV, source: Pairs, moment: str) -> None:
     """Read everything back in every way; raise DifferenceError on the first difference."""
-    with timed(f"{moment}: {len(source):,} reads of one key"):
+    with timed(f"{moment}: {len(source):,} single-key reads"):
         for key, value in source.items():
             answer = calls.range(RangeRequest(table=TABLE, key=key), timeout=CALL_TIMEOUT_S)
             found = {pair.key: pair.value for pair in answer.kvs}
-            expect_equal("read of one key", found, {key: value})
+            expect_equal("single-key read", found, {key: value})
     started = {key: value for key, value in source.items() if key.startswith(PREFIX)}
-    with timed(f"{moment}: prefix scan of {PREFIX.decode()}*, {len(started):,} pairs"):
+    with timed(f"{moment}: prefix scan of {PREFIX.decode()}*, {len(started):,} keys"):
         found, _ = scan(calls, PREFIX, PREFIX_END)
         expect_equal("prefix scan", found, started)
-    with timed(f"{moment}: count of all"):
+    with timed(f"{moment}: count of all keys"):
         answer = calls.range(
             RangeRequest(table=TABLE, key=EVERY_KEY, range_end=EVERY_KEY, count_only=True),
             timeout=CALL_TIMEOUT_S,
         )
         expect_equal("count", (answer.count, len(answer.kvs)), (len(source), 0))
-    with timed(f"{moment}: Range of all, page by page"):
+    with timed(f"{moment}: paginated Range of all keys"):
         found, range_page_count = scan(calls, EVERY_KEY, EVERY_KEY)
-        expect_equal("Range of all", found, source)
-    with timed(f"{moment}: IterateRange of all"):
+        expect_equal("Range of all keys", found, source)
+    with timed(f"{moment}: IterateRange of all keys"):
         found, page_count = iterate(calls)
         expect_equal("IterateRange", found, source)
-    expect_equal("pages of both", page_count, range_page_count)
-    print(f"{moment}: {page_count} pages either way")
+    expect_equal("number of pages", page_count, range_page_count)
+    print(f"{moment}: {page_count} pages with both methods")
 
 
 def run(daemon: Daemon) -> None:
@@ -151,9 +149,9 @@ def run(daemon: Daemon) -> None:
 
 
 def main() -> int:
-    """Check all of it; return the exit code."""
+    """Run all checks and return the exit code."""
     if shutil.which("apt-cache") is None:
-        print("packages: needs apt-cache, on Debian or one of its kin", file=sys.stderr)
+        print("packages: needs apt-cache (Debian or a derivative)", file=sys.stderr)
         return 2
     with tempfile.TemporaryDirectory(prefix="regatta-packages-") as name:
         directory = Path(name)

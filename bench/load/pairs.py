@@ -1,7 +1,7 @@
-"""The pairs that load tools store and expect, and in which order they ask for them.
+"""The keys and values that the load tools store and expect, and the order of their requests.
 
-Pair n of a family has the key "<family><n in 12 digits>", 16 bytes, and as its value the key's
-last eight digits over and over, so that any answer tells whether it is the right one.
+Key n of a family is "<family><n in 12 digits>" (16 bytes). Its value repeats the key's last eight
+digits, so that every response can be checked by itself.
 """
 
 import itertools
@@ -10,7 +10,7 @@ from array import array
 from dataclasses import dataclass
 
 TABLE = b"regatta"
-DRAWS = 1 << 18  # calls until their order repeats
+DRAWS = 1 << 18  # requests until the sequence repeats
 ZIPF_EXPONENT = 0.99
 SEED = 1
 DISTRIBUTIONS = ("one", "zipfian", "uniform", "ascending")
@@ -18,27 +18,27 @@ DISTRIBUTIONS = ("one", "zipfian", "uniform", "ascending")
 
 @dataclass(frozen=True)
 class Family:
-    """Pairs whose keys begin alike and whose values are of one size."""
+    """A set of keys with a common prefix, and values of equal size."""
 
     name: bytes  # four bytes
     pair_count: int
     value_bytes: int
 
     def key(self, number: int) -> bytes:
-        """Return the key of pair *number*."""
+        """Return key *number*."""
         return self.name + b"%012d" % number
 
     def value(self, number: int) -> bytes:
-        """Return the value of pair *number*."""
+        """Return the value of key *number*."""
         pattern = (b"%012d" % number)[-8:]
         return (pattern * (self.value_bytes // 8 + 1))[: self.value_bytes]
 
 
 def numbers(distribution: str, count: int, seed: int = SEED) -> "array[int]":
-    """Return which of *count* pairs are asked for, in that order.
+    """Return the sequence of key numbers to request, out of *count* keys.
 
-    zipfian: the pair of rank r comes up in proportion to 1 / r ** 0.99, and the ranks are dealt
-    to the pairs by chance, so that neighbours on a page are not popular together.
+    zipfian: the key of rank r occurs in proportion to 1 / r ** 0.99. Ranks are assigned to the keys
+    at random, so that popular keys do not share a page.
     """
     chance = random.Random(seed)
     if distribution == "one":
@@ -54,7 +54,7 @@ def numbers(distribution: str, count: int, seed: int = SEED) -> "array[int]":
 
 
 def mixed(reads: "array[int]", write_share: float, mark: int, seed: int = SEED) -> "array[int]":
-    """Return the same calls, a share of which is made a Put by adding *mark*."""
+    """Return *reads*, with the fraction *write_share* turned into Puts by adding *mark*."""
     if write_share <= 0:
         return reads
     chance = random.Random(seed)

@@ -1,10 +1,10 @@
-"""What long streams cost: IterateRange of a large table, and a reader that stalls.
+"""Measures the cost of long streams: IterateRange over a large table, and a stalled reader.
 
     python -m bench.load.scan [--pairs=2000000] [--value-bytes=1024] [--flag=...]
 
-The whole table is read by one client while another one has begun to and reads no more. Meanwhile a
-third asks for single pairs. The daemon's memory is sampled all the time; the stalled reader
-must be cut off, and neither of the others may become slower.
+One client reads the whole table while a second one has started the same scan and stopped reading.
+A third client reads single keys. The daemon's memory is sampled throughout. The stalled reader must
+be disconnected, and must not slow down the other two.
 """
 
 import argparse
@@ -27,7 +27,7 @@ from testing.program import ProgramError
 
 EVERYTHING = RangeRequest(table=TABLE, key=b"\0", range_end=b"\0")
 SAMPLE_S = 0.05
-# What the stalled reader receives before it stalls.
+# Limits how much the stalled reader receives before it stalls.
 STALLED_WINDOW = (("grpc.http2.lookahead_bytes", 65536), ("grpc.http2.bdp_probe", 0))
 
 
@@ -46,38 +46,38 @@ class Meter:
             self.most_bytes = max(self.most_bytes, processes.own_bytes(self._process_id))
 
     def stop(self) -> None:
-        """End the thread."""
+        """Stop sampling."""
         self._done.set()
         self._thread.join()
 
     def __str__(self) -> str:
         grown = (self.most_bytes - self.first_bytes) / 2**20
-        return f"{self.first_bytes / 2**20:.0f} MiB before, at most {grown:.0f} MiB more meanwhile"
+        return f"{self.first_bytes / 2**20:.0f} MiB before, peak growth {grown:.0f} MiB"
 
 
 def read_all(daemon: Daemon, family: Family) -> str:
-    """Read the whole table in one stream; every pair must be there, in order, and right."""
+    """Read the whole table in one stream, and check that it is complete, ordered and correct."""
     count = size = pages = 0
     begun_s = time.monotonic()
     with daemon.channel() as channel:
         for page in KV(channel).iterate_range(EVERYTHING, timeout=600):
             for pair in page.kvs:
                 if pair.key != family.key(count) or pair.value != family.value(count):
-                    raise ProgramError(f"pair {count} is wrong: {pair.key!r}")
+                    raise ProgramError(f"record {count} is wrong: {pair.key!r}")
                 count += 1
             size += page.ByteSize()
             pages += 1
     took_s = time.monotonic() - begun_s
     if count != family.pair_count:
-        raise ProgramError(f"{count:,} pairs of {family.pair_count:,}")
+        raise ProgramError(f"received {count:,} of {family.pair_count:,} keys")
     return (
-        f"{count:,} pairs, {size / 2**30:.2f} GiB in {pages:,} messages, "
+        f"{count:,} keys, {size / 2**30:.2f} GiB in {pages:,} messages, "
         f"{took_s:.1f} s, {size / took_s / 1e6:.0f} MB/s"
     )
 
 
 class StalledReader:
-    """A client that begins to read everything and then reads no more."""
+    """A client that starts a full scan and then stops reading."""
 
     def __init__(self, daemon: Daemon) -> None:
         credentials = daemon.certificate.client_credentials()
@@ -90,33 +90,33 @@ class StalledReader:
         next(self._stream)
 
     def outcome(self) -> str:
-        """Read on, and tell how it has ended; raise ProgramError if everything comes."""
+        """Resume reading and describe how the stream failed; raise ProgramError if it completes."""
         count = 0
         try:
             for page in self._stream:
                 count += len(page.kvs)
         except grpc.RpcError as error:
-            return f"{error.code().name}: {error.details()}, after {count:,} pairs more"
+            return f"{error.code().name}: {error.details()}, after {count:,} more keys"
         finally:
             self._channel.close()
-        raise ProgramError("the stalled reader has got everything")
+        raise ProgramError("the stalled reader was not disconnected")
 
 
 def ask_steadily(target: Target, family: Family, seconds: float) -> str:
-    """Ask for single pairs at a fixed rate; return what that was like."""
+    """Read single keys at a fixed rate; return a summary."""
     found = drive(
         target, family, "--shape=8x4", "--rate=2000", f"--seconds={seconds}", "--keys=uniform"
     )
     if found is None:
-        raise ProgramError("the daemon has no Range")
+        raise ProgramError("the daemon does not implement Range")
     return (
-        f"{found.request_count / found.took_s:,.0f} reads/s, all right; p50 {found.p50_ms:.2f} ms, "
+        f"{found.request_count / found.took_s:,.0f} reads/s, verified; p50 {found.p50_ms:.2f} ms, "
         f"p99 {found.p99_ms:.2f} ms, longest {found.longest_ms:.0f} ms"
     )
 
 
 def in_background(work: Callable[[], str], results: list[str]) -> threading.Thread:
-    """Do *work* in a thread, which appends the result to *results*."""
+    """Run *work* in a thread, which appends the result to *results*."""
 
     def run() -> None:
         results.append(work())
@@ -127,30 +127,30 @@ def in_background(work: Callable[[], str], results: list[str]) -> threading.Thre
 
 
 def measure(daemon: Daemon, given: argparse.Namespace) -> None:
-    """Fill the table, read it, and tell what that was like."""
+    """Fill the table, scan it, and print the results."""
     family = Family(b"key-", given.pairs, given.value_bytes)
     target = Target.of("regatta", daemon)
     fill(target, family)
-    print(f"single reads, nothing else: {ask_steadily(target, family, 10)}", flush=True)
+    print(f"single reads alone: {ask_steadily(target, family, 10)}", flush=True)
     meter = Meter(daemon.process_id)
-    print(f"alone: {read_all(daemon, family)}", flush=True)
+    print(f"scan alone: {read_all(daemon, family)}", flush=True)
     meter.stop()
     print(f"  memory: {meter}", flush=True)
     meter, stalled, results = Meter(daemon.process_id), StalledReader(daemon), list[str]()
     wait_s = limits.scan_idle_s_max + 5
     thread = in_background(lambda: ask_steadily(target, family, wait_s), results)
-    print(f"beside a stalled reader and single reads: {read_all(daemon, family)}", flush=True)
+    print(f"scan with a stalled reader and single reads: {read_all(daemon, family)}", flush=True)
     thread.join()
     meter.stop()
     if not results:
-        raise ProgramError("a single read was answered wrong")
+        raise ProgramError("a single-key read failed or returned wrong data")
     print(f"  single reads: {results[0]}")
     print(f"  memory: {meter}")
     print(f"  the reader that stalled for {wait_s:.0f} s: {stalled.outcome()}", flush=True)
 
 
 def main() -> None:
-    """Measure and print."""
+    """Run the benchmark and print the results."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--pairs", type=int, default=2_000_000)
     parser.add_argument("--value-bytes", type=int, default=1024)

@@ -1,4 +1,4 @@
-"""What the load table drives: servers of its own, and any that is given by a URL."""
+"""The targets of bench.load.table: servers that it starts, and servers given by URL."""
 
 import shutil
 import socket
@@ -18,29 +18,29 @@ from testing.waiting import TIMEOUT_S
 
 
 def everything(options: tuple[str, ...]) -> bool:
-    """Say that all kinds of calls are worth a try."""
+    """Accept any options of bench.load.drive."""
     return True
 
 
 @dataclass(frozen=True)
 class Target:
-    """A server to drive."""
+    """A server to send load to."""
 
     name: str
     url: str
     certificate: str  # PEM file; empty for plain HTTP
-    process_id: int | None  # None: it runs elsewhere, nothing is known of its CPU and memory
-    # Which options of drive it can't be asked with; what it doesn't implement is found out.
+    process_id: int | None  # None: the server is remote, so its CPU and memory are unknown
+    # Whether it supports these options of drive. Unimplemented methods are detected at run time.
     takes: Callable[[tuple[str, ...]], bool] = everything
 
     @property
     def is_etcd(self) -> bool:
-        """Whether it is asked with etcd's messages."""
+        """Whether the server uses etcd's protocol."""
         return self.url.startswith("etcd+")
 
     @classmethod
     def parse(cls, text: str) -> "Target":
-        """Read NAME,URL[,CERTIFICATE[,PROCESS]]; raise ValueError."""
+        """Parse NAME,URL[,CERTIFICATE[,PROCESS]]; raise ValueError if it is invalid."""
         name, url, certificate, process = [*text.split(","), "", "", ""][:4]
         if not url.removeprefix("etcd+").startswith(("http://", "https://")) or not name:
             raise ValueError(f"{text!r} is not NAME,URL[,CERTIFICATE[,PROCESS]]")
@@ -50,7 +50,7 @@ class Target:
     def of(
         cls, name: str, server: Server, takes: Callable[[tuple[str, ...]], bool] = everything
     ) -> "Target":
-        """Return the target that a running server of ours is."""
+        """Return the target for a running local server."""
         url, certificate = f"https://127.0.0.1:{server.port}", server.certificate.certificate_path
         return cls(name, url, str(certificate), server.process_id, takes)
 
@@ -68,7 +68,7 @@ class Baseline(Server):
         ]
 
     def fill(self, families: list[Family]) -> None:
-        """Store all pairs of *families* before the start, which Puts would take minutes for."""
+        """Store all keys of *families* before the server starts; Puts would take minutes."""
         (self.directory / "store").mkdir()
         store = baseline.Store(self.directory / "store")
         for family in families:
@@ -78,28 +78,28 @@ class Baseline(Server):
 
     @staticmethod
     def takes(options: tuple[str, ...]) -> bool:
-        """Say whether it can be driven with these options."""
+        """Return whether the server supports these options."""
         return "--snappy" not in options
 
 
 class Prototype(Server):
-    """A built prototype of the read path: one key, serializable, one table, without compression."""
+    """A prototype of the read path: serializable single-key reads, one table, no compression."""
 
     def __init__(self, directory: Path, certificate: Certificate, source: Path) -> None:
-        """*source* is the folder with its serve.py and its compiled module."""
+        """*source* is the directory with the prototype's serve.py and compiled module."""
         super().__init__(directory, certificate)
         self.source = source
         self.plain_port = free_port()
 
     def command(self) -> list[str]:
-        """Return its command line."""
+        """Return the prototype's command line."""
         return [
             *(sys.executable, str(self.source / "serve.py"), f"--dir={self.directory / 'data'}"),
             *(f"--port={self.port}", f"--plain={self.plain_port}"),
         ]
 
     def fill(self, family: Family) -> None:
-        """Make its data as it reads them, a database for each table; give it the certificate."""
+        """Write the data in the prototype's format (a database per table); copy the certificate."""
         folder = self.directory / "data"
         folder.mkdir()
         with lmdb.open(str(folder), map_size=baseline.MAP_BYTES, max_dbs=64) as environment:
@@ -111,7 +111,7 @@ class Prototype(Server):
         shutil.copy(self.certificate.key_path, folder / "key.pem")
 
     def wait_until_serving(self) -> None:
-        """Return once it takes connections, for it has no health check; raise ProgramError."""
+        """Wait until it accepts connections, since it has no health check. Raises ProgramError."""
         deadline_s = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline_s:
             try:
@@ -120,9 +120,9 @@ class Prototype(Server):
                 time.sleep(0.02)
             else:
                 return
-        raise ProgramError(f"the prototype takes no connection:\n{self.stderr}")
+        raise ProgramError(f"the prototype does not accept connections:\n{self.stderr}")
 
     @staticmethod
     def takes(options: tuple[str, ...]) -> bool:
-        """Say whether it can be driven with these options."""
+        """Return whether the server supports these options."""
         return not options or options == ("--keys=one",)

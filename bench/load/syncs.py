@@ -2,9 +2,9 @@
 
     python -m bench.load.syncs [--puts=2000]
 
-One client at a time must see at least one sync per Put: nothing is acknowledged before it is on
-disk. With many clients one sync serves many Puts: the group commit. The exit code is 1 if a
-lone client gets an answer without a sync.
+A single client must cause at least one sync per Put, because nothing is acknowledged before it is
+on disk. With many clients, group commit lets one sync cover many Puts. The exit code is 1 if the
+single client gets a response without a sync.
 """
 
 import argparse
@@ -22,13 +22,13 @@ from testing.daemon import Certificate, Daemon, Server
 from testing.program import ProgramError
 
 SYNC_CALLS = ("fdatasync", "fsync", "msync", "syncfs", "sync")
-ONE_CLIENT, MANY_CLIENTS = (1, 1), (8, 32)  # connections, streams on each
+ONE_CLIENT, MANY_CLIENTS = (1, 1), (8, 32)  # connections, streams per connection
 ATTACH_S = 1.0
 PUTS_TIMEOUT_S = 300.0
 
 
 def count_syncs(daemon: Daemon, shape: tuple[int, int], put_count: int) -> int:
-    """Return how many syncs the daemon makes for *put_count* Puts, each of them checked."""
+    """Return the number of syncs that the daemon makes for *put_count* verified Puts."""
     trace = f"--trace={','.join(SYNC_CALLS)}"
     strace = subprocess.Popen(
         ["strace", "--follow-forks", "--summary-only", trace, f"--attach={daemon.process_id}"],
@@ -45,7 +45,7 @@ def count_syncs(daemon: Daemon, shape: tuple[int, int], put_count: int) -> int:
 
 
 def put(server: Server, shape: tuple[int, int], put_count: int) -> None:
-    """Make *put_count* Puts; raise WrongAnswer unless each of them is acknowledged."""
+    """Send *put_count* Puts; raise WrongAnswer unless all are acknowledged."""
     module = client_module()
     client = module.Client(
         "127.0.0.1",
@@ -59,13 +59,13 @@ def put(server: Server, shape: tuple[int, int], put_count: int) -> None:
         client.run(PUTS_TIMEOUT_S, put_count)
         client.finish(PUTS_TIMEOUT_S)
         if client.answered != put_count:
-            raise ProgramError(f"{client.answered} of {put_count} Puts were answered in time")
+            raise ProgramError(f"only {client.answered} of {put_count} Puts completed in time")
     finally:
         client.close()
 
 
 def parse(report: str) -> int:
-    """Return the sum of all calls in strace's summary; raise ProgramError if there is none."""
+    """Return the number of sync calls in strace's summary; raise ProgramError if there are none."""
     # Columns: % time, seconds, usecs/call, calls, errors (often blank), syscall.
     rows = [line.split() for line in report.splitlines()]
     counts = [int(row[3]) for row in rows if row and row[-1] in SYNC_CALLS]
@@ -75,7 +75,7 @@ def parse(report: str) -> int:
 
 
 def run(daemon: Daemon, put_count: int) -> int:
-    """Measure both shapes, print them, return the exit code."""
+    """Measure both shapes, print the results, and return the exit code."""
     syncs = {}
     with daemon:
         for shape in (ONE_CLIENT, MANY_CLIENTS):
@@ -90,9 +90,9 @@ def run(daemon: Daemon, put_count: int) -> int:
 
 
 def main() -> int:
-    """Read the command line, measure, and return the exit code."""
+    """Run the benchmark and return the exit code."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
-    parser.add_argument("--puts", type=int, default=2000, help="in each of the two runs")
+    parser.add_argument("--puts", type=int, default=2000, help="Puts in each of the two runs")
     arguments = parser.parse_args()
     if shutil.which("strace") is None:
         print("syncs: strace is missing; install the package strace", file=sys.stderr)

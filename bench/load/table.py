@@ -1,13 +1,13 @@
-"""Drives Regatta, the baseline and any other server in turn, and prints one table.
+"""Benchmarks Regatta, the baseline and any other servers in turn, and prints one table.
 
     python -m bench.load.table [--runs=3] [--seconds=4] [--pairs=100000] [--only=TEXT]
         [--server=NAME,URL[,CERTIFICATE[,PROCESS]]]... [--variant=FLAGS]... [--prototype=FOLDER]
 
-Every server holds the same pairs, and every single answer is checked. Servers have one core with
-all their threads, the load client has another; --server-cpus and --load-cpus change that. For each
-row they are driven one after the other, --runs times, so that a slow minute of the machine hits
-all; what is printed are medians. A dash stands where a server has refused what the row asks for.
-For writes, the floor shows what commits of the same size cost with the store alone.
+Every server holds the same keys, and every response is checked. The servers run all their threads
+on one core and the load client uses another; --server-cpus and --load-cpus change that. For each
+row, the servers are measured in turn, --runs times, so that a slow period of the machine affects
+all of them. The table shows medians, and a dash if a server does not support the load. For writes,
+the "floor" row shows the cost of commits of the same size using only the store.
 """
 
 import argparse
@@ -47,11 +47,11 @@ HEAD = (
 
 @dataclass(frozen=True)
 class Work:
-    """Rows of the table: one kind of calls in some shapes."""
+    """One kind of load. It has a table row for each shape and server."""
 
     name: str
     options: tuple[str, ...] = ()  # of bench.load.drive
-    large: bool = False  # values of 1 KiB, not of 100 bytes
+    large: bool = False  # values of 1 KiB instead of 100 bytes
     shapes: tuple[str, ...] = SHAPES
     by_h2load: bool = False
 
@@ -73,7 +73,7 @@ WORKS = (
 
 
 def families(pair_count: int) -> dict[bool, Family]:
-    """Return the pairs that every server holds: the small ones, and as many large ones."""
+    """Return the keys that every server holds: equally many with small and with large values."""
     return {
         False: Family(b"key-", pair_count, 100),
         True: Family(b"kib-", pair_count, 1024),
@@ -83,9 +83,9 @@ def families(pair_count: int) -> dict[bool, Family]:
 def drive(
     target: Target, family: Family, *options: str, load_cpus: str = str(LOAD_CPU)
 ) -> Result | None:
-    """Run the load client; return None if the server says that it has no such method.
+    """Run the load client; return None if the server does not implement the method.
 
-    Raises ProgramError if an answer was wrong.
+    Raises ProgramError if a response was wrong.
     """
     command = [
         *("taskset", "--cpu-list", load_cpus, sys.executable, "-m", "bench.load.drive"),
@@ -105,13 +105,13 @@ def drive(
 
 
 def fill(target: Target, family: Family) -> None:
-    """Put all pairs of *family*, which tells how fast that goes."""
+    """Put all keys of *family*, and print the rate."""
     filled = drive(target, family, "--fill")
     if filled is None:
-        raise ProgramError(f"{target.name} has no Put")
+        raise ProgramError(f"{target.name} does not implement Put")
     rate_per_s = filled.request_count / filled.took_s
     print(f"{target.name}: {filled.request_count:,} Puts of {family.value_bytes} bytes, "
-          f"{rate_per_s:,.0f} a second", flush=True)  # fmt: skip
+          f"{rate_per_s:,.0f} per second", flush=True)  # fmt: skip
 
 
 def measure_floor(batch_size: int, given: argparse.Namespace) -> Floor:
@@ -129,7 +129,7 @@ def measure_floor(batch_size: int, given: argparse.Namespace) -> Floor:
 
 
 def floor_row(work: Work, shape: str, floors: list[Floor]) -> str:
-    """Return the line that stands below those of the servers."""
+    """Return the floor's row, which follows the servers' rows."""
     rates = [one.put_count / one.took_s for one in floors]
     cpu_us = statistics.median(one.cpu_s / one.put_count for one in floors) * 1e6
     return (
@@ -139,7 +139,7 @@ def floor_row(work: Work, shape: str, floors: list[Floor]) -> str:
 
 
 def row(work: Work, shape: str, name: str, results: list[Result]) -> str:
-    """Return one server's line of the table; no results mean that it can't do this."""
+    """Return one server's table row. Empty *results* mean that the load is not supported."""
     start = f"| {work.name} | {shape} | {name}"
     if not results:
         return f"{start} | - | | | | | | | | |"
@@ -168,12 +168,12 @@ def row(work: Work, shape: str, name: str, results: list[Result]) -> str:
 
 
 def spread(rates: list[float]) -> str:
-    """Return the least and the most of them."""
+    """Return the minimum and maximum rate as text."""
     return f"{min(rates):,.0f}-{max(rates):,.0f}"
 
 
 def measure(work: Work, shape: str, targets: list[Target], given: argparse.Namespace) -> list[str]:
-    """Drive all *targets* in turn, --runs times; return their lines."""
+    """Measure all *targets* in turn, --runs times; return their rows."""
     family = families(given.pairs)[work.large]
     targets = [target for target in targets if takes(target, work)]
     results: dict[str, list[Result]] = {target.name: [] for target in targets}
@@ -199,7 +199,7 @@ def measure(work: Work, shape: str, targets: list[Target], given: argparse.Names
 def measure_once(
     target: Target, family: Family, work: Work, shape: str, given: argparse.Namespace
 ) -> Result | None:
-    """Drive one server for one slice; None if it can't do this."""
+    """Measure one server once; return None if it does not support the load."""
     if work.by_h2load and target.is_etcd:
         return None
     if not work.by_h2load:
@@ -213,18 +213,18 @@ def measure_once(
 
 
 def takes(target: Target, work: Work) -> bool:
-    """Say whether *target* can be asked for *work* at all."""
+    """Return whether *target* supports *work*."""
     return target.takes((*work.options, *(["--large"] if work.large else [])))
 
 
 def start(stack: ExitStack, server: Server, cpus: str) -> Server:
-    """Start a server on its cores, to be killed with *stack*."""
+    """Start a server on *cpus*. It is killed when *stack* closes."""
     server.command_prefix = ("taskset", "--cpu-list", cpus)
     return stack.enter_context(server)
 
 
 def start_all(stack: ExitStack, directory: Path, given: argparse.Namespace) -> list[Target]:
-    """Start the servers with all pairs in them; what was put is read back, every pair of it."""
+    """Start and fill the servers, and read back every key that was stored with a Put."""
     certificate = Certificate.make(directory)
     held = list(families(given.pairs).values())
 
@@ -246,7 +246,7 @@ def start_all(stack: ExitStack, directory: Path, given: argparse.Namespace) -> l
     for target in filled:
         for family in held:
             drive(target, family, "--check")
-    print(f"each of the {given.pairs:,} pairs of a size was read back rightly", flush=True)
+    print(f"read back and verified all {given.pairs:,} keys of each value size", flush=True)
     other = Baseline(make_directory("baseline"), certificate)
     other.fill(held)
     targets = [
@@ -262,7 +262,7 @@ def start_all(stack: ExitStack, directory: Path, given: argparse.Namespace) -> l
 
 
 def machine() -> str:
-    """Return one line on where this was measured."""
+    """Return a one-line description of this machine."""
     cpu = "unknown CPU"
     for line in Path("/proc/cpuinfo").read_text().splitlines():
         if line.startswith("model name"):
@@ -272,7 +272,7 @@ def machine() -> str:
 
 
 def run(given: argparse.Namespace, directory: Path) -> None:
-    """Start all, measure, print."""
+    """Start the servers, measure them, and print the table."""
     print(machine())
     with ExitStack() as stack:
         targets = start_all(stack, directory, given)
@@ -287,35 +287,35 @@ def run(given: argparse.Namespace, directory: Path) -> None:
 
 
 def parse_arguments() -> argparse.Namespace:
-    """Read the command line."""
+    """Parse the command line."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
-    parser.add_argument("--runs", type=int, default=3, help="of each server for each row")
-    parser.add_argument("--seconds", type=float, default=4.0, help="measured in each run")
-    parser.add_argument("--pairs", type=int, default=100_000, help="of each size")
-    parser.add_argument("--only", default="", help="rows whose load and shape contain this")
+    parser.add_argument("--runs", type=int, default=3, help="runs per server and row")
+    parser.add_argument("--seconds", type=float, default=4.0, help="duration of each run")
+    parser.add_argument("--pairs", type=int, default=100_000, help="keys per value size")
+    parser.add_argument("--only", default="", help="only rows whose load and shape contain this")
     parser.add_argument("--flag", action="append", default=[], help="a flag for the daemon")
     parser.add_argument(
         "--variant",
         action="append",
         default=[],
         metavar="FLAGS",
-        help="measure a further daemon that has these flags, too",
+        help="also measure a daemon with these flags",
     )
-    parser.add_argument("--server-cpus", default=str(SERVER_CPU), help="as taskset takes them")
-    parser.add_argument("--load-cpus", default=str(LOAD_CPU), help="likewise")
+    parser.add_argument("--server-cpus", default=str(SERVER_CPU), help="CPU list for the servers")
+    parser.add_argument("--load-cpus", default=str(LOAD_CPU), help="CPU list for the load client")
     parser.add_argument(
         "--server",
         action="append",
         default=[],
         metavar="NAME,URL[,CERTIFICATE[,PROCESS]]",
-        help="a further server of regatta.v1.KV; its table regatta is written to",
+        help="also measure this server; its table regatta is overwritten",
     )
-    parser.add_argument("--prototype", type=Path, help="folder of a built prototype")
+    parser.add_argument("--prototype", type=Path, help="directory of a built prototype")
     return parser.parse_args()
 
 
 def main() -> int:
-    """Measure all, and return the exit code: 1 if any answer was wrong."""
+    """Run the benchmark and return the exit code: 1 if any response was wrong."""
     given = parse_arguments()
     if not {SERVER_CPU, LOAD_CPU} <= os.sched_getaffinity(0):
         print(f"table: needs CPUs {SERVER_CPU} and {LOAD_CPU}", file=sys.stderr)

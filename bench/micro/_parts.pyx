@@ -1,4 +1,4 @@
-"""Parts of a read and a write, each as a loop in C that returns a digest of what it has made."""
+"""The steps of a read and a write, each as a C loop that returns a digest of its output."""
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
 
 from _commit cimport check
@@ -16,11 +16,11 @@ from regatta.tables.kv._request cimport Request, request_decode
 cdef enum:
     RECORD_BYTES_MAX = 1024
     KEY_BYTES_MAX = 64
-    SIDE_BY_SIDE = 8            # lookups, a power of two over LOOKUP_STEPS
+    SIDE_BY_SIDE = 8            # interleaved lookups: a power of two above LOOKUP_STEPS
 
 
 def read_pairs(Environment data not None, uint64_t table, list keys not None):
-    """Find every key's stored value in one transaction."""
+    """Look up the stored value of every key in one transaction."""
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_txn *txn = NULL
     cdef MDB_val stored, value
@@ -39,7 +39,7 @@ def read_pairs(Environment data not None, uint64_t table, list keys not None):
 
 
 def look_up_pairs(BatchReader view not None, uint64_t table, list keys not None):
-    """Find the same by lookups side by side, as the calls of one long batch do."""
+    """Like read_pairs, but with interleaved lookups, as for a long batch of requests."""
     cdef uint8_t[SIDE_BY_SIDE][KEY_BYTES_MAX] key_bytes
     cdef Lookup[SIDE_BY_SIDE] lookups
     cdef Lookup *lookup
@@ -65,7 +65,7 @@ def look_up_pairs(BatchReader view not None, uint64_t table, list keys not None)
 
 
 def encode_records(bytes key not None, bytes value not None, uint64_t count):
-    """Make *count* stored values of the same key and value, each of another revision."""
+    """Encode *count* records with the same key and value but different revisions."""
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef uint8_t[RECORD_BYTES_MAX] room_bytes
     cdef MDB_val stored, room
@@ -102,7 +102,7 @@ def decode_requests(bytes message not None, uint64_t count):
 
 
 cdef inline uint32_t digest_of(uint32_t digest, const uint8_t *data, size_t size) noexcept nogil:
-    # Both ends and the length tell what was made, and cost little beside the making.
+    # Both ends and the length identify the output, and are cheap compared with producing it.
     cdef size_t part = min(size, <size_t>8)
     return crc32c(crc32c(digest + <uint32_t>size, data, part), data + size - part, part)
 

@@ -1,4 +1,4 @@
-"""What checking a record's checksum costs beside the read that it is part of.
+"""The cost of verifying a record's checksum, relative to the whole read.
 
 python -m pytest bench/micro/test_checksum.py
 """
@@ -23,7 +23,7 @@ def best_ns(work: Callable[[], object], count: int = 20_000) -> float:
 
 
 def check_ns() -> float:
-    """Return what the two checksums cost without the calls from Python around them."""
+    """Return the cost of the two checksums, excluding the Python call overhead."""
     empty_ns = best_ns(lambda: checksum(b""))
     key_ns = best_ns(lambda: checksum(KEY)) - empty_ns
     return key_ns + best_ns(lambda: checksum(TAIL)) - empty_ns
@@ -31,7 +31,7 @@ def check_ns() -> float:
 
 @pytest.fixture(scope="module")
 def read_ns() -> float:
-    """What a single-key read costs in session, codec and store, 32 in a batch."""
+    """The cost of a single-key read in the session, codec and store, in batches of 32."""
     options = {"table": "t", "key": "key-%012d", "keys": 100_000, "value_bytes": 100}
     arguments = argparse.Namespace(
         **options, echo=False, snappy=False, same_key=False, call="key", streams=32, batches=400
@@ -49,7 +49,7 @@ def test_checksum(benchmark: BenchmarkFixture, size: int, hardware: bool) -> Non
     assert benchmark(checksum, data, hardware=hardware) == checksum(data)
 
 
-def test_the_check_is_a_small_part_of_a_read(read_ns: float) -> None:
+def test_checksum_is_small_fraction_of_read(read_ns: float) -> None:
     share = check_ns() / read_ns
-    print(f"check {check_ns():.0f} ns of a read of {read_ns:.0f} ns: {share:.1%}")
+    print(f"checksum {check_ns():.0f} ns, read {read_ns:.0f} ns: {share:.1%}")
     assert share < SHARE_MAX

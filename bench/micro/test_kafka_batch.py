@@ -1,4 +1,4 @@
-"""What it costs to make a command of the records of one poll, once there are Message objects.
+"""The cost of encoding the Message objects of one poll as a command.
 
 python -m pytest -s bench/micro/test_kafka_batch.py
 """
@@ -13,11 +13,11 @@ from pytest_benchmark.fixture import BenchmarkFixture
 from regatta.kafka._topic_batch import Cursor, Polled, encode
 
 TOPIC = "table_1"
-RECORDS = 1000  # in a poll
+RECORDS = 1000  # per poll
 VALUE = b"v" * 100
 BATCH_BYTES_MAX = 4 << 20
 RECORD_NS_MAX = 250
-# Of the commands, so that nobody makes them faster by making others.
+# Digests of the commands, so that an optimisation cannot change the output unnoticed.
 DIGESTS = {
     (1, False): "4ba43b8599f0ca1e",
     (12, False): "88cab0c21b758b00",
@@ -26,7 +26,7 @@ DIGESTS = {
 
 
 def polled_records(partition_count: int, mixed: bool) -> list[Message]:
-    """Return a poll's records, each partition's in a run, or in turn."""
+    """Return a poll's records, grouped by partition or, if *mixed*, interleaved."""
     found = []
     for number in range(RECORDS):
         partition = number % partition_count if mixed else number * partition_count // RECORDS
@@ -48,7 +48,7 @@ def digest(polled: Polled) -> str:
 
 
 @pytest.mark.parametrize(("partition_count", "mixed"), DIGESTS)
-def test_encode_a_poll(benchmark: BenchmarkFixture, partition_count: int, mixed: bool) -> None:
+def test_encode_poll(benchmark: BenchmarkFixture, partition_count: int, mixed: bool) -> None:
     messages = polled_records(partition_count, mixed)
     cursors = {TOPIC: {number: Cursor(TOPIC, number) for number in range(partition_count)}}
     round_ns: list[int] = []
@@ -67,5 +67,5 @@ def test_encode_a_poll(benchmark: BenchmarkFixture, partition_count: int, mixed:
     assert digest(polled) == DIGESTS[partition_count, mixed]
     record_ns = min(round_ns) / RECORDS
     benchmark.extra_info["ns/record"] = round(record_ns)
-    print(f"{partition_count} partitions{', mixed' * mixed}: {record_ns:.0f} ns a record")
+    print(f"{partition_count} partitions{', mixed' * mixed}: {record_ns:.0f} ns per record")
     assert record_ns <= RECORD_NS_MAX

@@ -1,4 +1,4 @@
-"""What agreement costs: encoding, one step, and a proposal's way through a group of three.
+"""The cost of Raft: encoding, a single step, and committing a proposal in a group of three.
 
 python -m pytest -s bench/micro/test_raft.py
 """
@@ -12,7 +12,7 @@ from regatta.raft import Core, Entry, Message, MessageType, Snapshot, decode_mes
 from testing.raft_group import FIRST_INDEX, FIRST_TERM, Group, GroupMember
 
 DATA = b"v" * 100
-# Batches from one round to the next; the logs are compacted in between.
+# Batches per round; the logs are compacted between rounds.
 BATCHES = 200
 
 
@@ -31,19 +31,19 @@ def append_of(entry_count: int, term: int = FIRST_TERM, after: int = FIRST_INDEX
 
 
 @pytest.mark.parametrize("entry_count", [0, 1, 64])
-def test_encode_an_append(benchmark: BenchmarkFixture, entry_count: int) -> None:
+def test_encode_append(benchmark: BenchmarkFixture, entry_count: int) -> None:
     message = append_of(entry_count)
     assert decode_message(benchmark(encode_message, message)) == message
 
 
 @pytest.mark.parametrize("entry_count", [0, 1, 64])
-def test_decode_an_append(benchmark: BenchmarkFixture, entry_count: int) -> None:
+def test_decode_append(benchmark: BenchmarkFixture, entry_count: int) -> None:
     message = append_of(entry_count)
     assert benchmark(decode_message, encode_message(message)) == message
 
 
 @pytest.mark.parametrize("entry_count", [0, 1, 64])
-def test_step_an_append(benchmark: BenchmarkFixture, entry_count: int) -> None:
+def test_step_append(benchmark: BenchmarkFixture, entry_count: int) -> None:
     message = append_of(entry_count)
 
     def follower() -> tuple[tuple[Core, Message], dict[str, object]]:
@@ -65,7 +65,7 @@ def commit_batches(group: Group, leader: Core, batch: list[bytes]) -> None:
 
 
 def compact(group: Group) -> None:
-    """Forget what is applied, so that the logs don't grow from round to round."""
+    """Discard applied entries, so that the logs do not grow from round to round."""
     for replica in group.replicas.values():
         storage, applied = replica.storage, replica.core.applied
         storage.compact(applied)
@@ -74,7 +74,7 @@ def compact(group: Group) -> None:
 
 @pytest.mark.parametrize("encoded", [False, True], ids=["", "encoded"])
 @pytest.mark.parametrize("batch_size", [1, 64, 1024])
-def test_propose_until_committed_in_a_group_of_three(
+def test_propose_and_commit_in_group_of_three(
     benchmark: BenchmarkFixture, batch_size: int, encoded: bool
 ) -> None:
     group = Group()

@@ -1,8 +1,8 @@
-"""What a read is made of, each part by itself and the whole way in memory.
+"""The cost of each step of a read, and of a whole read in memory.
 
 python -m pytest -s bench/micro/test_read.py
 
-Every part returns a digest of what it has made, so that nobody makes it faster by doing less.
+Every step returns a digest of its output, so that an optimisation cannot skip work unnoticed.
 """
 
 import argparse
@@ -29,7 +29,7 @@ from testing.compiled import compiled
 
 KEY, VALUE = "key-%012d", b"v" * 100
 PAIR_COUNT = 100_000
-COUNT = 10_000  # of operations in a round
+COUNT = 10_000  # operations per round
 ANSWER_PAIR_COUNT = 100
 DIGESTS = {
     "LMDB get": 3159096295,
@@ -62,7 +62,7 @@ def environment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Environmen
 
 
 def tell(benchmark: BenchmarkFixture, what: str, digest: object, count: int) -> None:
-    """Print the best time of one operation, and hold the digest to the one on file."""
+    """Print the best time per operation, and compare the digest with the expected one."""
     best_ns = benchmark.stats.stats.min / count * 1e9  # type: ignore[union-attr]
     benchmark.extra_info["ns"] = round(best_ns)
     print(f"{what}: {best_ns:,.0f} ns, digest {digest!r}")
@@ -70,7 +70,7 @@ def tell(benchmark: BenchmarkFixture, what: str, digest: object, count: int) -> 
 
 
 def random_keys(environment: Environment) -> tuple[int, list[bytes]]:
-    """Return the table's id and the keys to ask for."""
+    """Return the table's ID and the keys to read."""
     table = ReadSnapshot(environment).find(b"regatta")
     assert table is not None
     chance = random.Random(1)
@@ -102,7 +102,7 @@ def test_request_decode(benchmark: BenchmarkFixture, parts: ModuleType) -> None:
     ("what", "call", "snappy"),
     [("read", "key", False), ("read, snappy", "key", True), ("100 pairs", "range100", False)],
 )
-def test_a_read_through_the_session(
+def test_read_through_session(
     benchmark: BenchmarkFixture, what: str, call: str, snappy: bool
 ) -> None:
     options = {"echo": False, "call": call, "snappy": snappy, "table": "regatta", "key": KEY}
@@ -131,7 +131,7 @@ def answer_of_100() -> RangeResponse:
     return answer
 
 
-def test_snappy_out(benchmark: BenchmarkFixture) -> None:
+def test_snappy_compress(benchmark: BenchmarkFixture) -> None:
     message = answer_of_100().SerializeToString(deterministic=True)
     packed = benchmark(compress, "snappy", message)
     assert packed is not None
@@ -139,7 +139,7 @@ def test_snappy_out(benchmark: BenchmarkFixture) -> None:
     tell(benchmark, "snappy out", hashlib.sha256(packed).hexdigest()[:16], 1)
 
 
-def test_snappy_in(benchmark: BenchmarkFixture) -> None:
+def test_snappy_decompress(benchmark: BenchmarkFixture) -> None:
     message = answer_of_100().SerializeToString(deterministic=True)
     packed = compress("snappy", message)
     assert packed is not None
@@ -148,13 +148,13 @@ def test_snappy_in(benchmark: BenchmarkFixture) -> None:
     tell(benchmark, "snappy in", hashlib.sha256(found).hexdigest()[:16], 1)
 
 
-def test_json_out(benchmark: BenchmarkFixture) -> None:
+def test_json_encode(benchmark: BenchmarkFixture) -> None:
     made = benchmark(json_codec.encode, answer_of_100())
     assert len(json.loads(made)["kvs"]) == ANSWER_PAIR_COUNT
     tell(benchmark, "JSON out", hashlib.sha256(made).hexdigest()[:16], 1)
 
 
-def test_json_in(benchmark: BenchmarkFixture) -> None:
+def test_json_decode(benchmark: BenchmarkFixture) -> None:
     body = json_codec.encode(RangeRequest(table=b"regatta", key=(KEY % 1).encode(), limit=7))
 
     def decode() -> RangeRequest:

@@ -1,4 +1,4 @@
-"""What reads cost in session, codec and store, 32 in a batch, and that they say what they should.
+"""The cost of reads in the session, codec and store, in batches of 32. Also checks the responses.
 
 python -m pytest bench/micro/test_reads.py
 """
@@ -13,7 +13,7 @@ from bench import replay
 from testing.h2peer import frame, peer, request_headers
 
 STREAMS, BATCHES = 32, 100
-# Of the messages that answer for some first keys: a change of these bytes is one for clients.
+# Digests of the responses for a sample of start keys. A change here is visible to clients.
 DIGESTS = {
     "key": "7f2c319e1d5c822d",
     "key-linearizable": "7f2c319e1d5c822d",
@@ -44,7 +44,7 @@ def arguments(request: pytest.FixtureRequest) -> argparse.Namespace:
 
 
 def digest(arguments: argparse.Namespace) -> str:
-    """Return a digest of the answers to every hundredth request."""
+    """Return a digest of the responses to every hundredth request."""
     handler, path, request = replay.make_target(arguments)
     found = hashlib.sha256()
     with peer(handler, replay.decline) as made:
@@ -65,4 +65,4 @@ def test_reads(benchmark: BenchmarkFixture, arguments: argparse.Namespace) -> No
         replay.replay, args=(handler, pieces, output_bytes), rounds=7, warmup_rounds=1
     )
     least_ns = benchmark.stats.stats.min / (STREAMS * BATCHES) * 1e9
-    print(f"{arguments.call}: {least_ns:,.0f} ns a request")
+    print(f"{arguments.call}: {least_ns:,.0f} ns per request")

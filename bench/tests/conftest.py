@@ -1,4 +1,4 @@
-"""The fixtures of the benchmarks' tests."""
+"""Fixtures for the tests of the benchmarks."""
 
 from testing import fixtures
 

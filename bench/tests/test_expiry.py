@@ -1,4 +1,4 @@
-"""The tool in bench/expiry.py must measure, and must notice steps of a counter that are lost."""
+"""Tests that bench/expiry.py runs and detects lost increments."""
 
 import os
 import subprocess
@@ -13,11 +13,11 @@ from testing.daemon import KV, Daemon
 from testing.prerequisites import needs_openssl
 from testing.program import ProgramError
 
-# One process compiles the client. Others would only wait for it.
+# Run in one worker, because other workers would only wait for the client to compile.
 pytestmark = [pytest.mark.xdist_group("load client"), pytest.mark.long, needs_openssl]
 
 
-def test_all_measurements_print_a_line() -> None:
+def test_every_measurement_prints_result() -> None:
     done = subprocess.run(
         [sys.executable, "-m", "bench.expiry", "--scale=0.002"],
         capture_output=True, text=True, timeout=300, env=os.environ,
@@ -26,10 +26,10 @@ def test_all_measurements_print_a_line() -> None:
     assert done.stdout.count("\n") == 13
 
 
-def test_a_lost_step_is_noticed(daemon: Daemon) -> None:
-    """A counter that has more than its clients have counted is as wrong as one that has less."""
+def test_counter_mismatch_is_detected(daemon: Daemon) -> None:
+    """A counter above the number of acknowledged increments is as wrong as one below it."""
     with daemon.channel() as channel:
         kv, key = KV(channel), b"inc-%012d" % 0
         kv.put(PutRequest(table=pairs.TABLE, key=key, value=b"5"))
-        with pytest.raises(ProgramError, match="steps by Increment were acknowledged"):
+        with pytest.raises(ProgramError, match=r"Increment: \d+ increments acknowledged"):
             Measures(daemon, kv, 0.01).counter()

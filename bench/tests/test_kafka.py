@@ -1,4 +1,4 @@
-"""The pieces of the benchmark of catching up, small, so that it measures what it says."""
+"""Small-scale tests that the Kafka catch-up benchmark measures what it claims to."""
 
 import argparse
 from pathlib import Path
@@ -27,7 +27,7 @@ def source(broker: Broker) -> compare.Source:
 
 
 @pytest.mark.parametrize("contender", compare.CONTENDERS)
-def test_each_contender_reads_the_whole_topic_and_keeps_what_it_should(
+def test_each_contender_consumes_whole_topic_and_stores_expected_keys(
     contender: str,
     source: compare.Source,
     given: argparse.Namespace,
@@ -44,7 +44,7 @@ def test_each_contender_reads_the_whole_topic_and_keeps_what_it_should(
     compare.Runs([result], [0.0]).row(contender)
 
 
-def test_the_floor_makes_checkpoints_and_its_log_syncs_once_a_poll(
+def test_floor_checkpoints_and_logged_syncs_once_per_poll(
     source: compare.Source, given: argparse.Namespace
 ) -> None:
     topic = compare.fill(source, "ascending", given)
@@ -54,18 +54,18 @@ def test_the_floor_makes_checkpoints_and_its_log_syncs_once_a_poll(
     assert 2 <= floor.sync_count < logged.sync_count
 
 
-def test_a_table_that_lacks_a_record_is_no_result(
+def test_table_with_missing_record_is_rejected(
     source: compare.Source, certificate: Certificate
 ) -> None:
     topic = "one-record-twice"
     topics.create(source.address, topic, 1)
     topics.fill(source.address, topic, [*range(RECORDS - 1), 0])
     for contender in ("floor", "daemon"):
-        with pytest.raises(compare.WrongResult, match="was to be"):
+        with pytest.raises(compare.WrongResult, match=r"stored .*, expected "):
             compare.run(contender, source, topic, RECORDS, certificate)
 
 
-def test_reads_are_timed_from_their_schedule_and_find_their_keys(
+def test_reads_follow_schedule_and_find_their_keys(
     source: compare.Source, given: argparse.Namespace, certificate: Certificate, tmp_path: Path
 ) -> None:
     topic = compare.fill(source, "ascending", given)
@@ -78,7 +78,7 @@ def test_reads_are_timed_from_their_schedule_and_find_their_keys(
     assert 0 < reads.process_cpu_s < reads.took_s
 
 
-def test_a_digest_tells_one_wrong_value() -> None:
+def test_digest_detects_one_wrong_value() -> None:
     wrong = topics.key_of(RECORDS - 1)
 
     def read(key: bytes) -> bytes:
@@ -87,7 +87,7 @@ def test_a_digest_tells_one_wrong_value() -> None:
     assert topics.digest(RECORDS, read) != topics.expected_digest(RECORDS)
 
 
-def test_the_random_order_holds_each_record_once() -> None:
+def test_random_order_contains_each_record_once() -> None:
     numbers = topics.numbers_of("random", RECORDS)
     assert numbers != sorted(numbers)
     assert sorted(numbers) == topics.numbers_of("ascending", RECORDS)

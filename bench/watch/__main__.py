@@ -1,9 +1,9 @@
-"""Measures what the watchers of a table cost, for Regatta and beside it for etcd.
+"""Measures the cost of a table's watchers, in Regatta and in etcd.
 
     python -m bench.watch [--etcd=PROGRAM] [--only=delivery,delay] [--scale=0.1]
 
-Server and client have a core each. The client checks that every watcher gets every change once.
-CPU is the time of all of the server's threads. bench/README.md says how to get etcd.
+Server and client have one core each. The client checks that every watcher receives every event
+exactly once. CPU time covers all server threads. bench/README.md explains how to build etcd.
 """
 
 import argparse
@@ -27,14 +27,14 @@ from bench.watch.servers import (
 MIB = 2**20
 TIMEOUT_S = 120.0
 WARM_UP_PUTS = 300
-DELIVERY_SHAPES = ((10, 100), (10, 10))  # connections, watchers on each
+DELIVERY_SHAPES = ((10, 100), (10, 10))  # connections, watchers per connection
 CHANGES_A_SECOND = 100_000  # at the steady rate
 STALLED = 10
 ENDLESS = 2**63
 
 
 class Table:
-    """A table whose rows are printed as they are found."""
+    """A table whose rows are printed as soon as they are measured."""
 
     def __init__(self, *titles: str) -> None:
         self.titles = titles
@@ -47,10 +47,10 @@ class Table:
 
 
 class Measures:
-    """The measurements, each of which takes the servers one after the other."""
+    """The measurements. Each one runs against every server in turn."""
 
     def __init__(self, servers: list[Callable[[Path], WatchedServer]], scale: float) -> None:
-        """*scale* makes the times and numbers of the measurements smaller or larger."""
+        """*scale* multiplies the durations and counts of the measurements."""
         self.servers, self.scale = servers, scale
 
     def started(self) -> Iterator[WatchedServer]:
@@ -68,11 +68,11 @@ class Measures:
                             print(server.stderr, file=sys.stderr)
 
     def many(self, server: WatchedServer) -> int:
-        """Return how many Puts make a long history; a million take etcd minutes."""
+        """Return the number of Puts for a long history; etcd would need minutes for a million."""
         return int((100_000 if server.name == "etcd" else 1_000_000) * self.scale)
 
     def delivery(self) -> None:
-        """Tell the CPU time for each change that is delivered, at a steady and at full rate."""
+        """Print the CPU time per delivered event, at a steady rate and at full rate."""
         table = Table(
             *("watchers", "Puts/s", "changes/s", "changes/message"),
             *("CPU us/change", "without that of the Puts"),
@@ -85,7 +85,7 @@ class Measures:
     def deliver(
         self, table: Table, server: WatchedServer, connections: int, each: int, rate: float
     ) -> None:
-        """Measure one shape at one rate of Puts; 0 is as fast as the watchers get them."""
+        """Measure one shape at one Put rate; 0 means as fast as the watchers can receive."""
         seconds = 5 * self.scale
         with watched(server, connections, each) as client:
             client.run(seconds / 4, puts=ENDLESS, rate=rate)
@@ -111,7 +111,7 @@ class Measures:
         )
 
     def delay(self) -> None:
-        """Tell how long after its acknowledgement a Put comes to 100 watchers, at 200 Puts/s."""
+        """Print the time from a Put's acknowledgement to its event: 100 watchers, 200 Puts/s."""
         table = Table("ms from the acknowledged Put to the change: median", "p99")
         for server in self.started():
             with watched(server, 10, 10) as client:
@@ -125,7 +125,7 @@ class Measures:
                 )
 
     def waiting(self) -> None:
-        """Tell the memory and CPU of 100 waiting watchers on each of 1,000 connections."""
+        """Print the memory and CPU of 100 idle watchers on each of 1,000 connections."""
         table = Table(
             *("watchers", "MiB more than the connections", "KiB each"),
             *("CPU ms/s while they wait", "CPU us/change of one Put"),
@@ -155,7 +155,7 @@ class Measures:
             )
 
     def stalled(self) -> None:
-        """Tell what watchers that don't read do to memory and disk, beside a busy writer."""
+        """Print the effect of stalled watchers on memory and disk usage under write load."""
         table = Table(
             "watchers that don't read", "Puts     ", "MiB of memory more", "MiB on disk more"
         )
@@ -176,7 +176,7 @@ class Measures:
                 )
 
     def catching_up(self) -> None:
-        """Tell how fast a watcher gets a long history."""
+        """Print how fast a watcher replays a long history."""
         table = Table("changes from the log", "changes/s", "changes/s of CPU time")
         for server in self.started():
             count = self.many(server)
@@ -197,7 +197,7 @@ NAMES = ("delivery", "delay", "waiting", "stalled", "catching_up")
 
 @contextmanager
 def watched(server: WatchedServer, connections: int, each: int = 0) -> Iterator[Any]:
-    """Connect a client with so many watchers on each connection, which the server has confirmed."""
+    """Connect a client with *each* watchers per connection, and wait for their confirmation."""
     client = server.client(connections)
     try:
         if each:
@@ -209,7 +209,7 @@ def watched(server: WatchedServer, connections: int, each: int = 0) -> Iterator[
 
 
 def servers(given: argparse.Namespace) -> list[Callable[[Path], WatchedServer]]:
-    """Return the servers that were asked for and are there."""
+    """Return the requested servers that are available."""
     found: list[Callable[[Path], WatchedServer]] = []
     if given.server != "etcd":
         found.append(Regatta)
@@ -217,20 +217,20 @@ def servers(given: argparse.Namespace) -> list[Callable[[Path], WatchedServer]]:
         if program := etcd_program(given.etcd):
             found.append(lambda directory: Etcd(directory, program))
         else:
-            print("There is no etcd to compare with: --etcd=PROGRAM names one.", file=sys.stderr)
+            print("Skipping etcd: not found. Use --etcd=PROGRAM to specify it.", file=sys.stderr)
     return found
 
 
 def main() -> int:
-    """Measure and print; 1 if a change was wrong or missing."""
+    """Run the benchmark; return 1 if an event was wrong or missing."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
-    parser.add_argument("--etcd", metavar="PROGRAM", help="else that in build/bin or PATH is taken")
-    parser.add_argument("--only", default=",".join(NAMES), help="which, with commas: %(default)s")
-    parser.add_argument("--server", choices=("regatta", "etcd"), help="only this one")
-    parser.add_argument("--scale", type=float, default=1.0, help="of times and numbers")
+    parser.add_argument("--etcd", metavar="PROGRAM", help="default: etcd in build/bin or PATH")
+    parser.add_argument("--only", default=",".join(NAMES), help="measurements to run: %(default)s")
+    parser.add_argument("--server", choices=("regatta", "etcd"), help="measure only this server")
+    parser.add_argument("--scale", type=float, default=1.0, help="factor for durations and counts")
     given = parser.parse_args()
     if unknown := set(given.only.split(",")) - set(NAMES):
-        parser.error(f"--only knows {', '.join(NAMES)}, not {', '.join(unknown)}")
+        parser.error(f"invalid --only: {', '.join(unknown)}; choose from {', '.join(NAMES)}")
     measures = Measures(servers(given), given.scale)
     os.sched_setaffinity(0, {CLIENT_CORE})
     for name in given.only.split(","):

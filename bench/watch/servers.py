@@ -1,4 +1,4 @@
-"""The servers whose watchers are measured, without TLS, and the bytes to ask them with."""
+"""The servers of the watch benchmark, which run without TLS, and their encoded requests."""
 
 import shutil
 import sys
@@ -18,7 +18,7 @@ from testing.h2peer import frame
 TABLE = b"watched"
 SERVER_CORE, CLIENT_CORE = 0, 1
 NO_CERTIFICATE = Certificate(Path(), Path())
-Headers = tuple[bytes, bytes]  # header blocks of a connection's first call and of all later ones
+Headers = tuple[bytes, bytes]  # header blocks for a connection's first request and for later ones
 
 
 def client_module() -> ModuleType:
@@ -27,7 +27,7 @@ def client_module() -> ModuleType:
 
 
 def encoded_headers(path: bytes) -> Headers:
-    """Encode a call's headers: the first time they enter HPACK's table, then it has them."""
+    """Encode request headers twice: as literals that enter the HPACK table, then as indexes."""
     pairs = [
         *((b":method", b"POST"), (b":scheme", b"http"), (b":authority", b"localhost")),
         *((b":path", path), (b"content-type", b"application/grpc"), (b"te", b"trailers")),
@@ -40,7 +40,7 @@ def encoded_headers(path: bytes) -> Headers:
 
 @dataclass(frozen=True)
 class Usage:
-    """What a server has used and holds."""
+    """A server's CPU time, memory and disk usage."""
 
     cpu_s: float
     own_bytes: int
@@ -48,12 +48,12 @@ class Usage:
 
 
 class WatchedServer(Server):
-    """A server on a core of its own, and how its watchers are opened."""
+    """A server on its own core, with methods to open watchers."""
 
     name: str
     put_path: bytes
     watch_path: bytes
-    # How many watchers share a stream, of those that one connection has.
+    # How many of a connection's watchers may share one stream.
     watchers_per_stream_max: int
 
     def __init__(self, directory: Path) -> None:
@@ -65,7 +65,7 @@ class WatchedServer(Server):
         return grpc.insecure_channel(f"127.0.0.1:{self.port}", CHANNEL_OPTIONS, compression)
 
     def usage(self) -> Usage:
-        """Return what it has used and holds now."""
+        """Return the server's current resource usage."""
         files = [path.stat() for path in self.directory.rglob("*") if path.is_file()]
         return Usage(
             processes.tree_cpu_s(self.process_id),
@@ -74,7 +74,7 @@ class WatchedServer(Server):
         )
 
     def client(self, connections: int = 0) -> Any:
-        """Return a client with one connection for Puts, and so many for watchers."""
+        """Return a client with one connection for Puts, and *connections* more for watchers."""
         return client_module().Client(
             ("127.0.0.1", self.port),
             encoded_headers(self.put_path),
@@ -86,7 +86,7 @@ class WatchedServer(Server):
     def watch(
         self, client: Any, watchers: int, since_revision: int = 0, patience_s: float = 0.0
     ) -> None:
-        """Open *watchers* of all keys on each connection; with *patience_s*, wait for them."""
+        """Open *watchers* per connection on all keys; with *patience_s*, wait for confirmation."""
         shared = min(watchers, self.watchers_per_stream_max)
         client.watch(
             encoded_headers(self.watch_path),
@@ -97,7 +97,7 @@ class WatchedServer(Server):
         )
 
     def watch_request(self, since_revision: int) -> bytes:
-        """Return the request of a watcher of all keys, framed for gRPC."""
+        """Return a gRPC-framed request that watches all keys."""
         raise NotImplementedError
 
 
@@ -110,7 +110,7 @@ class Regatta(WatchedServer):
     watchers_per_stream_max = 1
 
     def command(self) -> list[str]:
-        """Return its command line."""
+        """Return the server's command line."""
         return [
             *(sys.executable, "-m", "regatta", "--dev-mode", "--log-level=WARN"),
             f"--api.address=http://127.0.0.1:{self.port}",
@@ -127,7 +127,7 @@ class Regatta(WatchedServer):
 
 
 class Etcd(WatchedServer):
-    """A node of etcd, whose own client has all watchers of a connection on one stream."""
+    """An etcd node. As in etcd's own client, all watchers of a connection share one stream."""
 
     name = "etcd"
     put_path = b"/etcdserverpb.KV/Put"
@@ -139,7 +139,7 @@ class Etcd(WatchedServer):
         self.program = program
 
     def command(self) -> list[str]:
-        """Return its command line."""
+        """Return the server's command line."""
         client, peer = f"http://127.0.0.1:{self.port}", f"http://127.0.0.1:{free_port()}"
         return [
             *(self.program, f"--data-dir={self.directory / 'data'}", "--log-level=error"),
@@ -149,18 +149,18 @@ class Etcd(WatchedServer):
         ]
 
     def watch_request(self, since_revision: int) -> bytes:
-        """Return a WatchRequest with a WatchCreateRequest: every key, from the next revision on."""
+        """Return a request that creates a watcher on all keys, starting after *since_revision*."""
         start = b"\x18" + varint(since_revision + 1) if since_revision else b""
         create = b"\x0a\x01\0\x12\x01\0" + start
         return frame(b"\x0a%c%b" % (len(create), create))
 
 
 def varint(value: int) -> bytes:
-    """Encode a number as protobuf does."""
+    """Encode a number as a protobuf varint."""
     low, rest = value & 0x7F, value >> 7
     return bytes([low | 0x80]) + varint(rest) if rest else bytes([low])
 
 
 def etcd_program(given: str | None) -> str | None:
-    """Return the program of etcd that was given, or is in PATH or in build/bin."""
+    """Return the given etcd binary, or else the one in build/bin or PATH."""
     return given or shutil.which("etcd", path=f"{ROOT / 'build/bin'}") or shutil.which("etcd")

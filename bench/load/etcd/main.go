@@ -1,4 +1,4 @@
-// Runs etcd, which the measurements compare with.
+// Runs etcd, for comparison in the benchmarks.
 package main
 
 import (
