@@ -84,7 +84,7 @@ def main() -> None:
         begin_s = time.monotonic()
         for thread in threads:
             thread.start()
-        while "group 10001 is there" not in nodes[2].stderr:
+        while "installed snapshot of group 10001" not in nodes[2].stderr:
             time.sleep(0.1)
         took_s = time.monotonic() - begin_s
         stop.set()
@@ -111,7 +111,7 @@ def main() -> None:
             f"the other nodes' memory grew by {more} MiB; the new node's peak was "
             f"{max(peaks[2]) >> 20} MiB"
         )
-        print(f"copies begun: {nodes[2].stderr.count('group 10001 is copied from')}")
+        print(f"transfers started: {nodes[2].stderr.count('copying group 10001 from')}")
 
 
 if __name__ == "__main__":

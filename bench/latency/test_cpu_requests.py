@@ -36,7 +36,7 @@ def test_too_many_unknown_fields_are_rejected_quickly(unknown: bytes) -> None:
     """The limit applies at every level of nesting."""
     for body in with_fields(unknown * MOST_FIELDS):
         begun_s = time.thread_time()
-        with pytest.raises(InvalidArgument, match="too many fields"):
+        with pytest.raises(InvalidArgument, match="too many unknown or duplicate fields"):
             TxnBytes(body)
         assert time.thread_time() - begun_s < 0.02
 
