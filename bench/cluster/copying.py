@@ -19,6 +19,7 @@ from testing.nodes import make_nodes
 from testing.processes import own_bytes
 
 VALUE_BYTES = 1024
+DONE_LINES = ("installed snapshot of group 10001", "replaced group 10001")
 
 
 def drive(node: Daemon, pairs: int, *options: str) -> Result | None:
@@ -84,7 +85,7 @@ def main() -> None:
         begin_s = time.monotonic()
         for thread in threads:
             thread.start()
-        while "installed snapshot of group 10001" not in nodes[2].stderr:
+        while not any(line in nodes[2].stderr for line in DONE_LINES):
             time.sleep(0.1)
         took_s = time.monotonic() - begin_s
         stop.set()
