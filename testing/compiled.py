@@ -30,16 +30,20 @@ NGHTTP2_MACROS = [(name, "1") for name in (
     "HAVE_CLOCK_GETTIME", "HAVE_DECL_CLOCK_MONOTONIC")]  # fmt: skip
 
 
-def compiled(source: Path, *, nghttp2: bool = False, libraries: tuple[str, ...] = ()) -> ModuleType:
+def compiled(
+    source: Path, *, nghttp2: bool = False, libraries: tuple[str, ...] = (), optimized: bool = False
+) -> ModuleType:
     """Return the module that *source*, a .pyx file, compiles to.
 
     *nghttp2* compiles that C library in. *libraries* names system libraries to link with.
+    Modules outside of bench/ are compiled without optimization, unless *optimized* is set.
     """
     name = source.stem
     folder = ROOT / "build/bench" / _digest(source)
     with locked(folder):
         if not list(folder.glob(f"{name}.*.so")):
-            _build(name, source, folder, nghttp2, libraries)
+            flags = COMPILE if optimized or source.is_relative_to(BENCH) else QUICKLY
+            _build(name, source, folder, nghttp2, libraries, flags)
     spec = importlib.util.spec_from_file_location(name, next(folder.glob(f"{name}.*.so")))
     assert spec is not None
     assert spec.loader is not None
@@ -72,14 +76,19 @@ def _digest(source: Path) -> str:
 
 
 def _build(
-    name: str, source: Path, folder: Path, nghttp2: bool, libraries: tuple[str, ...]
+    name: str,
+    source: Path,
+    folder: Path,
+    nghttp2: bool,
+    libraries: tuple[str, ...],
+    flags: list[str],
 ) -> None:
     extension = Extension(
         name,
         [str(source)],
         include_dirs=[str(ROOT / LMDB), str(ROOT / NGHTTP2 / "includes")],
         libraries=list(libraries),
-        extra_compile_args=COMPILE if source.is_relative_to(BENCH) else QUICKLY,
+        extra_compile_args=flags,
     )
     made = cythonize(
         extension,

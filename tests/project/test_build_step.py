@@ -20,8 +20,8 @@ STEP = Path(__file__).parents[2] / ".ci/step"
         ("echo the reason; exit 3", "the reason\n"),
         (
             "echo 'Retrying after connection broken by NewConnectionError'; exit 1",
-            "This needs the network, and a server can't be reached: "
-            "try again later, or see make VERBOSE=1.\n",
+            "This step needs the network, but cannot reach a server: "
+            "try again later, or run make VERBOSE=1 for details.\n",
         ),
     ],
 )
@@ -52,5 +52,5 @@ def test_interrupted_step_prints_no_traceback() -> None:
     assert process.stdout.readline() == "Compiling\n"
     os.killpg(process.pid, signal.SIGINT)
     _, said = process.communicate(timeout=TIMEOUT_S)
-    assert said == "Interrupted: run make again to go on.\n"
+    assert said == "Interrupted: run make again to continue.\n"
     assert process.returncode == 130

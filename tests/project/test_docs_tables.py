@@ -70,3 +70,10 @@ def test_every_test_directory_is_described() -> None:
     tests = ROOT / "tests"
     there = {str(path.parent.relative_to(tests)) for path in tests.glob("*/**/*.py")} - {"faults"}
     assert described == there
+
+
+def test_tests_named_in_readme_exist() -> None:
+    named = set(re.findall(r"`(test_\w+)`", (ROOT / "tests/README.md").read_text()))
+    sources = "".join(path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
+    assert named
+    assert named <= set(re.findall(r"def (test_\w+)", sources))

@@ -33,7 +33,7 @@ def start(limit_s: int, script: str) -> "subprocess.Popen[str]":
             "echo ENDED b: Timeout; echo F; echo FAILED a; echo FAILED b; exit 1",
             "\nFAILED b\nFAILED a\nENDED b: Timeout\n",
         ),
-        ("echo begun; sleep 600", " (not done after 5 s)\nbegun\n"),
+        ("echo begun; sleep 600", " (timed out after 5 s)\nbegun\n"),
     ],
 )
 def test_last_lines_report_failure(script: str, told: str) -> None:

@@ -1,4 +1,4 @@
-"""What README.md and docs/examples.md show of curl and grpcurl is what a new node answers."""
+"""Runs the curl and grpcurl examples of README.md and docs/examples.md against a new node."""
 
 import os
 import re
@@ -20,18 +20,22 @@ EXAMPLE = re.compile(r"```sh\n((?:curl|grpcurl) .*?)\n```\n```text\n(.*?)\n```",
 
 
 @pytest.fixture
-def node(tmp_path: Path, certificate: Certificate) -> Iterator[Daemon]:
-    """A new node, to which the example client has written."""
+def node(tmp_path: Path, certificate: Certificate, document: str) -> Iterator[Daemon]:
+    """A new node with the keys that the document writes before its examples."""
     with Daemon(tmp_path, certificate, "--api.reflection-api") as daemon:
-        command = [sys.executable, str(ROOT / "docs/examples/client.py")]
-        command += [f"localhost:{daemon.port}", str(certificate.certificate_path)]
+        address, ca = f"localhost:{daemon.port}", str(certificate.certificate_path)
+        if document == "README.md":
+            command = [sys.executable, "-m", "regatta", "put", "users", "ada", "first programmer"]
+            command += [f"--address={address}", f"--ca={ca}"]
+        else:
+            command = [sys.executable, str(ROOT / "docs/examples/client.py"), address, ca]
         subprocess.run(command, check=True, capture_output=True, timeout=TIMEOUT_S)
         yield daemon
 
 
 @needs_curl
 @pytest.mark.parametrize("document", ["README.md", "docs/examples.md"])
-def test_the_documents_show_what_a_new_node_answers(node: Daemon, document: str) -> None:
+def test_examples_print_documented_output(node: Daemon, document: str) -> None:
     text = (ROOT / document).read_text()
     path = os.environ["PATH"]
     if "grpcurl" in text:

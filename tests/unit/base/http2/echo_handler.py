@@ -8,4 +8,4 @@ from testing.compiled import compiled
 
 def load_echo() -> ModuleType:
     """Return the module, compiling it if necessary; its Echo() is the handler."""
-    return compiled(Path(__file__).with_name("echo.pyx"))
+    return compiled(Path(__file__).with_name("echo.pyx"), optimized=True)  # for bench.replay

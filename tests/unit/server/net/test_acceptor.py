@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import gc
+import os
 import resource
 import socket
 import ssl
@@ -139,9 +140,9 @@ def test_displaced_handshake_leaks_nothing(
 def few_descriptors() -> Iterator[int]:
     """Limit this process to a few more open files."""
     before = resource.getrlimit(resource.RLIMIT_NOFILE)
-    probe = socket.socket()
-    most = probe.fileno() + 60
-    probe.close()
+    gc.collect()  # or descriptors that earlier tests have leaked could be freed during the test
+    # Not from the lowest free descriptor: earlier tests may have left gaps below open ones.
+    most = max(map(int, os.listdir("/proc/self/fd"))) + 60
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, before[1]))
     yield most
     resource.setrlimit(resource.RLIMIT_NOFILE, before)
