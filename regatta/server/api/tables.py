@@ -56,7 +56,7 @@ class TablesService:
         read_only: frozenset[bytes] = frozenset(),
         follower: "Follower | None" = None,
     ) -> None:
-        """*read_only* names the tables filled from Kafka topics, which can't be deleted."""
+        """*read_only* names the tables filled from Kafka topics, which cannot be deleted."""
         self._engine, self._read_only, self._follower = engine, read_only, follower
 
     async def create(self, request: CreateTableRequest, context: Context) -> CreateTableResponse:

@@ -12,7 +12,7 @@ from regatta.config.flags import nearest, quoted, split_list
 from regatta.config.stray_characters import slip_in, slip_on
 from regatta.tables.kv._permissions import RIGHTS, Rights
 
-name_bytes_max = 64  # of a common name (RFC 5280); reader processes can't forward longer ones
+name_bytes_max = 64  # of a common name (RFC 5280); reader processes cannot forward longer ones
 HASH = re.compile(r"([0-9a-fA-F]{64})(?:\s+\*?-)?")  # sha256sum adds a hyphen
 NO_TOKEN = sha256(b"").digest()
 SUBJECT_KEYS = ("cn", "token-sha256", "grants")

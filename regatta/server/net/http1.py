@@ -67,7 +67,7 @@ class Http1Protocol(RequestHandler):
     is_draining = False  # the next response closes the connection
     events_end: asyncio.Timeout | None = None  # ends the server-sent events that are being sent
     _lost: asyncio.Event | None = None  # while it drains: set when the connection is lost
-    _is_malformed = False  # a malformed request was received, so the rest can't be parsed
+    _is_malformed = False  # a malformed request was received, so the rest cannot be parsed
     _is_resuming = False
 
     def __init__(self, server: web.Server, loop: asyncio.AbstractEventLoop, **options: Any) -> None:
@@ -157,7 +157,7 @@ class Http1Protocol(RequestHandler):
         exc: BaseException | None = None,
         message: str | None = None,
     ) -> web.StreamResponse:
-        """Respond to a request that can't be parsed."""
+        """Respond to a request that cannot be parsed."""
         fault = (message or "").partition("\n")[0]
         self.logger.debug("malformed request from %s: %s", client_name(self.peer), fault)
         if request.writer.output_size > 0:

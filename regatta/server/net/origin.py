@@ -184,7 +184,7 @@ def is_loopback(listening: socket.socket) -> bool:
 
 
 def is_address(name: str) -> bool:
-    """Return whether *name* is an IP address, which can't be used for DNS rebinding.
+    """Return whether *name* is an IP address, which cannot be used for DNS rebinding.
 
     Some programs send an address as it was typed: 127.1, or a single number.
     """
@@ -196,7 +196,7 @@ def is_address(name: str) -> bool:
 
 @lru_cache(maxsize=1)
 def certified_names(cert_file: Path, _changed_ns: int, _size: int) -> frozenset[str]:
-    """Return the DNS names in a file's certificates; empty if it can't be read."""
+    """Return the DNS names in a file's certificates; empty if it cannot be read."""
     # Imported here, since it is rarely needed.
     from cryptography import x509
 

@@ -109,5 +109,5 @@ def set_mode(path: Path, mode: int) -> None:
 
 
 def cannot_listen(path: Path, reason: str) -> StartError:
-    """Return the error for a path that can't be used."""
+    """Return the error for a path that cannot be used."""
     return StartError(f"cannot listen on {path}: {reason}")

@@ -70,7 +70,7 @@ if TYPE_CHECKING:
 
 
 async def serve(settings: Settings, log: logging.Logger) -> int:
-    """Run a node and return its exit code. Raises StartError when it can't start."""
+    """Run a node and return its exit code. Raises StartError when it cannot start."""
     sys.setswitchinterval(limits.switch_interval_s)
     set_memory_max(memory_max(settings.memory.max_bytes, 1 + settings.api.workers))
     exit_code = await Node(settings, log).run()

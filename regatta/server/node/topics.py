@@ -18,7 +18,7 @@ class Topics:
     """The topics that a node consumes. Connects to brokers only when a method needs it."""
 
     def __init__(self, kafka: KafkaSettings) -> None:
-        """Raise StartError for properties and files that can't be used."""
+        """Raise StartError for properties and files that cannot be used."""
         self._names = kafka.topics
         self._must_be_there = kafka.check_topics
         self._ttls_ms = {name: int(ttl_s * 1000) for name, ttl_s in kafka.ttls}

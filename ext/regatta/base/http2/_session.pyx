@@ -210,7 +210,7 @@ cdef class Session:
             if stream.marked_s == 0.0:
                 stream.marked_s = now
             elif now - stream.marked_s >= headers_s_max:
-                # The connection must end: HPACK can't decode further headers without this block.
+                # The connection must end: HPACK cannot decode further headers without this block.
                 return self.streams.terminate(NGHTTP2_ENHANCE_YOUR_CALM)
             return 0
         exceeded = check_timeout(

@@ -93,7 +93,7 @@ cdef struct Stream:
     bint response_begun
     bint is_compressed          # the message of a native handler
     bint data_forgotten         # libnghttp2 needs the response's data provider again
-    bint broken                 # the response can't be completed, so the stream must be reset
+    bint broken                 # the response cannot be completed, so the stream must be reset
     Buffer trailers             # as pairs; empty for grpc-status 0
 
     # Memory accounting, by the full capacity of buffers, and progress.
