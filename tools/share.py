@@ -24,7 +24,7 @@ SCRIPTS = {
 
 def page(parser: ArgumentParser, name: str, text: str) -> str:
     """Return the manual page of a command."""
-    made = Manpage(parser, {"project_name": "regatta", "version": __version__, "description": text})
+    made = Manpage(parser, {"project_name": "regatta", "version": __version__, "description": text})  # type: ignore[no-untyped-call]
     made.prog, made.manual = name, "Regatta"
     text = str(made).replace(".SH COMMENTS\nexamples:\n", ".SH EXAMPLES\n")
     return text.replace(".SH COMMENTS\n", ".SH COMMANDS\n")
