@@ -5,19 +5,19 @@ the catalogue creates it. On all other nodes the table stays IDLE. Holds and div
 not states: they are stored in the table's metadata, and apply to the whole cluster.
 """
 
-from enum import Enum, auto
+from enum import Enum
 
 
 class FollowState(Enum):
     """What this node is doing for a followed table."""
 
-    IDLE = auto()  # nothing, until `FollowedTable.advance` finds work
-    CREATING = auto()  # adding an empty table to the catalogue
-    COPYING = auto()  # receiving a full copy
-    STREAMING = auto()  # proposing the leader cluster's log entries
-    NEEDS_COPY = auto()  # the leader cluster no longer has the next entries
-    HALTED = auto()  # the connected node's entries do not fit; another node's may
-    DELETING = auto()  # the leader cluster has not listed the table for a day
+    IDLE = "idle"  # nothing, until `FollowedTable.advance` finds work
+    CREATING = "creating"  # adding an empty table to the catalogue
+    COPYING = "copying"  # receiving a full copy
+    STREAMING = "streaming"  # proposing the leader cluster's log entries
+    NEEDS_COPY = "needs_copy"  # the leader cluster no longer has the next entries
+    HALTED = "halted"  # the connected node's entries do not fit; another node's may
+    DELETING = "deleting"  # the leader cluster has not listed the table for a day
 
 
 # Every state can also change to IDLE: after an error, or when this node loses the leadership.
@@ -45,7 +45,7 @@ def can_change(old: FollowState, new: FollowState) -> bool:
 class Availability(Enum):
     """What a followed table offers to readers and to downstream clusters."""
 
-    AWAITED = auto()  # its first copy is not complete
-    OFFERED = auto()  # it is followed, and other clusters can follow it
-    STOPPED = auto()  # it is not followed until an operator acts
-    UNLISTED = auto()  # the leader cluster does not offer it at present
+    AWAITED = "awaited"  # its first copy is not complete
+    OFFERED = "offered"  # it is followed, and other clusters can follow it
+    STOPPED = "stopped"  # it is not followed until an operator acts
+    UNLISTED = "unlisted"  # the leader cluster does not offer it at present

@@ -8,6 +8,7 @@ from regatta.raft._leader cimport (
     leader_step, leader_tick, propose_data, propose_entries, release_reads, serve_reads,
 )
 from regatta.raft._log cimport entries_size
+from regatta.raft._log_replication cimport advance_commit, broadcast_append, send_append
 from regatta.raft._membership cimport Membership
 from regatta.raft._message cimport (
     ENTRY_CONF_CHANGE_V2, MSG_APP_RESP, MSG_BEAT, MSG_CHECK_QUORUM, MSG_FORGET_LEADER,
@@ -21,7 +22,6 @@ from regatta.raft._message cimport (
 from regatta.raft._progress cimport Progress
 from regatta.raft._raft_state cimport DEBUG, INFO, RaftState
 from regatta.raft._ready cimport Ready
-from regatta.raft._replication cimport advance_commit, broadcast_append, send_append
 from regatta.raft._storage cimport Storage
 
 from regatta.raft._codec import encode_conf_change

@@ -1,5 +1,9 @@
 from libc.stdint cimport uint64_t
 
+from regatta.raft._log_replication cimport (
+    append_accepted, append_refused, broadcast_append, broadcast_heartbeat, heartbeat_answered,
+    peer_unreachable, send_append, snapshot_reported,
+)
 from regatta.raft._message cimport (
     ENTRY_NORMAL, MSG_APP_RESP, MSG_HEARTBEAT_RESP, MSG_PROP, MSG_READ_INDEX, MSG_READ_INDEX_RESP,
     MSG_SNAP_STATUS, MSG_TIMEOUT_NOW, MSG_TRANSFER_LEADER, MSG_UNREACHABLE, ROLE_LEADER, ConfChange,
@@ -7,10 +11,6 @@ from regatta.raft._message cimport (
 )
 from regatta.raft._progress cimport Progress
 from regatta.raft._raft_state cimport DEBUG, INFO, WARN, RaftState
-from regatta.raft._replication cimport (
-    append_accepted, append_refused, broadcast_append, broadcast_heartbeat, heartbeat_answered,
-    peer_unreachable, send_append, snapshot_reported,
-)
 
 from regatta.raft._codec import decode_conf_change
 from regatta.raft._message import MalformedMessage

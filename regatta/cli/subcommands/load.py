@@ -22,7 +22,7 @@ from regatta.cli.client.connection import connected, explained
 from regatta.cli.exits import SUCCESS, CommandError
 from regatta.cli.formats.input_files import opened
 from regatta.cli.importers.load_warnings import Notes
-from regatta.cli.importers.reader import Pairs, compared
+from regatta.cli.importers.read_file import Pairs, compared
 from regatta.cli.importers.table_layout import SEPARATORS
 from regatta.cli.importers.text_stream import LINE_ENDS
 from regatta.cli.importers.validation import FORMATS, Ambiguous, ImportOptions, Pair

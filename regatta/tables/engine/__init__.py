@@ -11,7 +11,7 @@ from regatta.tables.kv._node_handler import NodeHandler
 from regatta.tables.kv._txn_request import TxnBytes, check_fields, delete_answer, txn_answer
 from regatta.tables.kv._write_request import SingleWrite
 from regatta.tables.kv.read_snapshots import Reading
-from regatta.tables.watch.confirmation import ProgressTimer
+from regatta.tables.watch.progress_check import ProgressTimer
 from regatta.tables.watch.resume_tokens import WatchPosition, parse_token, position_of
 from regatta.tables.watch.watching import TableWatch
 

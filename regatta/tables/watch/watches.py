@@ -14,7 +14,7 @@ from regatta.cluster.replica.replica import Replica
 from regatta.storage._env import Environment
 from regatta.tables.history import wait_for_revision
 from regatta.tables.watch._watchers import Watchers
-from regatta.tables.watch.confirmation import CatchUp, ProgressConfirmer, ProgressTimer
+from regatta.tables.watch.progress_check import CatchUp, ProgressConfirmer, ProgressTimer
 from regatta.tables.watch.watching import TableWatch
 
 

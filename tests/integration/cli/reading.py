@@ -4,7 +4,7 @@ import io
 from functools import cache
 
 from regatta.cli.importers.load_warnings import Notes
-from regatta.cli.importers.reader import Pairs, compared
+from regatta.cli.importers.read_file import Pairs, compared
 from regatta.cli.importers.validation import ImportOptions
 from regatta.cli.subcommands import load
 

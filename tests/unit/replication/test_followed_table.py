@@ -1,0 +1,125 @@
+"""The states of a followed table, on a real engine. The test plays the leader cluster."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+
+from regatta.base import clock, limits
+from regatta.base.errors import Unavailable
+from regatta.pb.following_pb2 import CopyResponse, FollowResponse, TablePosition
+from regatta.pb.mvcc_pb2 import Command
+from regatta.replication.followed_table import FollowedTable
+from regatta.replication.initial_copy import TableCopy
+from regatta.replication.proposals import Proposals
+from regatta.replication.table_states import Availability, FollowState
+from regatta.replication.throttle import Throttle
+from regatta.tables.engine import Engine
+from regatta.tables.history.epochs import log_base
+from testing import virtual_time
+from testing.waiting import wait_until_async
+from tests.unit.cluster.replica.nodes import engine_in
+
+NAME, CLUSTER, REVISION = b"table", b"c" * 16, 5
+
+
+class Leader:
+    """Offers one empty table, and drives the FollowedTable as a follower's node does."""
+
+    def __init__(self, engine: Engine) -> None:
+        self.engine, self.proposals = engine, Proposals(engine)
+        self.is_up = True
+        self.table = FollowedTable(engine, NAME, lambda: None)
+        self.table.lag.hear(REVISION, clock.monotonic())
+
+    async def _chunks(self, _):
+        if not self.is_up:
+            raise Unavailable("the leader is down")
+        position = TablePosition(incarnation=b"i" * 16, revision=REVISION, checksum=1)
+        yield CopyResponse(position=position, is_last=True)
+
+    async def _copy(self, replica, name) -> None:
+        await TableCopy(self.engine, replica, name, CLUSTER).run(self._chunks, Throttle(0))
+
+    def advance(self) -> FollowState:
+        self.table.advance(self._copy, may_delete=True, log_base=log_base(REVISION, 1))
+        return self.table.state
+
+    async def run(self, state: FollowState) -> FollowState:
+        """Advance until a job starts in *state*; return the state after the job."""
+        await wait_until_async(lambda: self.advance() is state)
+        await wait_until_async(lambda: self.table.state is not state)
+        return self.table.state
+
+
+@asynccontextmanager
+async def streaming(directory: Path) -> AsyncIterator[Leader]:
+    async with engine_in(directory) as engine:
+        leader = Leader(engine)
+        assert await leader.run(FollowState.CREATING) is FollowState.IDLE
+        leader.table.measure(clock.monotonic())
+        assert leader.table.availability is Availability.AWAITED
+        assert await leader.run(FollowState.COPYING) is FollowState.IDLE
+        assert leader.advance() is FollowState.STREAMING
+        yield leader
+
+
+def test_new_table_is_created_copied_and_streamed(tmp_path: Path) -> None:
+    async def scenario() -> None:
+        async with streaming(tmp_path) as leader:
+            assert leader.table.position.revision == REVISION
+            assert not leader.table.measure(clock.monotonic())
+            assert leader.table.availability is Availability.OFFERED
+
+    virtual_time.run(scenario())
+
+
+def test_failed_copy_is_retried_before_streaming_resumes(tmp_path: Path) -> None:
+    async def scenario() -> None:
+        async with streaming(tmp_path) as leader:
+            leader.table.end(FollowResponse.End(table=NAME), leader.proposals)
+            assert (leader.table.state, leader.table.position) == (FollowState.NEEDS_COPY, None)
+            leader.is_up = False
+            assert await leader.run(FollowState.COPYING) is FollowState.NEEDS_COPY
+            assert leader.advance() is FollowState.NEEDS_COPY  # until the retry is due
+            leader.is_up = True
+            assert await leader.run(FollowState.COPYING) is FollowState.IDLE
+            assert leader.advance() is FollowState.STREAMING
+
+    virtual_time.run(scenario())
+
+
+@pytest.mark.parametrize("cause", ["divergence", "unknown command"])
+def test_halted_table_is_retried_only_at_another_node(tmp_path: Path, cause: str) -> None:
+    async def scenario() -> None:
+        async with streaming(tmp_path) as leader:
+            table = leader.table
+            if cause == "divergence":
+                table.end(FollowResponse.End(table=NAME, has_diverged=True), leader.proposals)
+            else:
+                entries = Command(sequence=[Command(type=9999)]).SerializeToString()
+                batch = FollowResponse.Batch(previous=REVISION, revision=6, entries=entries)
+                table.apply(batch, CLUSTER, leader.proposals)
+            await asyncio.sleep(2 * limits.follower_retry_s)
+            assert leader.advance() is FollowState.HALTED
+            table.measure(clock.monotonic())
+            assert table.availability is Availability.STOPPED
+            table.on_reconnect()
+            assert leader.advance() is FollowState.STREAMING
+
+    virtual_time.run(scenario())
+
+
+def test_unlisted_table_is_deleted_after_a_day(tmp_path: Path) -> None:
+    async def scenario() -> None:
+        async with streaming(tmp_path) as leader:
+            leader.table.stop()
+            leader.table.gone_s = clock.monotonic()
+            assert leader.advance() is FollowState.IDLE
+            leader.table.gone_s -= limits.gone_table_kept_s + 1
+            assert await leader.run(FollowState.DELETING) is FollowState.IDLE
+            assert NAME not in leader.engine.tables
+
+    virtual_time.run(scenario())
