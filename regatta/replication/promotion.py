@@ -22,7 +22,7 @@ log = logging.getLogger("regatta.following")
 
 LEADER_IS_THERE = (
     "the leader cluster has responded within the last 10 s, and may still accept writes: stop it, "
-    "or stop its writers and promote with force"
+    "or stop its writers and promote with --force"
 )
 IS_INCOMPLETE = "has no complete copy here: delete it, and promote again"
 LOG_IS_LOW = (

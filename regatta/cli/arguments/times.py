@@ -14,7 +14,7 @@ def waiting_time(text: str) -> float:
     return 0.0 if text == "0" else seconds(text)
 
 
-def time_to_live(text: str) -> float:
+def ttl(text: str) -> float:
     """Parse a TTL like seconds(), but also accept days and up to 100 years. Raises ValueError."""
     if text[-1:] == "d":
         return bounded(str(float(text[:-1]) * day_s), ttl_s_max)

@@ -1,5 +1,6 @@
 """Diagnostics that need no connection to the node: its process, directories and host."""
 
+import glob
 import os
 import platform
 import subprocess
@@ -61,10 +62,11 @@ def contents(named: list[tuple[str, Path]]) -> str:
 def process_of(directory: Path) -> int:
     """Return the PID of the process that has the node's Raft log open, or 0 if none is found."""
     wanted = str((directory / "data.mdb").resolve())
-    for link in PROC.glob("[0-9]*/fd/*"):
+    # Unlike Path.glob, this ignores processes that exit during the scan.
+    for link in glob.iglob(f"{PROC}/[0-9]*/fd/*"):
         try:
             if os.readlink(link) == wanted:
-                return int(link.parts[2])
+                return int(Path(link).parts[2])
         except OSError:  # the process has exited, or belongs to another user
             continue
     return 0

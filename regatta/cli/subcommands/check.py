@@ -28,7 +28,8 @@ SOUND, DAMAGED = 0, 1  # exit codes; usage errors exit with 2
 USAGE = "[DIRECTORY... | node flags]"
 DESCRIPTION = """\
 Check the directories of a stopped node for damage, without modifying them: every page, record and
-log entry, the journal and the checkpoints. The exit code is 0 if no damage is found, otherwise 1.
+log entry, the journal and the checkpoints. The exit code is 0 if no damage is found, 1 if there is
+damage, and 2 if nothing was checked.
 
 Give the log directory, the data directory, or both. Alternatively, give the flags that the node is
 started with, such as --raft.node-host-dir, --raft.wal-dir and --raft.state-machine-dir."""

@@ -4,7 +4,7 @@ import os
 from collections.abc import Sequence
 
 from regatta.cli.arguments.parser import Parser
-from regatta.cli.arguments.times import time_to_live
+from regatta.cli.arguments.times import ttl
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS
@@ -37,7 +37,7 @@ def parser() -> Parser:
         "by", nargs="?", type=int, default=1, metavar="BY", help="amount to add (default 1)"
     )
     found.add_argument(
-        "--ttl", type=time_to_live, metavar="TIME", help="TTL of a new counter, such as 15s or 1h"
+        "--ttl", type=ttl, metavar="TIME", help="TTL of a new counter, such as 15s or 1h"
     )
     encoding.add_flag(found)
     target.add_flags(found)

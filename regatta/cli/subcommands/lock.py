@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from regatta.cli.arguments.command_words import check_there, split
 from regatta.cli.arguments.parser import Parser
-from regatta.cli.arguments.times import time_to_live, waiting_time
+from regatta.cli.arguments.times import ttl, waiting_time
 from regatta.cli.client import target
 from regatta.cli.client.connection import async_client_of, create_client, errors_explained
 from regatta.cli.client.target import Target
@@ -205,7 +205,7 @@ def parser() -> Parser:
     found.add_argument("name", metavar="NAME", help="lock name, used as the key")
     found.add_argument(
         "--ttl",
-        type=time_to_live,
+        type=ttl,
         default=15.0,
         metavar="TIME",
         help="time until the lock of a failed holder expires (default 15s)",

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from regatta.base.errors import StartError
 from regatta.cli.arguments.parser import Parser
-from regatta.cli.arguments.times import time_to_live
+from regatta.cli.arguments.times import ttl
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import CONDITION_FALSE, SUCCESS, CommandError, Misread
@@ -156,7 +156,7 @@ def parser() -> Parser:
     ttl_flags = found.add_mutually_exclusive_group()
     ttl_flags.add_argument(
         "--ttl",
-        type=time_to_live,
+        type=ttl,
         metavar="TIME",
         help="expire the key after this time unless it is renewed, such as 30s, 12h or 7d",
     )

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from regatta.base.printable import printable
 from regatta.cli.arguments import ranges
 from regatta.cli.arguments.parser import Parser
-from regatta.cli.arguments.times import time_to_live
+from regatta.cli.arguments.times import ttl
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected, may_count_keys
 from regatta.cli.exits import NOT_FOUND, SUCCESS, Misread
@@ -98,7 +98,7 @@ def parser() -> Parser:
     found.add_argument("keys", nargs="*", metavar="KEY", help="keys to renew")
     ranges.add_flags(found)
     found.add_argument(
-        "--ttl", type=time_to_live, required=True, metavar="TIME", help="new TTL, such as 15s or 1h"
+        "--ttl", type=ttl, required=True, metavar="TIME", help="new TTL, such as 15s or 1h"
     )
     found.add_argument(
         "--add-ttl", action="store_true", help="also give this TTL to keys that have none"

@@ -138,7 +138,7 @@ def get_member(members: Members, node: int) -> Member:
     """Return the member with id *node*. Raises NotFound if there is none."""
     member = find(members, node)
     if member is None:
-        raise NotFound(f"there is no node {node} in this cluster")
+        raise NotFound(f"node {node} is not a member of this cluster")
     return member
 
 

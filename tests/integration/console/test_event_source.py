@@ -25,7 +25,7 @@ watch({table_text: "users", state: true, text: 1}, (name, data) => {
 def test_documented_event_source_survives_502_without_losing_events(
     browser: Browser, certificate: Certificate, tmp_path: Path
 ) -> None:
-    manual = DOCUMENTED.with_suffix(".md").read_text()
+    manual = (DOCUMENTED.parents[1] / "docs/proxies.md").read_text()
     (recipe,) = re.findall(r"^```js\n(.*?)^```$", manual, re.MULTILINE | re.DOTALL)
     with (
         Daemon(tmp_path, certificate) as node,

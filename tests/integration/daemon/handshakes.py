@@ -45,7 +45,7 @@ def node(tmp_path_factory: pytest.TempPathFactory, authority: Authority) -> Iter
     made.flags += (f"--rest.address=https://127.0.0.1:{made.rest_port}",)
     made.start()
     for number in range(2):
-        made.wait_for_line(f"worker {number} serves")
+        made.wait_for_line(f"worker {number} is serving")
     yield made
     made.kill_9()
 

@@ -364,7 +364,7 @@ class Subject:
             return
         found = json.loads(body)
         assert status == 200, found
-        self.complete_header(request.table, int(found["header"]["cluster_id"]), expected)
+        self.complete_header(request.table, int(found["header"].get("cluster_id", 0)), expected)
         wanted = json_format.MessageToDict(expected, preserving_proto_field_name=True)
         wanted["header"] = {
             REST_HEADER_NAMES.get(name, name): value for name, value in wanted["header"].items()

@@ -103,7 +103,8 @@ class Hurried(Daemon):
     def command(self) -> list[str]:
         command = super().command()
         line = (
-            "import sys; from regatta.cluster.peer import renewing; renewing.run_s_max = 1.0; "
+            "import sys; from regatta.cluster.peer import run_rotation; "
+            "run_rotation.run_s_max = 1.0; "
             "from regatta.cli.main import main; sys.exit(main())"
         )
         return [command[0], "-c", line, *command[3:]]

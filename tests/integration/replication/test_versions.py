@@ -65,7 +65,7 @@ def test_follower_stops_a_table_at_an_unknown_command(site: Site) -> None:
     node = site.node("follower", f"--replication.leader-address=http://127.0.0.1:{port}")
     site.start(node)
     here = site.client(node)
-    wait_for_state(here, "table", "a command of unknown type 999")
+    wait_for_state(here, "table", "a command of type 999")
     node.wait_for_line("upgrade this cluster")
     wait_until(lambda: content(here, "table"), "the entry before the unknown one")
     assert list(here.table("table").keys()) == [b"before"]

@@ -29,7 +29,7 @@ def test_replace_is_idempotent() -> None:
     done.removed.append(2)
     member_changes.get_member(done, 4).replaces = 0
     assert member_changes.replace(done, 2, 4, "host-4:5012") == done
-    with pytest.raises(NotFound, match="there is no node 2"):
+    with pytest.raises(NotFound, match="node 2 is not a member"):
         member_changes.replace(done, 2, 5, "host-5:5012")
 
 
