@@ -10,6 +10,7 @@ import resource
 import shutil
 import subprocess
 import tempfile
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -19,15 +20,28 @@ from bench.load.pairs import Family
 from bench.load.servers import Target
 from regatta.pb.regatta_pb2 import RangeRequest
 from testing import processes
+from testing.h2peer import frame
 from testing.program import ProgramError
 
 PATH = "/regatta.v1.KV/Range"
+GRPC_OPTIONS = ("-H", "content-type: application/grpc", "-H", "te: trailers")
 TIMEOUT_S = 600.0
 COUNTS = re.compile(r"requests: .* (\d+) done, (\d+) succeeded")
 DATA = re.compile(r"\((\d+)\) data$", re.MULTILINE)
 FINISHED = re.compile(r"finished in ([\d.]+)(us|ms|s),")
 TIMES = re.compile(r"time for request: +\S+ +([\d.]+)(us|ms|s) +([\d.]+)(us|ms|s)")
 SECONDS = {"us": 1e-6, "ms": 1e-3, "s": 1.0}
+
+
+@dataclass(frozen=True)
+class Load:
+    """A request to repeat, and what to expect of the responses."""
+
+    path: str
+    body: bytes | None  # None: GET
+    options: Sequence[str]  # of h2load
+    response_bytes: int  # of the body, including the prefix of a gRPC message
+    expected_output: Sequence[str] = ()  # text that h2load must print, such as the cipher
 
 
 @dataclass(frozen=True)
@@ -80,38 +94,50 @@ def drive(
     *message_bytes* is the size of a correct response, including its prefix. Raises ProgramError if
     the responses had a different size. The CPU times include connection setup.
     """
+    load = Load(PATH, request_for(family), GRPC_OPTIONS, message_bytes)
+    return measure(target, load, shape, f"--duration={seconds:g}", cpus)
+
+
+def measure(target: Target, load: Load, shape: str, limit: str, cpus: str) -> Result:
+    """Send *load* until *limit*, which is h2load's option --duration or --requests.
+
+    Raises ProgramError if the responses are not as expected.
+    """
     process = target.process_id
     connections, streams = map(int, shape.split("x"))
     server_s = None if process is None else processes.tree_cpu_s(process)
     own_s = children_cpu_s()
-    text = run(target, request_for(family), connections, streams, seconds, cpus)
+    text = run(target, load, connections, streams, limit, cpus)
     own_s = children_cpu_s() - own_s
-    report = Report.read(text)
-    if not report.is_right(message_bytes, connections * streams):
-        raise ProgramError(f"{target.name}: expected responses of {message_bytes} bytes:\n{text}")
-    if server_s is not None:
+    if process is not None and server_s is not None:
         server_s = processes.tree_cpu_s(process) - server_s
+    report = Report.read(text)
+    if not report.answered or not report.is_right(load.response_bytes, connections * streams):
+        raise ProgramError(
+            f"{target.name}: expected responses of {load.response_bytes} bytes:\n{text}"
+        )
+    for expected in load.expected_output:
+        if expected not in text:
+            raise ProgramError(f"{target.name}: expected {expected!r} from h2load:\n{text}")
     return result_of(report, report.took_s, own_s, server_s, process)
 
 
 def request_for(family: Family) -> bytes:
     """Return the gRPC message that reads the middle key of *family*."""
     (number,) = pairs.numbers("one", family.pair_count)
-    request = RangeRequest(table=pairs.TABLE, key=family.key(number)).SerializeToString()
-    return b"\0" + len(request).to_bytes(4, "big") + request
+    return frame(RangeRequest(table=pairs.TABLE, key=family.key(number)).SerializeToString())
 
 
-def run(
-    target: Target, message: bytes, connections: int, streams: int, seconds: float, cpus: str
-) -> str:
+def run(target: Target, load: Load, connections: int, streams: int, limit: str, cpus: str) -> str:
     """Run h2load and return its output."""
     with tempfile.NamedTemporaryFile() as body:
-        Path(body.name).write_bytes(message)
+        Path(body.name).write_bytes(load.body or b"")
         command = [
-            *("taskset", "--cpu-list", cpus, "h2load", f"--duration={seconds:g}"),
+            *("taskset", "--cpu-list", cpus, "h2load", limit),
             *(f"--clients={connections}", f"--max-concurrent-streams={streams}"),
-            *("-H", "content-type: application/grpc", "-H", "te: trailers"),
-            *(f"--data={body.name}", target.url + PATH),
+            *load.options,
+            *(() if load.body is None else (f"--data={body.name}",)),
+            target.url + load.path,
         ]
         done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S)
     if done.returncode != 0:

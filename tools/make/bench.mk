@@ -4,6 +4,10 @@
 bench-load: $(DEV) ## compare reads and writes with a plain Python server
 	.venv/bin/python -m bench.load.table --runs=$(or $(RUNS),3) $(ARGS)
 
+# Needs two cores and h2load. ARGS="--before=DIRECTORY" adds another built checkout.
+bench-rest: $(DEV) ## compare REST with gRPC, nginx and etcd's JSON gateway
+	.venv/bin/python -m bench.load.rest $(ARGS)
+
 bench-kafka: $(DEV) ## measure how fast tables catch up with topics; needs Java and Maven, 20 minutes
 	.venv/bin/python -m bench.kafka.compare $(ARGS)
 
