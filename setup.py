@@ -1,4 +1,4 @@
-"""Compiles ext/, including LMDB and libnghttp2. All other settings are in pyproject.toml."""
+"""Compiles ext/, including LMDB, libnghttp2 and llhttp. Other settings are in pyproject.toml."""
 
 import gc
 import os
@@ -18,10 +18,10 @@ from setuptools.command.build_ext import build_ext
 
 from tools import options
 
-LMDB, NGHTTP2 = "third_party/lmdb/lib", "third_party/nghttp2/lib"
+LMDB, NGHTTP2, LLHTTP = "third_party/lmdb/lib", "third_party/nghttp2/lib", "third_party/llhttp"
 HTTP2 = ("regatta.base.http2._streams", "regatta.base.http2._client", "regatta_client._calls")
 SYSTEM_NGHTTP2 = os.environ.get("USE_SYSTEM_LIBS") == "1"
-HEADERS = [LMDB, *([] if SYSTEM_NGHTTP2 else [f"{NGHTTP2}/includes"])]
+HEADERS = [LMDB, f"{LLHTTP}/include", *([] if SYSTEM_NGHTTP2 else [f"{NGHTTP2}/includes"])]
 PROFILE = os.environ.get("REGATTA_BUILD", "release")
 ANNOTATE = os.environ.get("REGATTA_ANNOTATE") == "1"
 # Coverage looks for each C file next to its .pyx file.
@@ -128,6 +128,8 @@ def extensions():
             extension.sources += [f"{LMDB}/mdb.c", f"{LMDB}/midl.c"]
             extension.define_macros += LMDB_MACROS
             extension.undef_macros += ["NDEBUG"]  # keep LMDB's page assertions
+        elif extension.name == "regatta.base.http1._parser":
+            extension.sources += sorted(glob(f"{LLHTTP}/src/*.c"))
         elif extension.name in HTTP2 and SYSTEM_NGHTTP2:
             extension.libraries += ["nghttp2"]
         elif extension.name in HTTP2:

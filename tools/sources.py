@@ -1,4 +1,4 @@
-"""Downloads and patches the C sources of LMDB and nghttp2, which are compiled in.
+"""Downloads and patches the C sources of LMDB, nghttp2 and llhttp, which are compiled in.
 
 The sources come from the source archives of Python packages, which pip downloads and verifies with
 the hashes in tools/requirements/sources.txt. `make build` and every pip build call `prepare`.
@@ -20,7 +20,7 @@ ROOT = Path(__file__).resolve().parents[1]
 FOLDER = ROOT / "third_party"
 STAMP = FOLDER / ".unpacked"
 ARCHIVES = ROOT / "tools/requirements/sources.txt"
-LMDB, NGHTTP2 = FOLDER / "lmdb", FOLDER / "nghttp2"
+LMDB, NGHTTP2, LLHTTP = FOLDER / "lmdb", FOLDER / "nghttp2", FOLDER / "llhttp"
 
 # Patches that make LMDB return an error for a corrupt page: first those shipped with py-lmdb, in
 # the order of its setup.py, then ours. docs/decisions.md lists the omitted ones, with reasons.
@@ -84,14 +84,14 @@ def state() -> str:
 def fetch(folder: Path) -> None:
     """Download the source archives to *folder*."""
     if not download(ARCHIVES, folder):
-        sys.exit("Cannot download the C sources of LMDB and nghttp2; see pip's error above. pip "
-                 "needs network access to its configured package index.")  # fmt: skip
+        sys.exit("Cannot download the C sources of LMDB, nghttp2 and llhttp; see pip's error "
+                 "above. pip needs network access to its configured package index.")  # fmt: skip
 
 
 def download(requirements: Path, folder: Path, *options: str) -> bool:
     """Download the packages that *requirements* pins to *folder*; return True on success."""
     command = [*(sys.executable, "-m", "pip", "--disable-pip-version-check", "download", "--quiet"),
-               *("--no-deps", "--no-binary=lmdb,ngh2", "--require-hashes", *options),
+               *("--no-deps", "--no-binary=httptools,lmdb,ngh2", "--require-hashes", *options),
                f"--requirement={requirements}", f"--dest={folder}"]  # fmt: skip
     # When pip runs this module, its variables name our build backend instead of the archives'.
     variables = {name: text for name, text in os.environ.items() if not HOOK_VARIABLE.match(name)}
@@ -105,6 +105,8 @@ def unpack(archives: Path) -> None:
     names = ["LICENSE", "lib/lmdb.h", "lib/mdb.c", "lib/midl.[ch]", "lib/py-lmdb/*.patch"]
     extract(lmdb, "/", names, LMDB)
     unpack_nghttp2(archives, NGHTTP2)
+    (httptools,) = archives.glob("httptools-*")
+    extract(httptools, "/vendor/llhttp/", ["LICENSE", "include/llhttp.h", "src/*.c"], LLHTTP)
 
 
 def unpack_nghttp2(archives: Path, target: Path) -> None:

@@ -69,7 +69,7 @@ HTTP_STATUS = {
 
 # Errors for plain HTTP requests that are rejected before routing, by HTTP status.
 HTTP_FAULTS = {
-    400: (Code.INVALID_ARGUMENT, "invalid HTTP request, or one of its lines is too long"),
+    400: (Code.INVALID_ARGUMENT, "invalid HTTP request"),
     408: (Code.DEADLINE_EXCEEDED, "timed out reading the request"),
     413: (
         Code.RESOURCE_EXHAUSTED,
@@ -80,7 +80,6 @@ HTTP_FAULTS = {
         Code.RESOURCE_EXHAUSTED,
         f"the request headers exceed {limits.header_list_bytes_max // limits.KIB} KiB",
     ),
-    500: (Code.INTERNAL, "internal error"),
 }
 
 

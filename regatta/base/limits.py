@@ -85,6 +85,7 @@ connection_stalled_bytes_max = 256 * KIB
 connection_making_bytes_max = 4 * MIB  # responses being built: a page, or those of one transaction
 connection_waiting_bytes_max = 16 * MIB  # requests that wait for memory for their responses
 header_list_bytes_max = 16 * KIB
+http1_head_bytes_max = 64 * KIB  # the request line, headers and trailers of an HTTP/1.1 request
 authorization_bytes_max = KIB  # of the authorization header; each connection caches one
 access_file_bytes_max = MIB
 access_grants_max = 100  # per subject; each operation of a transaction is checked against all
@@ -121,6 +122,10 @@ evicted_bytes_min = 64 * KIB  # connections that hold less are not closed to fre
 body_progress_bytes_min = 16 * KIB  # of an HTTP/1.1 body per request_idle_s_max, unless it ends
 body_s_max = 600.0  # for the whole body
 http1_idle_s_max = 600.0  # between requests
+http1_pipelined_max = 128  # requests of one connection in one iteration of the event loop
+http1_buffered_bytes_max = 64 * KIB  # of pipelined requests, at which reading pauses
+list_limit_default = 1000  # keys in a page of a list over REST
+entity_tags_max = 10  # in a condition of a write over REST; each may take a transaction
 # Clients may send a keepalive PING every 30 s, less some tolerance for timers and the network, and
 # one after each response.
 ping_interval_s_min = 27.0

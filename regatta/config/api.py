@@ -1,6 +1,7 @@
 """Validates the settings of the API and admin ports, and the limits on clients."""
 
 import os
+import re
 from pathlib import Path
 
 from regatta.base import limits
@@ -21,6 +22,10 @@ socket_path_bytes_max = 107  # the operating system's limit
 workers_max = 256
 drain_s_max = 600.0
 pod_drain_s = 5.0  # time for all machines of a Kubernetes cluster to learn that a pod is stopping
+ORIGIN = re.compile(
+    r"(?P<scheme>[a-z][a-z0-9+.-]*)://(?P<host>[a-z0-9_.-]+|\[[0-9a-f:.]+\])(?P<port>:[0-9]{1,5})?/?"
+)
+STANDARD_PORTS = {"http": ":80", "https": ":443"}
 
 
 def api_settings(values: Values) -> ApiSettings:
@@ -63,11 +68,26 @@ def api_settings(values: Values) -> ApiSettings:
         max_concurrent_connections=values["api.max-concurrent-connections"],
         max_concurrent_streams=values["api.max-concurrent-streams"] or limits.streams_max,
         allowed_hosts=tuple(values["api.allowed-hosts"]),
+        allowed_origins=tuple(origin_of(values, text) for text in values["api.allowed-origins"]),
         access_filename=Path(name) if (name := values["api.access-filename"]) else None,
         reflection_api=values["api.reflection-api"],
         max_read_age_s=values["api.max-read-age"],
         workers=values["api.workers"],
     )
+
+
+def origin_of(values: Values, text: str) -> str:
+    """Return an allowed origin as browsers send it."""
+    found = ORIGIN.fullmatch(text.lower())
+    if found is None:
+        problem = f"{values.place('api.allowed-origins')}: {quoted(text)} is not an origin"
+        remedy = (
+            "List each origin with its scheme and in ASCII, without a path or a wildcard, such as "
+            "https://app.example.com,http://localhost:3000."
+        )
+        raise usage_error(problem, remedy)
+    port = "" if found["port"] in (None, STANDARD_PORTS.get(found["scheme"])) else found["port"]
+    return f"{found['scheme']}://{found['host']}{port}"
 
 
 def drain_s(values: Values) -> float:

@@ -151,6 +151,12 @@ FLAGS = Flags(
             "in the certificate",
         ),
         Flag(
+            "api.allowed-origins",
+            STRINGS,
+            "",
+            "origins of web pages that may use the API, such as https://app.example.com",
+        ),
+        Flag(
             "api.access-filename",
             PATH,
             "",

@@ -29,6 +29,7 @@ class ApiSettings:
     max_concurrent_connections: int  # 0 to derive the limit from the available memory
     max_concurrent_streams: int  # per connection
     allowed_hosts: tuple[str, ...]  # accepted by the host check, besides the certificate's names
+    allowed_origins: tuple[str, ...]  # of web pages, as browsers send them
     access_filename: Path | None  # the ACL file; None gives every client full access
     reflection_api: bool
     max_read_age_s: float  # maximum staleness of reads from the local replica; 0 for no limit

@@ -20,6 +20,7 @@ ALLOWED: dict[str, str] = {
     "base.measure": "",
     "base.wire": "",
     "base.http2": "base.wire",
+    "base.http1": "base.wire base.http2",
     "pb": "",
     "config": "",
     "raft": "base.wire",
@@ -37,8 +38,8 @@ ALLOWED: dict[str, str] = {
     "tables.backups": "base.wire pb storage tables.snapshots tables.engine",
     "kafka": "base.wire pb config.kafka_properties cluster.replica tables.engine tables.backups",
     "replication": "pb storage cluster.replica tables",
-    "server.net": "base.http2",
-    "server.api": "base pb cluster.members tables.kv._permissions tables.kv._txn_request "
+    "server.net": "base.http2 base.http1",
+    "server.api": "base pb config.durations cluster.members tables.kv._permissions tables.kv._txn_request "
     "tables.engine tables.backups replication server.net",
     "server.auth": "config tables.kv._permissions server.api",
     "server.workers": "base storage cluster.replica tables.kv server",

@@ -1,7 +1,8 @@
 from collections.abc import Callable, Sequence
-from typing import final
 
-@final
+from typing_extensions import disjoint_base
+
+@disjoint_base
 class Call:
     """A call that Python handles. Once it is cancelled, methods that send a response do nothing."""
 
@@ -22,6 +23,8 @@ class Call:
     """The compression for responses: *encoding* if the client accepts it, else "identity"."""
     listener: Callable[[], None] | None
     """Called on a message, end of request or cancellation, and when *writable* may be True."""
+    added_headers: Sequence[tuple[bytes, bytes]] | None
+    """Headers that the response to a plain HTTP request gets in addition to its own."""
 
     @property
     def connection(self) -> object:
@@ -91,5 +94,5 @@ class Call:
     def respond(self, status: int, headers: Sequence[tuple[bytes, bytes]], body: bytes) -> None:
         """Send the whole response to a plain HTTP request; names in *headers* are in lower case.
 
-        Raises ValueError for more than 60 headers.
+        The body of a response to HEAD is dropped. Raises ValueError for more than 60 headers.
         """

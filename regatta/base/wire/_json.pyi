@@ -45,3 +45,12 @@ def changes_encode(
     defaults: bool = False,
 ) -> bytes:
     """Like pairs_encode, for a field of Change messages."""
+
+def pairs_encode_lines(message: bytes, number: int, as_text: bool, defaults: bool) -> bytes:
+    """Return the key-value pairs in the field *number* as JSON Lines; see pairs_encode."""
+
+def fields_in(message: bytes, number: int) -> list[bytes]:
+    """Return the encoded messages in the field *number*."""
+
+def last_field(message: bytes, number: int) -> bytes:
+    """Return the last of the messages that fields_in returns, or b""."""

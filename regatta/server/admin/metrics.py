@@ -151,7 +151,7 @@ def rest_metrics(rest: Rest) -> Iterator[Metric]:
     requests = CounterMetricFamily(
         "regatta_rest_requests", "REST requests completed.", labels=("path", "code")
     )
-    for (path, status), count in sorted(rest.counts.copy().items()):
+    for (path, status), count in sorted(rest.counts.items()):
         requests.add_metric((path, str(status)), count)
     yield requests
 

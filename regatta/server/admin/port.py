@@ -14,10 +14,10 @@ from aiohttp import web
 from aiohttp.web_protocol import RequestHandler
 
 from regatta.base import limits
+from regatta.server.admin.http1 import ClientFaults, Http1Protocol, check, refusal
 from regatta.server.net import Acceptor
 from regatta.server.net.acceptor import handshake_timeout_s
 from regatta.server.net.connection_limit import Slots
-from regatta.server.net.http1 import ClientFaults, Http1Protocol, check, refusal
 from regatta.server.net.origin import Guard, Hosts
 from regatta.server.net.wrong_protocol import WrongProtocol
 

@@ -15,8 +15,8 @@ from regatta.server.admin.totals import totals
 sample_interval_s = 10.0
 hour_samples, minute_samples = 360, 6
 KINDS = {
-    "read": re.compile(r"/(Range|IterateRange|range)$"),
-    "write": re.compile(r"/(Put|DeleteRange|Txn|put|deleterange)$"),
+    "read": re.compile(r"/(Range|IterateRange|range)$|^GET "),
+    "write": re.compile(r"/(Put|DeleteRange|Txn|put|deleterange|txn)$|^(PUT|DELETE) "),
 }
 
 
@@ -108,14 +108,14 @@ def count_calls(node: NodeParts) -> Counts:
             found[method.path[1:]] = MethodTotals(
                 count, count - total.handled[Code.OK], tuple(total.cumulated)
             )
-    return found | count_rest(node.router.rest.counts.copy().items())
+    return found | count_rest(node.router.rest.counts.items())
 
 
 def count_rest(counts: Iterable[tuple[tuple[str, int], int]]) -> dict[str, MethodTotals]:
-    """Sum REST counts by path, given counts by path and status. 404 is not a failure."""
+    """Sum REST counts by path, given counts by path and status. 404 and 412 are not failures."""
     found: dict[str, MethodTotals] = {}
     for (path, status), count in counts:
         old = found.get(path, MethodTotals())
-        failed_count = count if status >= 400 and status != 404 else 0
+        failed_count = count if status >= 400 and status not in (404, 412) else 0
         found[path] = MethodTotals(old.count + count, old.failed_count + failed_count)
     return {path: one for path, one in found.items() if one.count}

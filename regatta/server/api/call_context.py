@@ -26,6 +26,7 @@ class Context:
         "peer",
         "proposed",
         "rights",
+        "table_read",
     )
 
     def __init__(
@@ -56,6 +57,8 @@ class Context:
         self.is_handed_over = False
         # The caller's permissions; None if the node has no ACL file.
         self.rights: Rights | None = None
+        # Set by Range: the revision and the incarnation of the table in its read snapshot.
+        self.table_read = 0, b""
 
     def metadata(self, name: str) -> str | None:
         """Return the first value of the metadata key *name* (in lower case), or None."""

@@ -35,9 +35,9 @@ class FollowerKV(KV):
 
     async def put(self, request: PutRequest, context: Context) -> PutResponse:
         """Store a key and its value."""
-        is_mistake = context.hint and not self._engine.tables.has(request.table)
-        if self._is_local(request.table) or is_mistake:
+        if self._is_local(request.table):
             return await super().put(request, context)
+        self._check_new_name(request.table, context)
         return PutResponse.FromString(await self._forward("Put", request, context))
 
     async def delete_range(self, request: DeleteRangeRequest, context: Context) -> bytes:
@@ -73,6 +73,8 @@ class FollowerKV(KV):
         """Run comparisons, and then one of two lists of operations, atomically."""
         if request.reads_only or self._is_local(request.table):
             return await super().txn(request, context)
+        if request.adds_data:
+            self._check_new_name(request.table, context)
         return await self._forward("Txn", request, context)
 
     def _is_local(self, table: bytes) -> bool:

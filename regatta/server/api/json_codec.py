@@ -20,24 +20,27 @@ from operator import attrgetter
 from typing import Any, NamedTuple
 from urllib.parse import parse_qsl
 
-from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor
+from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor, MethodDescriptor
 from google.protobuf.message import Message
+from google.protobuf.message_factory import GetMessageClass
 from google.protobuf.struct_pb2 import Struct
 
 from regatta.base import limits
 from regatta.base.errors import InvalidArgument
 from regatta.base.suggestions import closest
+from regatta.base.wire._flat_json import FlatSchema, MemberKind
 from regatta.base.wire._json import (
     base64_decode,
     changes_encode,
+    fields_in,
     has_field,
     is_text,
     measure,
     pairs_encode,
     without_field,
 )
-from regatta.pb.mvcc_pb2 import KeyValue
-from regatta.pb.regatta_pb2 import Change
+from regatta.pb.mvcc_pb2 import KeyValue, ResponseOp
+from regatta.pb.regatta_pb2 import Change, TxnResponse
 from regatta.server.api import field_hints
 
 # Maps a full field name to its name in output; input accepts both.
@@ -54,6 +57,13 @@ INTEGERS = {
     FieldDescriptor.CPPTYPE_UINT64: (0, 2**64 - 1),
 }
 WIDE = {FieldDescriptor.CPPTYPE_INT64, FieldDescriptor.CPPTYPE_UINT64}
+FLAT_KINDS = {
+    FieldDescriptor.TYPE_BYTES: MemberKind.BASE64,
+    FieldDescriptor.TYPE_BOOL: MemberKind.BOOLEAN,
+    FieldDescriptor.TYPE_INT64: MemberKind.SIGNED,
+    FieldDescriptor.TYPE_UINT64: MemberKind.UNSIGNED,
+    FieldDescriptor.TYPE_MESSAGE: MemberKind.OBJECT,
+}
 
 shown_characters_max = 100  # of client input quoted in an error message
 TEXT = "_text"  # suffix of the text variant of a bytes field
@@ -100,6 +110,52 @@ def encode(message: Message, encoded: bytes = b"", form: Form = PLAIN) -> bytes:
     head = b"{" + head + f'"{_printed_name(listed)}":['.encode()
     convert = pairs_encode if listed.message_type is KeyValue.DESCRIPTOR else changes_encode
     return convert(head, encoded, listed.number, b"]" + tail + b"}", *form)
+
+
+def encode_txn(encoded: bytes, form: Form) -> bytes:
+    """Return a TxnResponse as JSON, without decoding the key-value pairs of its operations."""
+    number = TxnResponse.RESPONSES_FIELD_NUMBER
+    shell = _object_of(TxnResponse.FromString(without_field(encoded, number)), form)
+    operations = [_encode_operation(operation, form) for operation in fields_in(encoded, number)]
+    if not operations:
+        return _dumped(shell)
+    head = _dumped(shell | {"responses": []}).removesuffix(b"]}")
+    return b"".join([head, b",".join(operations), b"]}"])
+
+
+def _encode_operation(operation: bytes, form: Form) -> bytes:
+    for field in ResponseOp.DESCRIPTOR.fields:
+        for encoded in fields_in(operation, field.number):
+            shell = without_list(GetMessageClass(field.message_type), encoded)
+            return b'{"%s":%s}' % (field.name.encode(), encode(shell, encoded, form))
+    return b"{}"
+
+
+def flat_schemas(method: MethodDescriptor) -> tuple[FlatSchema, FlatSchema]:
+    """Return the mappings of a method's request and response for the native handler."""
+    request = FlatSchema(
+        (name.encode(), field.number, MemberKind.TEXT if as_text else _kind_of(field), None)
+        for name, (field, as_text) in _names(method.input_type).items()
+    )
+    return request, _flat_response(method.output_type)
+
+
+def _flat_response(descriptor: Any) -> FlatSchema:
+    members = []
+    for field in sorted(descriptor.fields, key=attrgetter("number")):
+        kind = _kind_of(field)
+        # Native responses never have a single KeyValue, such as prev_kv.
+        if kind is not MemberKind.OBJECT or field.message_type is not KeyValue.DESCRIPTOR:
+            schema = _flat_response(field.message_type) if kind is MemberKind.OBJECT else None
+            members.append((_printed_name(field).encode(), field.number, kind, schema))
+    return FlatSchema(members)
+
+
+def _kind_of(field: FieldDescriptor) -> MemberKind:
+    """Return the kind of a field. Raises KeyError if the native handler does not support it."""
+    if field.is_repeated:
+        return {KeyValue.DESCRIPTOR: MemberKind.PAIRS}[field.message_type]
+    return FLAT_KINDS[field.type]
 
 
 def without_list(message_class: type[Message], encoded: bytes) -> Any:

@@ -47,6 +47,7 @@ from regatta.tables.engine import (
     ReadSnapshot,
     ReadTxn,
     Replica,
+    RevisionMap,
     SingleWrite,
     TxnBytes,
     delete_answer,
@@ -102,6 +103,8 @@ class KV:
         check_names(request)
         await self._recency.wait_for(request.table, context, linearizable=request.linearizable)
         with self._engine.snapshot() as snapshot:
+            table = readable(snapshot.find(request.table))
+            context.table_read = RevisionMap(table).newest, table.incarnation
             group, scan = self._scan(snapshot, request)
             if scan.step():
                 return self._page(group, scan)
@@ -158,8 +161,7 @@ class KV:
     async def put(self, request: PutRequest, context: Context) -> PutResponse:
         """Store a key and its value."""
         write = self._checked(request)
-        if context.hint and not self._engine.tables.has(request.table):
-            raise InvalidArgument(f"table: a new table's name must be UTF-8: {context.hint}")
+        self._check_new_name(request.table, context)
         group, applied = await self._write(request.table, write, context)
         response = PutResponse(header=self._header(group.id, applied.revision))
         if request.prev_kv:
@@ -249,6 +251,8 @@ class KV:
         request.check()
         if request.reads_only:
             return await self._read_only_txn(request, context)
+        if request.adds_data:
+            self._check_new_name(request.table, context)
         if not response_sizes.accepts_large(context) and self._engine.peers.all_have(ANSWER_BOUNDS):
             request.bound_answer(limits.page_bytes_max)
         try:
@@ -283,6 +287,11 @@ class KV:
     def _is_created_by_put(self, table: bytes, context: Context) -> bool:
         """Return whether a put by the same caller would create the missing table."""
         return not context.hint and self._engine.tables.is_created_by_put(table)
+
+    def _check_new_name(self, table: bytes, context: Context) -> None:
+        """Reject a REST request that would create a table whose name was meant as text."""
+        if context.hint and not self._engine.tables.has(table):
+            raise InvalidArgument(f"table: a new table's name must be UTF-8: {context.hint}")
 
     def _check_writable(self, table: bytes) -> None:
         if table in self._read_only:

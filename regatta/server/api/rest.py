@@ -1,103 +1,72 @@
-"""The REST routes, which convert JSON to and from the messages of the gRPC handlers."""
+"""Dispatches REST requests, and converts JSON to and from the messages of the gRPC handlers."""
 
-import asyncio
-import re
-from collections.abc import AsyncGenerator, Callable, Hashable, Iterable, Iterator, Mapping
-from contextlib import AbstractAsyncContextManager, contextmanager
-from dataclasses import dataclass
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
 from google.protobuf.message import Message
 
 from regatta.base import limits
-from regatta.base.errors import HTTP_STATUS, Code, InvalidArgument, NotFound, as_json
+from regatta.base.errors import HTTP_STATUS, Code, InvalidArgument, NotFound, Unimplemented, as_json
+from regatta.pb.regatta_pb2 import TxnResponse
 from regatta.server.api import event_stream, json_codec
+from regatta.server.api._native_rest import COUNT_NUMBERS, counts_in
 from regatta.server.api.call_context import NOBODY, Context
 from regatta.server.api.json_codec import Form
 from regatta.server.api.memory_budget import MemoryBudget, process_semaphore
-from regatta.server.api.read_freshness import max_age_header, min_revision_header
 from regatta.server.api.responses import explain
+from regatta.server.api.rest_calls import (
+    JSON,
+    Headers,
+    MethodCaller,
+    Reserve,
+    Response,
+    RestRequest,
+    StatusError,
+    reserved,
+)
+from regatta.server.api.rest_keys import KeyRoutes, RevisionOf
+from regatta.server.api.rest_lists import ListRoute
+from regatta.server.api.rest_routes import (
+    DELETE_KEY,
+    GET_KEY,
+    KEY_PATH,
+    KEYS_PATH,
+    LIST,
+    PUT_KEY,
+    RESOURCE,
+    RESOURCE_HEADERS,
+    ROUTES,
+    WATCH,
+    Route,
+    route_name,
+)
+from regatta.server.api.rest_urls import percent_decoded
 from regatta.server.api.service import Method
 from regatta.server.api.timeouts import TimerWheel
 from regatta.server.net.client_identity import Peer
 
-Response = tuple[int, list[tuple[str, str]], bytes]  # status, headers, body
-# The body is a stream of server-sent events.
-EventResponse = tuple[int, list[tuple[str, str]], AsyncGenerator[bytes]]
-# Reserves memory, given the largest size of the response and the size of the request.
-Reserve = Callable[[int, int], AbstractAsyncContextManager[None]]
-
-TIMEOUT = re.compile(r"([0-9]{1,8})([HMSmun])")
-UNIT_S = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
-METADATA_PREFIX = "grpc-metadata-"
-# Headers that are passed on as metadata without METADATA_PREFIX.
-METADATA = ("authorization", min_revision_header, max_age_header, event_stream.last_id_header)
-
-# A response's JSON is longer than the protobuf message, and both are in memory at once.
-json_size_factor = 3
-
-
-def _unchanged(*messages: Any) -> None:
-    """Leave the messages as they are."""
-
-
-def _ask_for_the_count(request: Any) -> None:
-    """Make the response to a single-key delete report whether the key existed."""
-    if not request.range_end:
-        request.count = True
-
-
-def _tell_missing_key(request: Any, response: Any) -> None:
-    """Raise NotFound if a read of one key found nothing."""
-    if not request.range_end and not response.count and not response.kvs:
-        raise NotFound("key not found")
-
-
-def _leave_out_header(request: Any, response: Any) -> None:
-    """Make the response to a reset empty."""
-    response.ClearField("header")
-
-
-@dataclass(frozen=True, slots=True)
-class Route:
-    """The gRPC method behind a path, and how REST adjusts its request and response."""
-
-    grpc_path: str
-    prepare: Callable[[Any], None] = _unchanged  # changes the request
-    complete: Callable[[Any, Any], None] = _unchanged  # changes the response, given the request
-
-
-ROUTES = {
-    "/v1/kv/range": Route("/regatta.v1.KV/Range", complete=_tell_missing_key),
-    "/v1/kv/put": Route("/regatta.v1.KV/Put"),
-    "/v1/kv/touch": Route("/regatta.v1.KV/Touch"),
-    "/v1/kv/increment": Route("/regatta.v1.KV/Increment"),
-    "/v1/kv/deleterange": Route("/regatta.v1.KV/DeleteRange", prepare=_ask_for_the_count),
-    "/v1/tables/create": Route("/regatta.v1.Tables/Create"),
-    "/v1/tables/delete": Route("/regatta.v1.Tables/Delete"),
-    "/v1/tables/list": Route("/regatta.v1.Tables/List"),
-    "/v1/tables/raiserevision": Route("/regatta.v1.Tables/RaiseRevision"),
-    "/v1/maintenance/hash": Route("/regatta.v1.Maintenance/Hash"),
-    "/v1/maintenance/reset": Route("/regatta.v1.Maintenance/Reset", complete=_leave_out_header),
-}
-
-
-WATCH = "/v1/watch"  # responds to GET with server-sent events
-
 
 def no_such_path(paths: Iterable[str]) -> str:
     """Return the error text for an unknown path."""
-    return f"no such path; POST a JSON object to one of {', '.join(paths)}, or GET {WATCH}"
+    return (
+        f"no such path; use {KEY_PATH} for a key, GET {KEYS_PATH} for a list, GET {WATCH}, or "
+        f"POST a JSON object to one of {', '.join(paths)}"
+    )
 
 
 NO_SUCH_PATH = no_such_path(ROUTES)
 USE_POST = "use POST, with a JSON object as the body"
 USE_GET = "use GET, with the fields of the request in the URL"
+USE_PUT = "use GET to read a key, PUT to write it, or DELETE to delete it"
+USE_KEY = f"use GET to list keys, {KEY_PATH} to write one, or /v1/kv/deleterange to delete a range"
+NO_KEY = "key must be set; to list keys, remove the slash after keys"
 
 
 class AlwaysWritable:
-    """The output of an HTTP/1.1 connection, which has one request at a time."""
+    """The output of a caller that takes the whole response."""
 
     writable = True
 
@@ -108,164 +77,149 @@ class AlwaysWritable:
 class Rest:
     """Passes REST requests to the methods of gRPC services."""
 
-    def __init__(self, methods: Mapping[str, Method], wheel: TimerWheel) -> None:
+    def __init__(
+        self,
+        methods: Mapping[str, Method],
+        wheel: TimerWheel,
+        revision_of: RevisionOf = lambda table: (0, b""),
+    ) -> None:
         self._routes = {
             path: (route, methods[route.grpc_path])
             for path, route in ROUTES.items()
             if route.grpc_path in methods  # a service may be disabled
         }
         self._watch = methods.get("/regatta.v1.Watch/Watch")
-        self._wheel = wheel
-        # Requests by path ("other" for unknown paths) and status.
-        paths = [*self._routes, *([WATCH] if self._watch else [])]
-        self.counts: dict[tuple[str, int], int] = {(path, 200): 0 for path in paths}
-        # One large body is converted at a time, since its objects take many times its size.
-        self._large_body = asyncio.Lock()
+        self._caller = MethodCaller(methods, wheel)
+        self._keys, self._lists = KeyRoutes(self._caller, revision_of), ListRoute(self._caller)
+        names = [*self._routes, *([WATCH] if self._watch else [])]
+        names += [GET_KEY, PUT_KEY, DELETE_KEY, LIST]
+        self._counts = {(name, 200): 0 for name in names}
+        # The memory in which native handlers count: that of this process, then of reader processes.
+        self.native_counts = [memoryview(bytearray(8 * COUNT_NUMBERS)).cast("Q")]
         self.response_memory = process_semaphore()  # shared with gRPC calls
+
+    @property
+    def counts(self) -> dict[tuple[str, int], int]:
+        """The responses of all processes, by route ("other" if unknown) and status. Thread-safe."""
+        found = Counter(self._counts.copy())
+        for numbers in self.native_counts:
+            for key, count in counts_in(numbers):
+                found[key] += count
+        return dict(found)
 
     async def handle(
         self,
         method: str,
-        path: str,
+        url: str,
         headers: Mapping[str, str],
         body: bytes,
         *,
         peer: Peer = NOBODY,
         client: Hashable = None,
         reserve: Reserve | None = None,
-    ) -> Response | EventResponse:
+        on_wait: Callable[[], None] = lambda: None,
+    ) -> Response:
         """Return the response to an HTTP request, including error responses.
 
         Requests with the same *client* share its limits; without *client*, the request has its own.
         *reserve* reserves memory on the client's connection; without it, large responses only count
-        towards the process-wide limit.
+        towards the process-wide limit. *on_wait* is called when a long poll begins to wait.
         """
         if reserve is None:
             memory = MemoryBudget(limits.txn_answer_bytes_max, self.response_memory)
             reserve = partial(memory.reserve, output=AlwaysWritable())
-        if path.partition("?")[0] == WATCH and self._watch is not None:
-            response = await self._follow(self._watch, method, path, headers, peer, client)
-        else:
-            response = await self._handle(method, path, headers, body, peer, client, reserve)
-        self.count(path, response[0])
-        return response
-
-    def count(self, path: str, status: int) -> None:
-        """Count the response to a request."""
-        route = path.partition("?")[0]
-        key = (route if (route, 200) in self.counts else "other", status)
-        self.counts[key] = self.counts.get(key, 0) + 1
-
-    async def _handle(
-        self,
-        method: str,
-        path: str,
-        headers: Mapping[str, str],
-        body: bytes,
-        peer: Peer,
-        client: Hashable,
-        reserve: Reserve,
-    ) -> Response:
-        route, _, query = path.partition("?")
-        found = self._routes.get(route)
-        if found is None:
-            return _refusal(method, 404, Code.NOT_FOUND, no_such_path(self._routes))
-        if method != "POST":
-            return _refusal(method, 405, Code.UNIMPLEMENTED, USE_POST, ("Allow", "POST"))
+        path, _, query = url.partition("?")
+        lowered = {name.lower(): value for name, value in headers.items()}
+        request = RestRequest(method, path, query, lowered, body, peer, client, reserve, on_wait)
         try:
-            answer = await self._answer(*found, query, headers, body, peer, client, reserve)
+            response = await self._dispatch(request)
+        except StatusError as error:
+            body = as_json(error.error.code, str(error.error))
+            response = error.status, [JSON, *error.headers], body
         except Exception as error:
-            return self.error(*explain(error, path))
-        return 200, [("Content-Type", "application/json")], answer
+            response = error_response(*explain(error, route_name(method, path)))
+        status, sent, content = response
+        return status, self._finish(method, path, status, sent), content
 
-    def error(self, code: Code, text: str) -> Response:
-        """Return the response for an error."""
-        # RFC 9110, 15.5.2.
-        how_to_ask = [("WWW-Authenticate", "Bearer")] if code is Code.UNAUTHENTICATED else []
-        return _refusal("POST", HTTP_STATUS[code], code, text, *how_to_ask)
+    def refuse(self, method: str, url: str, code: Code, text: str) -> tuple[int, Headers, bytes]:
+        """Return the response to a request that has failed outside of handle()."""
+        status, headers, body = error_response(code, text)
+        return status, self._finish(method, url.partition("?")[0], status, headers), body
 
-    async def _answer(
-        self,
-        route: Route,
-        method: Method,
-        query: str,
-        headers: Mapping[str, str],
-        body: bytes,
-        peer: Peer,
-        client: Hashable,
-        reserve: Reserve,
-    ) -> bytes:
-        context, timeout_s = _context(method, headers, peer, client)
-        form = form_of(query)
-        async with self._wheel.limit(timeout_s, context.expired):
-            request, context.hint = await self._decoded(method, body, reserve)
-            if query:
-                json_codec.check_query(request, query)
-            route.prepare(request)
-            reserved_bytes = json_size_factor * method.policy.answer_bytes_max(request)
-            if reserved_bytes == 0 and len(body) > limits.slice_bytes_max:
-                reserved_bytes = len(body)  # the request stays in memory during the call
-            if reserved_bytes == 0:
-                return await self._call(route, method, form, request, context)
-            async with reserve(reserved_bytes, len(body)):
-                return await self._call(route, method, form, request, context)
+    def _finish(self, method: str, path: str, status: int, headers: Headers) -> Headers:
+        """Count a response, and return its headers with those of its route."""
+        name = route_name(method, path)
+        key = (name if (name, 200) in self._counts else "other", status)
+        self._counts[key] = self._counts.get(key, 0) + 1
+        return [*headers, *(RESOURCE_HEADERS if RESOURCE.fullmatch(path) else ())]
 
-    async def _follow(
-        self,
-        watch: Method,
-        method: str,
-        path: str,
-        headers: Mapping[str, str],
-        peer: Peer,
-        client: Hashable,
-    ) -> Response | EventResponse:
-        """Return the events of a watch, once it has begun."""
-        if method != "GET":
-            return _refusal(method, 405, Code.UNIMPLEMENTED, USE_GET, ("Allow", "GET"))
-        query = path.partition("?")[2]
-        try:
-            context, timeout_s = _context(watch, headers, peer, client)
-            async with self._wheel.limit(timeout_s, context.expired):
-                event_id = context.metadata(event_stream.last_id_header)
-                request, context.hint = event_stream.read_request(query, event_id)
+    async def _dispatch(self, request: RestRequest) -> Response:
+        if request.path in self._routes:
+            check_method(request, USE_POST, "POST")
+            return 200, [JSON], await self._post(request, *self._routes[request.path])
+        if request.path == WATCH and self._watch is not None:
+            check_method(request, USE_GET, "GET")
+            return await self._follow(request, self._watch)
+        resource = RESOURCE.fullmatch(request.path)
+        if resource is None:
+            raise NotFound(no_such_path(self._routes))
+        table = percent_decoded(resource["table"], "table")
+        if resource["key"] is None:
+            check_method(request, USE_KEY, "GET", "HEAD")
+            return await self._lists.get(request, table)
+        check_method(request, USE_PUT, "GET", "HEAD", "PUT", "DELETE")
+        if not resource["key"]:
+            raise InvalidArgument(NO_KEY)
+        handler = {"PUT": self._keys.put, "DELETE": self._keys.delete}.get(request.method)
+        key = percent_decoded(resource["key"], "key")
+        return await (handler or self._keys.get)(request, table, key)
+
+    async def _post(self, request: RestRequest, route: Route, method: Method) -> bytes:
+        """Call a method with the JSON in the body, and return its response as JSON."""
+        size = len(request.body)
+        is_long = size > limits.json_on_loop_bytes_max
+        async with self._caller.timed(method, request) as context:
+            decode = partial(_decoded, route, method, request)
+            if is_long:
+                async with request.reserve(size, size):
+                    message, context.hint = await self._caller.convert(decode, is_large=True)
+            else:
+                message, context.hint = decode()
+            async with reserved(method, message, request):
                 with _explaining(context):
-                    responses = watch.handler(request, context)
-                    first = await anext(responses)
-        except Exception as error:
-            return self.error(*explain(error, path))
-        events = event_stream.events(responses, first, form_of(query))
+                    response = await method.handler(message, context)
+                size = len(response) if isinstance(response, bytes) else response.ByteSize()
+                # Each operation of a transaction takes time, however short its response is.
+                has_many = is_long and method.response_class is TxnResponse
+                return await self._caller.convert(
+                    partial(_encoded, route, method, form_of(request.query), message, response),
+                    is_large=size > limits.slice_bytes_max or has_many,
+                )
+
+    async def _follow(self, request: RestRequest, watch: Method) -> Response:
+        """Return the events of a watch, once it has begun."""
+        async with self._caller.timed(watch, request) as context:
+            event_id = context.metadata(event_stream.last_id_header)
+            message, context.hint = event_stream.read_request(request.query, event_id)
+            with _explaining(context):
+                responses = watch.handler(message, context)
+                first = await anext(responses)
+        events = event_stream.events(responses, first, form_of(request.query))
         return 200, event_stream.HEADERS, events
 
-    async def _call(
-        self, route: Route, method: Method, form: Form, request: Any, context: Context
-    ) -> bytes:
-        with _explaining(context):
-            response = await method.handler(request, context)
-        size = len(response) if isinstance(response, bytes) else response.ByteSize()
-        if size <= limits.slice_bytes_max:
-            return _encoded(route, method, form, request, response)
-        async with self._large_body:
-            return await asyncio.to_thread(_encoded, route, method, form, request, response)
 
-    async def _decoded(self, method: Method, body: bytes, reserve: Reserve) -> tuple[Message, str]:
-        """Return the request, and the hint from json_codec.decode."""
-        request = method.request_class()
-        if len(body) <= limits.json_on_loop_bytes_max:
-            return request, json_codec.decode(request, body)
-        async with reserve(len(body), len(body)), self._large_body:
-            return request, await asyncio.to_thread(json_codec.decode, request, body)
+def check_method(request: RestRequest, advice: str, *allowed: str) -> None:
+    """Raise an error with the status 405 unless the request has one of the *allowed* methods."""
+    if request.method not in allowed:
+        raise StatusError(405, Unimplemented(advice), ("Allow", ", ".join(allowed)))
 
 
-def _context(
-    method: Method, headers: Mapping[str, str], peer: Peer, client: Hashable
-) -> tuple[Context, float | None]:
-    """Return the context of a request, and its timeout."""
-    lowered = {name.lower(): value for name, value in headers.items()}
-    timeout_s = _timeout_s(lowered.get("grpc-timeout"))
-    if timeout_s is None:
-        timeout_s = method.policy.timeout_s
-    deadline_s = None if timeout_s is None else asyncio.get_running_loop().time() + timeout_s
-    return Context(_metadata(lowered), peer, deadline_s, client), timeout_s
+def error_response(code: Code, text: str) -> tuple[int, Headers, bytes]:
+    """Return the response for an error."""
+    headers: Headers = [JSON]
+    if code is Code.UNAUTHENTICATED:
+        headers.append(("WWW-Authenticate", "Bearer"))  # RFC 9110, 15.5.2
+    return HTTP_STATUS[code], headers, as_json(code, text)
 
 
 @contextmanager
@@ -285,38 +239,27 @@ def form_of(query: str) -> Form:
     return Form(as_text="text=1" in options, defaults="defaults=1" in options)
 
 
+def _decoded(route: Route, method: Method, request: RestRequest) -> tuple[Any, str]:
+    """Return the request for the handler, and the hint from json_codec.decode."""
+    message = method.request_class()
+    hint = json_codec.decode(message, request.body)
+    if request.query:
+        json_codec.check_query(message, request.query)
+    route.prepare(message)
+    if method.policy.decode is None:
+        return message, hint
+    return method.decode(message.SerializeToString()), hint
+
+
 def _encoded(
     route: Route, method: Method, form: Form, request: Any, response: Message | bytes
 ) -> bytes:
     """Return the JSON of a response; encoded key-value pairs are converted without decoding."""
-    if isinstance(response, bytes):
-        shell, encoded = json_codec.without_list(method.response_class, response), response
-    else:
+    if not isinstance(response, bytes):
         shell, encoded = response, b""
+    elif method.response_class is TxnResponse:
+        return json_codec.encode_txn(response, form)
+    else:
+        shell, encoded = json_codec.without_list(method.response_class, response), response
     route.complete(request, shell)
     return json_codec.encode(shell, encoded, form)
-
-
-def _timeout_s(text: str | None) -> float | None:
-    if text is None:
-        return None
-    match = TIMEOUT.fullmatch(text)
-    if match is None:
-        raise InvalidArgument(f"invalid grpc-timeout: {text}")
-    return min(int(match[1]) * UNIT_S[match[2]], limits.call_s_max)
-
-
-def _metadata(headers: Mapping[str, str]) -> list[tuple[bytes, bytes]]:
-    """Return the headers that correspond to gRPC metadata."""
-    return [
-        (name.removeprefix(METADATA_PREFIX).encode(), value.encode(errors="surrogateescape"))
-        for name, value in headers.items()
-        if name.startswith(METADATA_PREFIX) or name in METADATA
-    ]
-
-
-def _refusal(
-    method: str, status: int, code: Code, text: str, *headers: tuple[str, str]
-) -> Response:
-    body = b"" if method == "HEAD" else as_json(code, text)
-    return status, [("Content-Type", "application/json"), *headers], body

@@ -14,12 +14,15 @@ from regatta.base.errors import (
     RegattaError,
     ResourceExhausted,
     Unimplemented,
+    as_json,
 )
 from regatta.base.http2 import decompress
+from regatta.server.api import event_stream
 from regatta.server.api.call_context import NOBODY, Context
 from regatta.server.api.fair_queue import FairQueue
 from regatta.server.api.memory_budget import MemoryBudget
 from regatta.server.api.responses import explain, send, stopping, text_of, why_unknown
+from regatta.server.api.rest_routes import route_name
 from regatta.server.api.service import Method
 from regatta.server.api.timeouts import TimerWheel
 from regatta.server.net.client_identity import Peer
@@ -28,6 +31,8 @@ from regatta.server.net.events import last_event
 if TYPE_CHECKING:
     from regatta.base.http2 import Call
     from regatta.server.api.rest import Rest
+
+LIST_HEADERS = ("accept", "content-encoding", "if-match", "if-none-match")
 
 
 class Router:
@@ -44,7 +49,7 @@ class Router:
         self.decompressing = asyncio.Lock()
 
     def connection(self, peer: Peer = NOBODY) -> "CallDispatcher":
-        """Return the handler for the calls of a new HTTP/2 connection of *peer*."""
+        """Return the handler for the calls of a new connection of *peer*."""
         return CallDispatcher(self, peer)
 
     def end_endless_calls(self) -> None:
@@ -63,7 +68,7 @@ class Router:
 
 
 class CallDispatcher:
-    """Starts an Exchange for each call on one HTTP/2 connection. Invoked by the session."""
+    """Starts an Exchange for each call on one connection. Invoked by the session."""
 
     def __init__(self, router: Router, peer: Peer) -> None:
         self.router = router
@@ -115,6 +120,11 @@ class Exchange:
         """End the call with an error."""
         raise NotImplementedError
 
+    @property
+    def name(self) -> str:
+        """The method or route, for the log."""
+        return text_of(self.call.path)
+
     def reserve(
         self, answer_bytes_max: int, request_bytes: int
     ) -> AbstractAsyncContextManager[None]:
@@ -158,7 +168,7 @@ class Exchange:
         try:
             await self.answer()
         except Exception as error:
-            self.refuse(*explain(error, text_of(self.call.path)))
+            self.refuse(*explain(error, self.name))
 
     def _done(self, task: "asyncio.Task[None]") -> None:
         self.connection.router.exchanges.discard(self)
@@ -300,50 +310,62 @@ class GrpcExchange(Exchange):
 
 
 class RestExchange(Exchange):
-    """A REST request over HTTP/2."""
+    """A REST request, over HTTP/2 or HTTP/1.1."""
 
     has_begun = False  # a part of the response was sent
+    sends_lines = False  # the response is a stream of JSON Lines
+
+    @property
+    def name(self) -> str:
+        """The route, without the key that the path may contain."""
+        return route_name(text_of(self.call.method), text_of(self.call.path).partition("?")[0])
 
     async def answer(self) -> None:
         """Read the body, pass the request to Rest, and send the response."""
         router = self.connection.router
-        async with router.wheel.limit(limits.write_timeout_s, _too_slow):
-            await self.until_complete()
-        rest = router.rest
-        status, headers, body = await rest.handle(
+        if not self.call.ended:
+            async with router.wheel.limit(limits.write_timeout_s, _too_slow):
+                await self.until_complete()
+        status, headers, body = await router.rest.handle(
             text_of(self.call.method),
-            text_of(self.call.path),
-            {text_of(name): text_of(value) for name, value in self.call.headers},
+            self.call.path.decode(errors="surrogateescape"),
+            decoded(self.call.headers),
             self.call.take_body(),
             peer=self.connection.peer,
             client=self.connection,
             reserve=self.reserve,
+            on_wait=self._set_endless,
         )
         if not isinstance(body, bytes):
-            await self._respond_with_events(status, headers, body)
+            await self._respond_with_stream(status, headers, body)
         elif len(body) <= limits.answer_piece_bytes:
             self._respond(status, headers, body)
         else:
-            await self._respond_in_pieces(status, headers, body)
+            await self._respond_in_pieces(status, with_length(status, headers, body), body)
 
-    async def _respond_with_events(
-        self, status: int, headers: Iterable[tuple[str, str]], events: AsyncGenerator[bytes]
-    ) -> None:
-        """Send each event once the client has read the previous ones."""
-        self.has_begun = self.endless = True
+    def _set_endless(self) -> None:
+        self.endless = True
         self.call.set_endless()
+
+    async def _respond_with_stream(
+        self, status: int, headers: list[tuple[str, str]], parts: AsyncGenerator[bytes]
+    ) -> None:
+        """Send events or lines, each part once the client has read the previous ones."""
+        self.has_begun, self.sends_lines = True, headers != event_stream.HEADERS
+        if not self.sends_lines:
+            self._set_endless()
         self.call.send_head(status, encoded(headers))
-        async with aclosing(events):
-            async for event in events:
-                self.call.send_data(event, encoded=False)
+        async with aclosing(parts):
+            async for part in parts:
+                self.call.send_data(part, encoded=False)
                 await self.until_writable()
         self.call.end_response()
 
     async def _respond_in_pieces(
-        self, status: int, headers: Iterable[tuple[str, str]], body: bytes
+        self, status: int, headers: list[tuple[str, str]], body: bytes
     ) -> None:
         """Send a large body in chunks, one per event loop iteration."""
-        self.has_begun, is_complete = True, False
+        self.has_begun, self.endless, is_complete = True, False, False
         self.call.send_head(status, encoded(headers))
         try:
             for start in range(0, len(body), limits.answer_piece_bytes):
@@ -354,23 +376,44 @@ class RestExchange(Exchange):
             self.call.end_response(complete=is_complete)
 
     def refuse(self, code: Code, text: str) -> None:
-        """Respond with an error. Once a response has begun, only an event stream can report it."""
-        if self.endless:
-            self.call.send_data(last_event(code, text), encoded=False)
-            self.call.end_response()
-        if self.has_begun:
-            return
-        rest = self.connection.router.rest
-        response = rest.error(code, text)
-        rest.count(text_of(self.call.path), response[0])
-        self._respond(*response)
+        """Respond with an error. Once a response has begun, only a stream can report it."""
+        call = self.call
+        if not self.has_begun:
+            rest = self.connection.router.rest
+            status, headers, body = rest.refuse(
+                text_of(call.method), text_of(call.path), code, text
+            )
+            self._respond(status, headers, body)
+        elif self.sends_lines:
+            call.send_data(as_json(code, text) + b"\n", encoded=False)
+            call.end_response(complete=False)
+        elif self.endless:
+            call.send_data(last_event(code, text), encoded=False)
+            call.end_response()
 
-    def _respond(self, status: int, headers: Iterable[tuple[str, str]], body: bytes) -> None:
-        self.call.respond(status, encoded(headers), body)
+    def _respond(self, status: int, headers: list[tuple[str, str]], body: bytes) -> None:
+        self.call.respond(status, encoded(with_length(status, headers, body)), body)
+
+
+def with_length(status: int, headers: list[tuple[str, str]], body: bytes) -> list[tuple[str, str]]:
+    """Add Content-Length, which a response to HEAD has, too."""
+    return headers if status == 304 else [*headers, ("Content-Length", str(len(body)))]
+
+
+def decoded(headers: Iterable[tuple[bytes, bytes]]) -> dict[str, str]:
+    """Return a request's headers by name. Lists are joined; otherwise the first value counts."""
+    found: dict[str, str] = {}
+    for name, value in headers:
+        key, text = text_of(name), value.decode(errors="surrogateescape")
+        if key not in found:
+            found[key] = text
+        elif key in LIST_HEADERS:
+            found[key] += f", {text}"
+    return found
 
 
 def encoded(headers: Iterable[tuple[str, str]]) -> list[tuple[bytes, bytes]]:
-    """Encode headers for HTTP/2, with names in lower case."""
+    """Encode the headers of a response, with names in lower case."""
     return [(name.lower().encode(), value.encode()) for name, value in headers]
 
 

@@ -5,9 +5,9 @@ from pathlib import Path
 from aiohttp import web
 
 from regatta.config import Settings
+from regatta.server.admin.http1 import protocol_of
 from regatta.server.net import RequiredNames
 from regatta.server.net.client_identity import Peer
-from regatta.server.net.http1 import protocol_of
 
 NEEDS_CERTIFICATE = (
     "the console is disabled: the API port requires client certificates, but the admin port does "

@@ -15,6 +15,7 @@ from regatta.base.errors import (
 )
 from regatta.config import Settings
 from regatta.server.admin import NodeStatus
+from regatta.server.admin.http1 import protocol_of, send_events
 from regatta.server.admin.port import wants_gzip
 from regatta.server.api import event_stream
 from regatta.server.api.call_context import Context
@@ -22,7 +23,6 @@ from regatta.server.api.responses import explain
 from regatta.server.console import assets
 from regatta.server.console.authorization import ConsoleAuthorizer
 from regatta.server.console.endpoints import Endpoints, Events, Json, value_bytes_max
-from regatta.server.net.http1 import protocol_of, send_events
 
 ROOT = "/console"
 API = f"{ROOT}/api/"

@@ -10,7 +10,6 @@ from regatta.server.net.client_certificates import RequiredNames
 from regatta.server.net.listener import Bounds, Listener, bind_shares, listen, serve_sockets
 from regatta.server.net.loop import Loop
 from regatta.server.net.origin import Hosts
-from regatta.server.net.rest_handler import RestHandler
 from regatta.server.net.served_certificate import Validity, validity
 from regatta.server.net.tls import tls_context
 from regatta.server.net.unix_socket import SocketFile
@@ -22,7 +21,6 @@ __all__ = [
     "Listener",
     "Loop",
     "RequiredNames",
-    "RestHandler",
     "SocketFile",
     "Validity",
     "bind_shares",

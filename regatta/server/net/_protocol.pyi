@@ -6,7 +6,6 @@ from regatta.base.http2 import Call, NativeHandler
 from regatta.server.net._sweep import Swept
 from regatta.server.net.client_identity import Peer
 from regatta.server.net.connection_limit import Slot
-from regatta.server.net.http1 import Http1Protocol
 from regatta.server.net.listener import Listener
 
 @final
@@ -19,7 +18,6 @@ class Connection(Swept, asyncio.BufferedProtocol):
         listener: Listener,
         handler: NativeHandler | None,
         connect: Callable[[Peer], Callable[[Call], None]],
-        make_http1: Callable[[], Http1Protocol],
         slot: Slot,
     ) -> Self: ...
     @property
@@ -40,8 +38,10 @@ class Connection(Swept, asyncio.BufferedProtocol):
         """Close it in favour of another connection, over HTTP/2 with a GOAWAY."""
     def start_drain(self) -> None:
         """Ask the peer to use another connection, and close this one after the last response."""
-    def report_drained(self, task: object = None) -> None:
-        """Report to the listener that all responses have been sent."""
+    def drain_http1(self) -> None:
+        """Close an HTTP/1.1 connection unless a request is in progress; then try again later."""
+    def close_if_idle(self) -> None:
+        """Close an HTTP/1.1 connection that has had no request for too long."""
     def abort(self) -> None:
         """Close at once, and discard unsent data."""
     def close_if_silent(self) -> None:

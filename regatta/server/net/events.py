@@ -2,6 +2,8 @@
 
 from regatta.base.errors import Code, as_json
 
+connection_ends = "the node is closing this connection: reconnect"
+
 
 def last_event(code: Code, text: str) -> bytes:
     """Return the event for an error that ends a stream: `reconnect` if a retry can succeed."""

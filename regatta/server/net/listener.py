@@ -2,14 +2,13 @@
 
 import asyncio
 import errno
-import functools
 import logging
 import os
 import socket
 import ssl
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import StartError
@@ -21,12 +20,8 @@ from regatta.server.net.client_certificates import ANY, RequiredNames
 from regatta.server.net.client_identity import Peer
 from regatta.server.net.connection_limit import Slot, Slots
 from regatta.server.net.origin import Guard, Hosts
-from regatta.server.net.rest_handler import RestHandler
 from regatta.server.net.unix_socket import SocketFile, bind_unix
 from regatta.server.net.wrong_protocol import WrongProtocol
-
-if TYPE_CHECKING:
-    from regatta.server.net.http1 import Http1
 
 first_bytes_timeout_s = 10.0  # for a peer to send its first bytes
 close_notify_s = 0.5  # for a peer to answer a TLS close_notify when the node stops
@@ -61,7 +56,6 @@ class Listener:
         self._age_s = age_s
         self.sweeper = Sweeper(loop)  # for the connections
         self.first_bytes_timeout_s = first_bytes_timeout_s
-        self.headers_s_max = limits.headers_s_max  # over HTTP/1.1
         self.answer_idle_s_max = limits.answer_idle_s_max  # for a peer to read part of a response
         self.guard: Guard | None = None  # checks the requests of its connections
         # True if the peers are reader processes, which send the identity of their clients.
@@ -180,7 +174,6 @@ async def listen(
     tls: ssl.SSLContext | None,
     handler: NativeHandler | None,
     connect: Callable[[Peer], Callable[[Call], None]],
-    rest: RestHandler,
     age_s: Callable[[], float] | None = None,
     hosts: Hosts | None = None,
     bounds: Bounds = DEFAULT_BOUNDS,
@@ -188,10 +181,10 @@ async def listen(
 ) -> Listener:
     """Open *port* on every address of *host*; 0 picks a free port, the same for all addresses.
 
-    If *host* is a path, open a Unix socket there. The native *handler* gets HTTP/2 calls first.
+    If *host* is a path, open a Unix socket there. The native *handler* gets calls first.
     Calls that it does not take go to the function that *connect* returns for the connection's peer,
-    whose address is "" on a Unix socket. *rest* gets requests over HTTP/1.1. *age_s* is called for
-    each connection, and returns after how many seconds it is drained.
+    whose address is "" on a Unix socket. *age_s* is called for each connection, and returns after
+    how many seconds it is drained.
 
     With *hosts*, cross-site requests from browsers are rejected, and on loopback addresses also
     requests for an unknown host name. *bounds* limits the connections; class Slots chooses which
@@ -200,7 +193,7 @@ async def listen(
     """
     sockets = [bind_unix(host)] if isinstance(host, Path) else await bind(host, port)
     listener = await serve_sockets(
-        sockets, tls, handler, connect, rest, age_s, hosts, bounds, required_names
+        sockets, tls, handler, connect, age_s, hosts, bounds, required_names
     )
     if isinstance(host, Path):
         listener.remove_at_end(SocketFile(host))
@@ -212,7 +205,6 @@ async def serve_sockets(
     tls: ssl.SSLContext | None,
     handler: NativeHandler | None,
     connect: Callable[[Peer], Callable[[Call], None]],
-    rest: RestHandler,
     age_s: Callable[[], float] | None = None,
     hosts: Hosts | None = None,
     bounds: Bounds = DEFAULT_BOUNDS,
@@ -224,15 +216,8 @@ async def serve_sockets(
     if hosts is not None or any(required_names):
         listener.guard = Guard.of(sockets, hosts, required_names)
 
-    @functools.cache
-    def http1() -> "Http1":
-        # Imported here: aiohttp doubles the import time, and many nodes only serve gRPC.
-        from regatta.server.net.http1 import Http1
-
-        return Http1(rest, listener.guard)
-
     def make_connection(slot: Slot) -> Connection:
-        return Connection(loop, listener, handler, connect, lambda: http1().make_protocol(), slot)
+        return Connection(loop, listener, handler, connect, slot)
 
     def accept(listening: socket.socket) -> Acceptor:
         return Acceptor(listening, tls, listener.slots, listener.wrong_protocol, make_connection)

@@ -7,6 +7,8 @@ them without a preflight request. Browsers name the site of the page in `Origin`
 With DNS rebinding, a site points its own name at a loopback address after its page was loaded, so
 that its requests appear to be same-origin. So a node on a loopback address also checks the host
 name of requests.
+
+Pages of the origins in --api.allowed-origins are exempt from the first check.
 """
 
 import os
@@ -23,6 +25,7 @@ from regatta.base.errors import HTTP_STATUS, Code, as_json
 from regatta.base.http2 import Call
 from regatta.base.pem import PemFile
 from regatta.base.printable import printable
+from regatta.server.net import cors
 from regatta.server.net.client_certificates import ANY, RequiredNames
 
 shown_chars_max = 100  # of a header, in an error text
@@ -32,10 +35,16 @@ standard_ports = {"http": ":80", "https": ":443"}
 
 
 class Hosts:
-    """The host names that a node on a loopback address accepts in requests."""
+    """The host names that a node on a loopback address accepts, and the origins that it allows."""
 
-    def __init__(self, allowed: Sequence[str], cert_file: Path | None) -> None:
-        """Accept addresses, `localhost`, the names in *allowed*, and those in the certificate."""
+    def __init__(
+        self, allowed: Sequence[str], cert_file: Path | None, origins: Sequence[str] = ()
+    ) -> None:
+        """Accept addresses, `localhost`, the names in *allowed*, and those in the certificate.
+
+        *origins* are written as browsers send them.
+        """
+        self.origins = frozenset(origins)
         self._allowed = frozenset(name.lower().rstrip(".") for name in allowed)
         self._cert_file = cert_file
 
@@ -61,8 +70,14 @@ class Hosts:
 class Guard:
     """Checks the requests of one port."""
 
-    def __init__(self, hosts: Hosts | None = None, required_names: RequiredNames = ANY) -> None:
-        """Without *hosts*, requests may have any host name."""
+    def __init__(
+        self,
+        hosts: Hosts | None = None,
+        required_names: RequiredNames = ANY,
+        origins: frozenset[str] = frozenset(),
+    ) -> None:
+        """Without *hosts*, requests may have any host name. *origins* may send requests."""
+        self._origins = origins
         self._hosts = hosts
         self._required_names = required_names
 
@@ -74,7 +89,8 @@ class Guard:
         required_names: RequiredNames = ANY,
     ) -> Self:
         """Return the guard for a port; it checks host names if all *sockets* are on loopback."""
-        return cls(hosts if all(map(is_loopback, sockets)) else None, required_names)
+        origins = frozenset[str]() if hosts is None else hosts.origins
+        return cls(hosts if all(map(is_loopback, sockets)) else None, required_names, origins)
 
     def certificate_problem(self, certificate: Mapping[str, Any] | None) -> str:
         """Return why all requests of a client with this certificate are rejected, or ""."""
@@ -85,16 +101,23 @@ class Guard:
         """Whether the host names of requests are checked."""
         return self._hosts is not None
 
+    def accepts_host(self, host: bytes) -> bool:
+        """Return whether the host name of a request is accepted."""
+        return not self.problem([host.decode("latin-1")], (), ())
+
     def problem(
         self, hosts: Iterable[str], origins: Iterable[str], fetch_sites: Iterable[str]
     ) -> str:
-        """Return why a request with these headers is rejected, or ""."""
+        """Return why a request with these headers is rejected, or "".
+
+        An allowed origin counts as the node's own, as it does behind a proxy that changes `Host`.
+        """
         hosts = list(hosts)
         for site in fetch_sites:
             if site.strip().lower() not in own_sites:
                 return refusal("Sec-Fetch-Site", site)
         for origin in origins:
-            if not any(is_same_host(origin, host) for host in hosts):
+            if origin not in self._origins and not any(is_same_host(origin, one) for one in hosts):
                 return refusal("Origin", origin)
         for host in hosts:
             if self._hosts is not None and host and host not in self._hosts:
@@ -105,19 +128,21 @@ class Guard:
         return ""
 
     def checked_calls(self, on_call: Callable[[Call], None]) -> Callable[[Call], None]:
-        """Return a handler for HTTP/2 calls that rejects them or passes them to *on_call*."""
+        """Return a handler for calls that rejects them or passes them to *on_call*."""
 
         def check(call: Call) -> None:
             if call.needs_check:
-                problem = self.problem(
-                    [call.authority.decode("latin-1")],
-                    values(call, b"origin"),
-                    values(call, b"sec-fetch-site"),
-                )
-                if problem:
+                origins = values(call, b"origin")
+                is_allowed = len(origins) == 1 and origins[0] in self._origins
+                if is_allowed:
+                    call.added_headers = cors.response_headers(origins[0].encode())
+                sites = [] if is_allowed else values(call, b"sec-fetch-site")
+                if problem := self.problem([call.authority.decode("latin-1")], origins, sites):
                     refuse(call, problem)
                     return
                 call.trust_authority()
+                if is_allowed and cors.answer_preflight(call):
+                    return
             on_call(call)
 
         check.scheduler = getattr(on_call, "scheduler", None)  # type: ignore[attr-defined]
@@ -133,7 +158,8 @@ def refusal(header: str, value: str) -> str:
     """Return the error message for a cross-site request."""
     return (
         f"{header}: {shown(value)} indicates a cross-site request: browsers may only send requests "
-        "from this host's own pages. If you followed a link, paste its address instead; "
+        "from this host's own pages. To allow a page of another origin, or behind a proxy, add its "
+        "origin to --api.allowed-origins. If you followed a link, paste its address instead; "
         "other clients should omit this header"
     )
 

@@ -53,6 +53,10 @@ class WrongProtocol:
         """Log a peer that attempts TLS on a plaintext port."""
         self._log.debug("%s attempted TLS on a plain HTTP port", client_name(peer))
 
+    def log_malformed(self, peer: str, fault: str) -> None:
+        """Log a peer whose HTTP/1.1 request was rejected."""
+        self._log.debug("malformed request from %s: %s", client_name(peer), fault)
+
     def log_failure(self, error: OSError, peer: str) -> None:
         """Log a failed handshake, unless the peer simply disconnected."""
         if isinstance(error, ssl.SSLError):

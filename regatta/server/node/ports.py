@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import StartError
-from regatta.base.http2 import Call, memory_state
+from regatta.base.http2 import Call, NativeHandler, memory_state
 from regatta.config import ApiSettings, Settings
 from regatta.config.endpoint import Endpoint
 from regatta.config.flags import Address
@@ -21,7 +21,6 @@ from regatta.server.net import (
     Hosts,
     Listener,
     RequiredNames,
-    RestHandler as RestFunction,
     SocketFile,
     bind_shares,
     listen,
@@ -30,7 +29,7 @@ from regatta.server.net import (
 )
 from regatta.server.net.client_identity import Peer
 from regatta.server.node.memory_limit import memory_bytes
-from regatta.tables.engine import Engine, NodeHandler
+from regatta.tables.engine import Engine
 
 if TYPE_CHECKING:
     from regatta.server.workers.supervisor import WorkerSupervisor
@@ -52,9 +51,8 @@ def suggesting_address(example: str) -> Iterator[None]:
 class PortHandlers(NamedTuple):
     """The handlers of the calls on a port; see listen()."""
 
-    handler: NodeHandler
+    handler: NativeHandler
     connect: Callable[[Peer], Callable[[Call], None]]
-    rest: RestFunction
     methods: tuple[str, ...]  # gRPC paths that are served
     token: str  # authenticates reader processes if there is an ACL file
 
@@ -69,15 +67,15 @@ async def open_ports(
     """Open the API port, for the node and its reader processes, if it has any."""
     age_s = connection_age(settings.api.max_connection_age_s, random.Random())
     where, hosts = bind_address(settings.api.address), own_hosts(settings.api)
-    handler, connect, rest, *_ = handlers
+    handler, connect, *_ = handlers
     required_names = required_names_of(settings.api)
     if not settings.api.workers:
         return await listen(
-            *where, tls, handler, connect, rest, age_s, hosts, bounds, required_names
+            *where, tls, handler, connect, age_s, hosts, bounds, required_names
         ), None
     shares = await bind_shares(*where, 1 + settings.api.workers)
     listener = await serve_sockets(
-        shares[0], tls, handler, connect, rest, age_s, hosts, bounds, required_names
+        shares[0], tls, handler, connect, age_s, hosts, bounds, required_names
     )
     if isinstance(where[0], Path):
         listener.remove_at_end(SocketFile(where[0]))
@@ -119,6 +117,7 @@ async def start_workers(
         max_read_age_s=api.max_read_age_s,
         txn_operations_max=engine.txn_operations_max,
         allowed_hosts=api.allowed_hosts,
+        allowed_origins=api.allowed_origins,
         access_filename=str(api.access_filename or ""),
         token=handlers.token,
         connections_max=bounds.connections,
@@ -130,7 +129,7 @@ async def start_workers(
     # Each client of a reader process has its own connection to the node.
     relayed = Bounds(bounds.connections * len(sockets), bounds.streams)
     node_port = await listen(
-        node_socket, 0, None, handlers.handler, handlers.connect, handlers.rest, bounds=relayed
+        node_socket, 0, None, handlers.handler, handlers.connect, bounds=relayed
     )
     node_port.is_relayed = True
     ports = (listener, node_port)
@@ -140,8 +139,9 @@ async def start_workers(
 
 
 def own_hosts(api: ApiSettings) -> Hosts:
-    """Return the host names that the node accepts."""
-    return Hosts(api.allowed_hosts, api.cert_filename if api.address.encrypted else None)
+    """Return the host names and origins that the node accepts."""
+    cert_file = api.cert_filename if api.address.encrypted else None
+    return Hosts(api.allowed_hosts, cert_file, api.allowed_origins)
 
 
 def api_tls(api: ApiSettings) -> ssl.SSLContext | None:

@@ -23,6 +23,7 @@ from regatta.config import KafkaSettings, RaftSettings, Settings
 from regatta.config.settings import ReplicationSettings
 from regatta.pb.members_pb2 import Member
 from regatta.server.admin import NodeParts, NodeStatus
+from regatta.server.api._native_rest import NativeRest
 from regatta.server.api.backups import Backups
 from regatta.server.api.cluster import ClusterService
 from regatta.server.api.follower_kv import FollowerKV
@@ -178,11 +179,14 @@ class Node:
         )
         handler = engine.handler(read_only_tables(settings.kafka), access)
         methods = tuple(path.decode() for path in router.methods)
-        handlers = PortHandlers(handler, router.connection, router.rest.handle, methods, token)
+        native = NativeRest(handler, router.rest.native_counts[0])
+        handlers = PortHandlers(native, router.connection, methods, token)
         with suggesting_address("--api.address=localhost:9443"):
             listener, workers = await open_ports(
                 settings, self._clients_tls, self._bounds, handlers, engine
             )
+        if workers is not None:
+            router.rest.native_counts += workers.rest_counts
         # All objects that exist now are long-lived: the garbage collector need not scan them.
         gc.freeze()
         health.set_serving(True)
@@ -393,7 +397,7 @@ def build_router(
     methods = authorizer.guarded(methods_of(services))
     engine.watches.continuer = WatchContinuer(methods["/regatta.v1.Watch/Watch"])
     wheel = TimerWheel()
-    return Router(methods, wheel, Rest(methods, wheel)), health
+    return Router(methods, wheel, Rest(methods, wheel, engine.revision_of)), health
 
 
 def read_only_tables(kafka: KafkaSettings) -> frozenset[bytes]:

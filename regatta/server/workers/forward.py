@@ -1,15 +1,13 @@
 """Forwards the calls that a reader process cannot serve to the node, over a Unix socket.
 
-gRPC calls, and REST over HTTP/2, use one connection to the node for each client connection, and are
-forwarded in chunks as they arrive. The node validates them, enforces deadlines and chooses the
+Calls use one HTTP/2 connection to the node for each client connection, whatever its protocol, and
+are forwarded in chunks as they arrive. The node validates them, enforces deadlines and chooses the
 compression of responses.
 """
 
-import asyncio
 import logging
 from collections import deque
-from collections.abc import AsyncGenerator, Collection, Mapping
-from contextlib import ExitStack
+from collections.abc import Collection
 from pathlib import Path
 from typing import Protocol
 from urllib.parse import unquote
@@ -21,15 +19,13 @@ from regatta.base.http2._client import ClientRequest
 from regatta.server.api.fair_queue import FairQueue
 from regatta.server.api.responses import stopping, text_of, why_unknown
 from regatta.server.net.client_identity import Peer
-from regatta.server.net.rest_handler import RestAnswer
 from regatta.server.workers.relay import Relay
 
-Refusal = tuple[int, list[tuple[str, str]], bytes]
 Pairs = list[tuple[bytes, bytes]]
 
 log = logging.getLogger("server.worker")
 
-# Hop-by-hop headers, which are not forwarded.
+# Hop-by-hop headers of requests, which are not forwarded.
 HOP_BY_HOP = frozenset(
     b"connection content-length date expect host keep-alive proxy-connection server te".split()
 ) | {b"transfer-encoding", b"upgrade"}
@@ -64,7 +60,7 @@ class CallForwarder:
         self._stopped = False
 
     def connection(self, peer: Peer) -> "ForwardedConnection":
-        """Return the handler for the calls of one HTTP/2 connection of *peer*."""
+        """Return the handler for the calls of one connection of *peer*."""
         made = ForwardedConnection(self, peer)
         self.connections.add(made)
         return made
@@ -83,31 +79,9 @@ class CallForwarder:
         for connection in list(self.connections):
             connection.stop()
 
-    async def rest(
-        self, method: str, path: str, headers: Mapping[str, str], body: bytes, *, peer: Peer
-    ) -> RestAnswer:
-        """Forward an HTTP/1.1 request over a connection of its own."""
-        if not self.has_room(0):
-            return refusal(Code.RESOURCE_EXHAUSTED, too_many)
-        with ExitStack() as held:
-            self.count += 1
-            held.callback(self._release)
-            relay = Relay(self.socket_path, peer)
-            held.callback(relay.close)
-            pairs = [
-                (name.lower().encode(), text.encode(errors="surrogateescape"))
-                for name, text in headers.items()
-            ]
-            host = dict(pairs).get(b"host", b"")
-            pairs = request_headers(method.encode(), path.encode(), host, pairs)
-            return await exchange(relay, pairs, body, held)
-
-    def _release(self) -> None:
-        self.count -= 1
-
 
 class ForwardedConnection:
-    """Forwards the calls of one client connection over HTTP/2; the session calls it for each."""
+    """Forwards the calls of one client connection; the session calls it for each."""
 
     def __init__(self, forwarder: CallForwarder, peer: Peer) -> None:
         self._forwarder = forwarder
@@ -312,40 +286,6 @@ class ForwardedHttp(ForwardedStream):
             self.call.send_head(*response_head(self.upstream))
 
 
-async def exchange(relay: Relay, pairs: Pairs, body: bytes, held: ExitStack) -> RestAnswer:
-    """Send one request over *relay*, and return the response; *held* is closed after its body."""
-    changed = asyncio.Event()
-    upstream = relay.client.ask(pairs, changed.set)
-    upstream.send(body)
-    upstream.end()
-    while upstream.headers is None and not upstream.failed:
-        await changed.wait()
-        changed.clear()
-    status, headers = response_head(upstream)
-    named = [(text_of(name), text_of(value)) for name, value in headers]
-    parts = parts_of(upstream, changed, held.pop_all())
-    if (b"content-type", b"text/event-stream") in headers:
-        return status, named, parts
-    whole = b"".join([part async for part in parts])
-    return refusal(Code.UNAVAILABLE, no_node) if upstream.failed else (status, named, whole)
-
-
-async def parts_of(
-    upstream: ClientRequest, changed: asyncio.Event, held: ExitStack
-) -> AsyncGenerator[bytes]:
-    """Yield the body of a response as it arrives, and close *held* at its end."""
-    with held:
-        while True:
-            if part := upstream.take():
-                yield part
-                upstream.allow()
-            elif upstream.ended or upstream.failed:
-                return
-            else:
-                await changed.wait()
-                changed.clear()
-
-
 def request_headers(method: bytes, path: bytes, host: bytes, headers: Pairs) -> Pairs:
     """Return the headers of a request to the node."""
     first = [(b":method", method), (b":scheme", b"http"), (b":path", path)]
@@ -354,12 +294,10 @@ def request_headers(method: bytes, path: bytes, host: bytes, headers: Pairs) -> 
 
 
 def response_head(upstream: ClientRequest) -> tuple[int, Pairs]:
-    """Return the status of a plain HTTP response, and its headers except hop-by-hop ones."""
+    """Return the status of a plain HTTP response from the node, and its other headers."""
     headers = upstream.headers or []
     status = dict(headers).get(b":status", b"500")
-    return int(status), [
-        pair for pair in headers if pair[0] != b":status" and pair[0] not in HOP_BY_HOP
-    ]
+    return int(status), [pair for pair in headers if pair[0] != b":status"]
 
 
 def refuse(call: Call, code: Code, text: str) -> None:
@@ -367,10 +305,5 @@ def refuse(call: Call, code: Code, text: str) -> None:
     if call.is_grpc:
         call.finish(code, text)
     else:
-        status, headers, body = refusal(code, text)
-        call.respond(status, [(name.encode(), value.encode()) for name, value in headers], body)
-
-
-def refusal(code: Code, text: str) -> Refusal:
-    """Return the HTTP response for an error."""
-    return HTTP_STATUS[code], [("content-type", "application/json")], as_json(code, text)
+        headers = [(b"content-type", b"application/json")]
+        call.respond(HTTP_STATUS[code], headers, as_json(code, text))

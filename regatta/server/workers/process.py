@@ -23,10 +23,10 @@ from typing import TYPE_CHECKING
 
 import uvloop
 
-import regatta.server.net.http1  # noqa: F401 - slow: loaded before the first request
 from regatta.base import limits, logs
 from regatta.base.errors import StartError
-from regatta.base.http2 import set_memory_max
+from regatta.base.http2 import NativeHandler, set_memory_max
+from regatta.server.api._native_rest import NativeRest
 from regatta.server.net import (
     Bounds,
     Hosts,
@@ -71,6 +71,7 @@ class WorkerConfig:
     connections_max: int  # of this process
     streams_max: int  # of a connection
     allowed_hosts: tuple[str, ...]  # host names that requests may have
+    allowed_origins: tuple[str, ...]
     access_filename: str  # of the ACL file; empty for none
     token: str  # authenticates this process to the node if permissions are checked
     memory_max_bytes: int  # for requests and responses of this process
@@ -116,7 +117,8 @@ async def serve(config: WorkerConfig, log: logging.Logger) -> int:
         config.txn_operations_max,
     )
     forwarder = CallForwarder(Path(config.node_socket), {path.encode() for path in config.methods})
-    listener = await open_listener(config, handler, forwarder)
+    native = NativeRest(handler, memory.rest_counts(config.number))
+    listener = await open_listener(config, native, forwarder)
     gc.freeze()
     log.debug("worker %d is serving", config.number)
     tasks = [loop.create_task(send_heartbeats())]
@@ -150,22 +152,21 @@ def read_rights(path: str) -> "AccessFile | None":
 
 
 async def open_listener(
-    config: WorkerConfig, handler: ReadHandler, forwarder: CallForwarder
+    config: WorkerConfig, handler: NativeHandler, forwarder: CallForwarder
 ) -> Listener:
     """Accept connections on the sockets that the node has bound."""
-    tls = None
-    if config.cert_filename:
+    tls, cert_file = None, Path(config.cert_filename) if config.cert_filename else None
+    if cert_file is not None:
         ca_file = Path(config.ca_filename) if config.ca_filename else None
-        tls = tls_context(Path(config.cert_filename), Path(config.key_filename), ca_file)
+        tls = tls_context(cert_file, Path(config.key_filename), ca_file)
     age_s, chance = config.max_connection_age_s, random.Random()
     return await serve_sockets(
         [socket.socket(fileno=descriptor) for descriptor in config.sockets],
         tls,
         handler,
         forwarder.connection,
-        forwarder.rest,
         (lambda: age_s * chance.uniform(0.9, 1.1)) if age_s else None,
-        Hosts(config.allowed_hosts, Path(config.cert_filename) if config.cert_filename else None),
+        Hosts(config.allowed_hosts, cert_file, config.allowed_origins),
         Bounds(config.connections_max, config.streams_max),
         RequiredNames(*config.required_names),
     )

@@ -15,7 +15,8 @@ from regatta.tables.kv._read import PATHS
 
 LEADERS_BYTES = 2 << 20  # for terms and leaders of 32,768 groups
 DAMAGE_BYTES = 8 * SHARED_WORDS
-COUNTS_BYTES = 1024  # of each process
+COUNTS_BYTES = 4096  # of each process
+REST_NUMBERS_BEGIN = 128  # the counts of gRPC calls come first
 COUNTS_BEGIN = LEADERS_BYTES + DAMAGE_BYTES
 METHOD_NUMBERS = 35  # 64-bit integers in a NativeCalls
 
@@ -54,6 +55,11 @@ class SharedMemory:
         """Return the memory for the counts of a process, given its number."""
         begin = (COUNTS_BEGIN + worker * COUNTS_BYTES) // 8
         return self._numbers[begin : begin + len(PATHS) * METHOD_NUMBERS]
+
+    def rest_counts(self, worker: int) -> memoryview:
+        """Return the memory for the counts of a process's REST requests."""
+        begin = (COUNTS_BEGIN + worker * COUNTS_BYTES) // 8
+        return self._numbers[begin + REST_NUMBERS_BEGIN : begin + COUNTS_BYTES // 8]
 
     def calls(self, worker: int) -> dict[str, NativeCalls]:
         """Return the counts of the calls that a process has served, by method path."""

@@ -109,6 +109,11 @@ class WorkerSupervisor:
         return [self._memory.calls(share.number) for share in self._shares]
 
     @property
+    def rest_counts(self) -> list[memoryview]:
+        """Return the memory in which each process counts the REST requests that it has served."""
+        return [self._memory.rest_counts(share.number) for share in self._shares]
+
+    @property
     def counts(self) -> dict[str, int]:
         """Return the number of processes in each state, by the state's name."""
         found = Counter(share.state for share in self._shares)

@@ -6,7 +6,7 @@ from regatta.storage._expiry_reader import due_keys
 from regatta.tables.engine.engine import Engine, patience_s
 from regatta.tables.engine.local_tables import check_table_name, is_table_name
 from regatta.tables.engine.status import TableFigures
-from regatta.tables.history.revisions import readable
+from regatta.tables.history.revisions import RevisionMap, readable
 from regatta.tables.kv._node_handler import NodeHandler
 from regatta.tables.kv._txn_request import TxnBytes, check_fields, delete_answer, txn_answer
 from regatta.tables.kv._write_request import SingleWrite
@@ -27,6 +27,7 @@ __all__ = [
     "ReadTxn",
     "Reading",
     "Replica",
+    "RevisionMap",
     "SingleWrite",
     "TableFigures",
     "TableWatch",

@@ -2,6 +2,7 @@
 from regatta.base.http2._nghttp2_h cimport nghttp2_nv
 from regatta.base.http2._stream cimport Source, Stream
 from regatta.base.http2._streams cimport Streams
+from regatta.base.wire._buffer cimport Buffer
 
 cdef class Call:
     cdef Streams streams        # of its connection
@@ -16,8 +17,10 @@ cdef class Call:
     cdef readonly object timeout_ns
     cdef readonly str encoding, answer_encoding
     cdef public object listener
+    cdef public object added_headers
 
-    cdef int put_head(self, int status, object headers) except -1
+    # Append the status and the headers of a plain response to *pairs*.
+    cdef int put_head(self, Buffer *pairs, int status, object headers) except -1
     cdef int begin(self, const nghttp2_nv *headers, size_t count) except -1
     # Return whether the output limit is reached; if so, the listener is called when that ends.
     cdef bint check_full(self) noexcept

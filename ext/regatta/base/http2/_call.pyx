@@ -1,4 +1,3 @@
-cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.object cimport PyObject
 from cpython.ref cimport Py_DECREF, Py_INCREF
@@ -34,7 +33,6 @@ cdef enum:
 cdef size_t message_bytes_max = request_bytes_max
 
 
-@cython.final
 cdef class Call:
     """A call that Python handles. The stub describes its members."""
 
@@ -172,7 +170,7 @@ cdef class Call:
     def send_data(self, bytes data not None, *, bint encoded):
         cdef Stream *stream = self.stream
         cdef int coding
-        if stream == NULL or stream.finished or not data:
+        if stream == NULL or stream.finished or not data or self.method == b"HEAD":
             return
         if buffer_append(&stream.answer, PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data)) < 0:
             raise MemoryError
@@ -187,7 +185,7 @@ cdef class Call:
         cdef nghttp2_nv[ANSWER_HEADERS_MAX] begin
         if stream == NULL or stream.finished or stream.response_begun:
             return
-        self.put_head(status, headers)
+        self.put_head(&stream.trailers, status, headers)
         self.begin(begin, set_headers(begin, &stream.trailers))
         self.streams.wake()
 
@@ -241,7 +239,9 @@ cdef class Call:
         cdef nghttp2_nv[ANSWER_HEADERS_MAX] begin
         if stream == NULL or stream.finished:
             return
-        self.put_head(status, headers)
+        self.put_head(&stream.trailers, status, headers)
+        if self.method == b"HEAD":
+            body = b""
         if buffer_append(&stream.answer, PyBytes_AS_STRING(body), PyBytes_GET_SIZE(body)) < 0:
             raise MemoryError
         self.streams.output_limit.unsent_bytes += stream.answer.size
@@ -251,13 +251,14 @@ cdef class Call:
         self.streams.abandon_request(stream)
         self.streams.wake()
 
-    cdef int put_head(self, int status, object headers) except -1:
-        """Store status and headers of a plain response in the buffer for trailers."""
+    cdef int put_head(self, Buffer *pairs, int status, object headers) except -1:
         cdef char[16] digits
         cdef int digits_size = snprintf(digits, sizeof(digits), "%d", status)
-        if pairs_append(&self.stream.trailers, b":status", 7, digits, digits_size) < 0:
+        if pairs_append(pairs, b":status", 7, digits, digits_size) < 0:
             raise MemoryError
-        return add_pairs(&self.stream.trailers, headers)
+        if self.added_headers:
+            headers = [*headers, *[pair for pair in self.added_headers if pair not in headers]]
+        return add_pairs(pairs, headers)
 
     cdef int begin(self, const nghttp2_nv *headers, size_t count) except -1:
         """Send the headers unless they were sent already, and continue sending the response."""

@@ -1,4 +1,4 @@
-"""The interface between an HTTP/2 session and a native handler, which serves calls in C."""
+"""The interface between an HTTP session and a native handler, which serves calls in C."""
 from cpython.object cimport PyObject
 from libc.stdint cimport int64_t, uint8_t, uint64_t
 
@@ -9,7 +9,7 @@ cdef enum:
     ERROR = 0                   # an exception was raised and logged; handlers must not return this
     FALLBACK = 1                # the call goes to the Python router
     ANSWERED = 2                # the response is in Reply
-    PENDING = 3                 # answer_pending of Reply.streams will send the response later
+    PENDING = 3                 # answer_pending of Reply.responder will send the response later
     BATCHED = 4                 # on_batched must be called at the end of the input batch
 
 cdef struct Caller:             # a client's permissions, cached by a handler; initially zero
@@ -24,8 +24,9 @@ cdef struct Reply:              # a unary response; the session owns the memory
     int status                  # gRPC code, 0 for OK; if not 0, data is ignored
     const char *message         # grpc-message if status is not 0, borrowed until on_call returns
     size_t batch_index          # set by the handler for a batched call, and passed to on_batched
+    bint is_grpc                # only such calls count in the metrics of gRPC
     # For pending calls.
-    PyObject *streams           # the call's Streams, borrowed: keep a reference
+    PyObject *responder         # the call's Responder, borrowed: keep a reference
     Stream *stream              # for answer_pending
     int64_t timeout_ns          # NO_TIMEOUT when the client gave none
     # The call's authorization header, borrowed during on_call; size 0 if there is none.
@@ -37,7 +38,7 @@ cdef struct Reply:              # a unary response; the session owns the memory
 
 # Begin and end a handler's direct writes into the response buffer of a stream, which must have
 # space for a prefix.
-cdef void reply_begin(Reply *reply, PyObject *streams, Stream *stream) noexcept nogil
+cdef void reply_begin(Reply *reply, PyObject *responder, Stream *stream) noexcept nogil
 cdef void reply_end(const Reply *reply) noexcept nogil
 # Grow the buffer to *capacity* bytes. Returns -1 if there is no memory, else 0.
 cdef int reply_reserve(Reply *reply, size_t capacity) noexcept nogil
@@ -48,6 +49,16 @@ cdef void reply_lend(const Reply *reply, Buffer *buffer) noexcept nogil
 cdef void reply_take_back(Reply *reply, const Buffer *buffer) noexcept nogil
 # Free the memory of a large response, if the handler declines the call after all.
 cdef void reply_shrink(Reply *reply) noexcept nogil
+
+cdef class Responder:
+    """A connection with HTTP/2 or HTTP/1.1, as a native handler sees it."""
+    cdef bytes client_name      # in the client's certificate, or b""
+    cdef Caller caller
+
+    # Send the response to a pending call: *message*, or the error *text* if *code* is not 0. The
+    # stream must be open, and no input may be in progress. This sets the handler's slot to NULL.
+    cdef void answer_pending(self, Stream *stream, const void *message, size_t size, int code,
+                             const char *text) noexcept
 
 cdef class NativeHandler:
     # Return whether on_call may serve calls of this path. Called once the headers are received.
@@ -64,3 +75,14 @@ cdef class NativeHandler:
     cdef int on_batched(self, size_t batch_index, Reply *reply) except -1 nogil
     # Called once after each batch of received bytes in which on_call was called.
     cdef int on_batch_end(self) except -1 nogil
+    # Write the 16-byte incarnation of a table, as of the batch's read snapshot if it is open.
+    # Returns False if the table does not exist.
+    cdef bint find_incarnation(self, uint64_t group, uint8_t *incarnation) noexcept nogil
+
+    # Plain HTTP requests. wants_plain and on_plain correspond to wants and on_call; the request is
+    # in the stream. Their responses are gRPC messages or errors, which write_plain converts to the
+    # headers and the body of the stream's response. It returns -1 if there is no memory.
+    cdef bint wants_plain(self, Stream *stream) noexcept nogil
+    cdef int on_plain(self, Reply *reply) except -1 nogil
+    cdef int write_plain(self, Stream *stream, const uint8_t *message, size_t size, int code,
+                         const char *text) noexcept nogil

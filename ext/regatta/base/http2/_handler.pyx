@@ -1,15 +1,15 @@
 from libc.stdlib cimport realloc
 
 from regatta.base.http2._stream cimport PREFIX_BYTES, stream_text
-from regatta.base.wire._buffer cimport BUFFER_KEPT_BYTES, Buffer
+from regatta.base.wire._buffer cimport BUFFER_KEPT_BYTES, Buffer, buffer_free
 
 
-cdef void reply_begin(Reply *reply, PyObject *streams, Stream *stream) noexcept nogil:
+cdef void reply_begin(Reply *reply, PyObject *responder, Stream *stream) noexcept nogil:
     reply.data = stream.answer.data + PREFIX_BYTES
     reply.capacity = stream.answer.capacity - PREFIX_BYTES
     reply.size, reply.status, reply.message = 0, 0, NULL
-    reply.streams, reply.stream, reply.slot = streams, stream, NULL
-    reply.timeout_ns = stream.timeout_ns
+    reply.responder, reply.stream, reply.slot = responder, stream, NULL
+    reply.timeout_ns, reply.is_grpc = stream.timeout_ns, stream.grpc
     reply.authorization = stream_text(stream, stream.authorization)
     reply.authorization_size = stream.authorization.size
 
@@ -55,6 +55,18 @@ cdef void reply_shrink(Reply *reply) noexcept nogil:
         reply.size, reply.capacity = 0, BUFFER_KEPT_BYTES - PREFIX_BYTES
 
 
+cdef class Responder:
+    def __cinit__(self, *_arguments):
+        self.client_name = b""
+
+    def __dealloc__(self):
+        buffer_free(&self.caller.authorization)
+
+    cdef void answer_pending(self, Stream *stream, const void *message, size_t size, int code,
+                             const char *text) noexcept:
+        pass
+
+
 cdef class NativeHandler:
     """A handler that declines all calls; subclasses serve some. The .pxd describes its methods."""
 
@@ -70,3 +82,16 @@ cdef class NativeHandler:
 
     cdef int on_batch_end(self) except -1 nogil:
         return 0
+
+    cdef bint find_incarnation(self, uint64_t group, uint8_t *incarnation) noexcept nogil:
+        return False
+
+    cdef bint wants_plain(self, Stream *stream) noexcept nogil:
+        return False
+
+    cdef int on_plain(self, Reply *reply) except -1 nogil:
+        return FALLBACK
+
+    cdef int write_plain(self, Stream *stream, const uint8_t *message, size_t size, int code,
+                         const char *text) noexcept nogil:
+        return -1

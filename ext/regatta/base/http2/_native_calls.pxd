@@ -3,6 +3,7 @@
 All functions are inline, to be compiled into the module that links libnghttp2.
 """
 from cpython.object cimport PyObject
+from libc.stdint cimport uint8_t
 from libc.string cimport memcpy
 
 from regatta.base.http2._coding cimport UNPACK_TEXT_BYTES, decompression_cost
@@ -11,9 +12,11 @@ from regatta.base.http2._grpc cimport INTERNAL, RESOURCE_EXHAUSTED
 from regatta.base.http2._handler cimport (
     BATCHED, ERROR, FALLBACK, PENDING, Reply, reply_begin, reply_end,
 )
+from regatta.base.http2._headers cimport ANSWER_HEADERS_MAX, set_headers
 from regatta.base.http2._linked_list cimport link_alone, link_append, link_remove
+from regatta.base.http2._nghttp2_h cimport nghttp2_nv
 from regatta.base.http2._output_limit cimport output_is_full
-from regatta.base.http2._responses cimport send_grpc_error
+from regatta.base.http2._responses cimport send_error, send_grpc_error
 from regatta.base.http2._stream cimport (
     PREFIX_BYTES, Message, Stream, stream_prefix, stream_take, stream_text,
 )
@@ -30,6 +33,8 @@ cdef inline int serve_native(Streams streams, Stream *stream) noexcept nogil:
     cdef Message message
     cdef Reply reply
     cdef int code = 0, failed
+    if not stream.grpc:
+        return serve_plain(streams, stream)
     stream_take(stream, &message)
     if message.compressed:
         if decompression_cost(stream.coding, message.size) > NATIVE_UNPACKED_BYTES_MAX:
@@ -51,6 +56,16 @@ cdef inline int serve_native(Streams streams, Stream *stream) noexcept nogil:
     if message.compressed:
         drop_decompressed()
     return failed
+
+
+cdef inline int serve_plain(Streams streams, Stream *stream) noexcept nogil:
+    """Pass a plain HTTP request to the handler."""
+    cdef Reply reply
+    work_count(&streams.work_limit, stream.body.size)
+    if buffer_reserve(&stream.answer, PREFIX_BYTES) < 0:
+        return -1
+    reply_begin(&reply, <PyObject *>streams, stream)
+    return finish_native(streams, stream, &reply, ask_handler_plain(streams, &reply))
 
 
 cdef inline int answer_batched(Streams streams) noexcept nogil:
@@ -81,11 +96,13 @@ cdef inline int finish_native(Streams streams, Stream *stream, Reply *reply,
     if outcome == FALLBACK:
         return decline(streams, stream)
     if outcome == ERROR:
-        return send_grpc_error(streams, stream, 200, INTERNAL, b"internal error")
+        return send_error(streams, stream, 500, INTERNAL, b"internal error")
     if outcome == PENDING:
         stream.slot = reply.slot
         streams.abandon_request(stream)
         return 0
+    if not stream.grpc:
+        return send_plain(streams, stream, reply.data, reply.size, reply.status, reply.message)
     if reply.status:
         return send_grpc_error(streams, stream, 200, reply.status, reply.message)
     return send_native(streams, stream, reply)
@@ -116,6 +133,19 @@ cdef inline int send_native(Streams streams, Stream *stream, Reply *reply) noexc
     return 0
 
 
+cdef inline int send_plain(Streams streams, Stream *stream, const uint8_t *message, size_t size,
+                           int code, const char *text) noexcept nogil:
+    """Send the handler's message or error as the response to a plain HTTP request."""
+    cdef nghttp2_nv[ANSWER_HEADERS_MAX] headers
+    if streams.handler.write_plain(stream, message, size, code, text) < 0:
+        return -1
+    stream.finished = True
+    streams.output_limit.unsent_bytes += stream.answer.size
+    streams.abandon_request(stream)
+    return streams.submit(
+        stream, headers, set_headers(headers, &stream.trailers), stream.answer.size > 0)
+
+
 cdef inline int decline(Streams streams, Stream *stream) noexcept nogil:
     """Pass a call to Python that the handler has declined."""
     stream.taken = 0
@@ -131,6 +161,11 @@ cdef inline int ask_handler(Streams streams, const Stream *stream, const Message
     streams.handler_asked = True
     return streams.handler.on_call(<const char *>stream_text(stream, stream.path),
                                    stream.path.size, message.data, message.size, reply)
+
+
+cdef inline int ask_handler_plain(Streams streams, Reply *reply) noexcept nogil:
+    streams.handler_asked = True
+    return streams.handler.on_plain(reply)      # as in ask_handler
 
 
 cdef inline int ask_handler_again(Streams streams, const Stream *stream,

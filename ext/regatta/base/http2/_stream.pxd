@@ -80,6 +80,7 @@ cdef struct Stream:
     int coding                  # of requests, from grpc-encoding
     int answer_coding           # of responses: the same if the client accepts it
     int64_t timeout_ns          # NO_TIMEOUT when the client gave none
+    int route, route_options    # the native handler's notes on a plain HTTP request
 
     # The request's body. Invariant: taken <= scanned <= body.size.
     Buffer body
@@ -94,7 +95,7 @@ cdef struct Stream:
     bint is_compressed          # the message of a native handler
     bint data_forgotten         # libnghttp2 needs the response's data provider again
     bint broken                 # the response cannot be completed, so the stream must be reset
-    Buffer trailers             # as pairs; empty for grpc-status 0
+    Buffer trailers             # as pairs, empty for grpc-status 0; for plain HTTP, the headers
 
     # Memory accounting, by the full capacity of buffers, and progress.
     size_t call_bytes           # estimated memory of its Python objects

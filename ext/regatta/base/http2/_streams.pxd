@@ -5,7 +5,7 @@ from regatta.base.http2._abuse_limits cimport AbuseLimits
 from regatta.base.http2._budget cimport Budget
 from regatta.base.http2._flow_control cimport FlowControl
 from regatta.base.http2._frame_checks cimport FrameChecks
-from regatta.base.http2._handler cimport Caller, NativeHandler
+from regatta.base.http2._handler cimport NativeHandler, Responder
 from regatta.base.http2._linked_list cimport Link
 from regatta.base.http2._nghttp2_h cimport nghttp2_frame, nghttp2_nv, nghttp2_session
 from regatta.base.http2._output_limit cimport OutputLimit
@@ -17,7 +17,7 @@ from regatta.base.http2._timeouts cimport Progress
 from regatta.base.http2._work_limit cimport WorkLimit
 from regatta.base.wire._buffer cimport Buffer
 
-cdef class Streams:
+cdef class Streams(Responder):
     # The connection.
     cdef nghttp2_session *h2            # NULL after close()
     cdef bint output_due                # libnghttp2 may have something to send
@@ -55,8 +55,6 @@ cdef class Streams:
     cdef size_t budgeted_received, budgeted_unsent      # as counted in the process's budget
 
     # The client, and the handler.
-    cdef bytes client_name              # in the client's certificate, or b""
-    cdef Caller caller
     cdef bint checks_hosts              # Python must check calls for untrusted hosts
     cdef Buffer trusted_host            # the last authority that was accepted as this node
     cdef NativeHandler handler
@@ -116,10 +114,6 @@ cdef class Streams:
     cdef int leave_to_python(self, Stream *stream) noexcept nogil
     cdef int admit(self, Stream *stream) noexcept nogil
     cdef int serve(self, Stream *stream) noexcept nogil
-    # Send the response to a pending call: *message*, or the error *text* if *code* is not 0. The
-    # stream must be open, and no input may be in progress. This sets the handler's slot to NULL.
-    cdef void answer_pending(self, Stream *stream, const void *message, size_t size, int code,
-                             const char *text) noexcept
     # Attach a source to a stream without a Call; the stream goes idle when it has nothing to send.
     cdef void attach(self, Stream *stream, Source *source) noexcept nogil
     # Detach a stream from its source, and return it; NULL if there is no memory.

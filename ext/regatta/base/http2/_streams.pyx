@@ -1,6 +1,6 @@
 """The streams of an HTTP/2 connection on the server side, with libnghttp2.
 
-This module has no socket and no clock. Unary gRPC calls whose path the NativeHandler wants are
+This module has no socket and no clock. Calls that the NativeHandler wants, gRPC or plain HTTP, are
 served in libnghttp2's callbacks, without Python objects. Streams of all other calls are put in
 the list *changed*, and the session passes them to Python. All code runs with the GIL, on the thread
 that owns the session; `nogil` only makes Cython check that it uses no Python objects.
@@ -25,7 +25,7 @@ from regatta.base.http2._handler cimport NativeHandler
 from regatta.base.http2._headers cimport begin_count, begin_headers, set_header
 from regatta.base.http2._linked_list cimport link_alone, link_append, link_init, link_remove
 from regatta.base.http2._memory cimport block_memory
-from regatta.base.http2._native_calls cimport answer_batched, serve_native
+from regatta.base.http2._native_calls cimport answer_batched, send_plain, serve_native
 from regatta.base.http2._responses cimport send_error, send_grpc_error, send_http_error
 from regatta.base.http2._nghttp2_h cimport *
 from regatta.base.http2._output_limit cimport (
@@ -80,7 +80,7 @@ cdef nghttp2_option *OPTIONS
 
 
 @cython.final
-cdef class Streams:
+cdef class Streams(Responder):
     """The streams of a connection. _streams.pxd describes its members."""
 
     def __cinit__(self, NativeHandler handler, Scheduler scheduler, object on_output,
@@ -99,7 +99,6 @@ cdef class Streams:
         frame_checks_init(&self.frame_checks)
         output_limit_init(&self.output_limit)
         self.handler, self.scheduler, self.on_output = handler, scheduler, on_output
-        self.client_name = b""
         self.output_due = True
         if scheduler is not None:
             self.work_limit.shared = &scheduler.work
@@ -116,7 +115,6 @@ cdef class Streams:
     def __dealloc__(self):
         # No stream has a Call here, since a Call keeps this object alive.
         self.close()
-        buffer_free(&self.caller.authorization)
         buffer_free(&self.trusted_host)
 
     cdef void close(self) noexcept:
@@ -432,6 +430,9 @@ cdef class Streams:
             self.output_due = True
             if nghttp2_submit_headers(self.h2, 0, stream.id, NULL, headers, 1, NULL) < 0:
                 return -1
+        if self.handler is not None and not stream.needs_check and self.handler.wants_plain(stream):
+            stream.native = True
+            return 0
         return self.leave_to_python(stream)
 
     cdef int messages_received(self, Stream *stream) noexcept nogil:
@@ -464,7 +465,7 @@ cdef class Streams:
             return send_grpc_error(
                 self, stream, 200, INTERNAL, b"the request ended in the middle of a message")
         if stream.native:
-            if stream.message_count == 1:
+            if stream.message_count == 1 or not stream.grpc:
                 return self.admit(stream)
             stream.native = False
             return self.leave_to_python(stream)
@@ -517,7 +518,9 @@ cdef class Streams:
         cdef int failed
         stream.slot[0] = NULL
         stream.slot = NULL
-        if code:
+        if not stream.grpc:
+            failed = send_plain(self, stream, <const uint8_t *>message, size, code, text)
+        elif code:
             failed = send_grpc_error(self, stream, 200, code, text)
         else:
             failed = stream_answer(stream, False, message, size)

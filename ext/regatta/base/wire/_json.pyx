@@ -3,6 +3,7 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memcpy, memset, strlen
 
+from regatta.base.wire._buffer cimport buffer_reserve
 from regatta.base.wire._reader cimport KIND_BYTES, KIND_VARINT, Field, Slice, field_next
 
 cdef extern from "Python.h":
@@ -215,14 +216,6 @@ cdef int character_size(const uint8_t *at, const uint8_t *end) noexcept nogil:
 
 # -- key-value pairs -----------------------------------------------------------------------------
 
-cdef struct Pair:
-    Slice key
-    Slice value
-    int64_t create_revision
-    int64_t mod_revision
-    int64_t deadline_ms
-
-
 cdef struct Change:
     bint is_put
     Pair put
@@ -235,6 +228,7 @@ cdef struct Change:
 cdef struct Output:
     uint8_t *at                 # the end of the output
     bint of_changes             # the list holds Changes, not KeyValues
+    bint as_lines               # end each item with a line break, instead of separating by commas
     bint counts                 # dry run: only advance *at*
     bint as_text                # write valid text as a string, not as base64
     bint defaults               # also write default values
@@ -269,37 +263,81 @@ def without_field(bytes message not None, uint32_t number):
     return found[:at - start]
 
 
+def fields_in(bytes message not None, uint32_t number):
+    cdef Slice rest
+    cdef Field field
+    rest.data, rest.size = <const uint8_t *>PyBytes_AS_STRING(message), PyBytes_GET_SIZE(message)
+    found = []
+    while field_next(&rest, &field) == 1:
+        if field.number == number and field.kind == KIND_BYTES:
+            found.append(field.bytes.data[:field.bytes.size])
+    return found
+
+
+def last_field(bytes message not None, uint32_t number):
+    cdef Slice rest, last = Slice(NULL, 0)
+    cdef Field field
+    rest.data, rest.size = <const uint8_t *>PyBytes_AS_STRING(message), PyBytes_GET_SIZE(message)
+    with nogil:
+        while field_next(&rest, &field) == 1:
+            if field.number == number and field.kind == KIND_BYTES:
+                last = field.bytes
+    return PyBytes_FromStringAndSize(<const char *>last.data, last.size)
+
+
+cdef int append_pairs(Buffer *buffer, Slice message, uint32_t number, bint as_text,
+                      bint defaults) noexcept nogil:
+    cdef Output out
+    out.as_text, out.defaults, out.of_changes, out.as_lines = as_text, defaults, False, False
+    if buffer_reserve(buffer, list_size(&out, message, number) + 1) < 0:
+        return -1
+    out.at = buffer.data + buffer.size
+    list_write(&out, message, number)
+    buffer.size = out.at - buffer.data
+    return 0
+
+
 def pairs_encode(bytes head not None, bytes message not None, uint32_t number, bytes tail not None,
                  bint as_text=False, bint defaults=False):
-    return list_encode(head, message, number, tail, as_text, defaults, False)
+    return list_encode(head, message, number, tail, as_text, defaults, False, False)
 
 
 def changes_encode(bytes head not None, bytes message not None, uint32_t number,
                    bytes tail not None, bint as_text=False, bint defaults=False):
-    return list_encode(head, message, number, tail, as_text, defaults, True)
+    return list_encode(head, message, number, tail, as_text, defaults, True, False)
+
+
+def pairs_encode_lines(bytes message not None, uint32_t number, bint as_text, bint defaults):
+    return list_encode(b"", message, number, b"", as_text, defaults, False, True)
 
 
 cdef bytes list_encode(bytes head, bytes message, uint32_t number, bytes tail, bint as_text,
-                       bint defaults, bint of_changes):
+                       bint defaults, bint of_changes, bint as_lines):
     cdef Slice whole
     cdef Py_ssize_t head_size = PyBytes_GET_SIZE(head), tail_size = PyBytes_GET_SIZE(tail)
     cdef Output out
     cdef size_t size
     cdef bytes found
     whole.data, whole.size = <const uint8_t *>PyBytes_AS_STRING(message), PyBytes_GET_SIZE(message)
-    out.as_text, out.defaults, out.of_changes = as_text, defaults, of_changes
+    out.as_text, out.defaults, out.of_changes, out.as_lines = as_text, defaults, of_changes, as_lines
     with nogil:
-        out.counts, out.at = True, <uint8_t *>whole.data    # the dry run can start at any address
-        list_write(&out, whole, number)
-        size = out.at - whole.data
+        size = list_size(&out, whole, number)
     found = PyBytes_FromStringAndSize(NULL, head_size + size + tail_size)
-    out.counts, out.at = False, <uint8_t *>PyBytes_AS_STRING(found)
+    out.at = <uint8_t *>PyBytes_AS_STRING(found)
     memcpy(out.at, PyBytes_AS_STRING(head), head_size)
     out.at += head_size
     with nogil:
         list_write(&out, whole, number)
     memcpy(out.at, PyBytes_AS_STRING(tail), tail_size)
     return found
+
+
+cdef size_t list_size(Output *out, Slice message, uint32_t number) noexcept nogil:
+    """Return how many bytes list_write writes."""
+    out.counts, out.at = True, <uint8_t *>message.data      # the dry run can start at any address
+    list_write(out, message, number)
+    out.counts = False
+    return out.at - message.data
 
 
 cdef void list_write(Output *out, Slice rest, uint32_t number) noexcept nogil:
@@ -310,7 +348,7 @@ cdef void list_write(Output *out, Slice rest, uint32_t number) noexcept nogil:
     while field_next(&rest, &field) == 1:
         if field.number != number or field.kind != KIND_BYTES:
             continue
-        if not first:
+        if not first and not out.as_lines:
             put(out, ",")
         first = False
         if out.of_changes:
@@ -319,6 +357,8 @@ cdef void list_write(Output *out, Slice rest, uint32_t number) noexcept nogil:
         else:
             pair_read(field.bytes, &pair)
             pair_write(out, &pair)
+        if out.as_lines:
+            put(out, "\n")
 
 
 cdef void pair_read(Slice message, Pair *pair) noexcept nogil:

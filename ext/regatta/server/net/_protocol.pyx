@@ -1,20 +1,24 @@
 """The asyncio protocol of an accepted connection: detects HTTP/2 or HTTP/1.1, and moves bytes.
 
-The protocol is known from ALPN, or without ALPN from the first bytes. HTTP/2 goes to a Session,
-directly from C, since a Python frame for each request costs measurable time. HTTP/1.1 goes to a
-protocol object of aiohttp.
+The protocol is known from ALPN, or without ALPN from the first bytes. The bytes go to a session directly
+from C, since a Python frame for each request costs measurable time.
 """
 cimport cython
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from cpython.memoryview cimport PyMemoryView_FromMemory
 from libc.stdint cimport uint8_t
 
+from regatta.base import limits
+from regatta.base.errors import Code
+
 from regatta.base.clock cimport coarse_ns
+from regatta.base.http1._session cimport Http1Session
 from regatta.base.http2._budget cimport Budget, budget_is_spent, process_budget
 from regatta.base.http2._handler cimport NativeHandler
 from regatta.base.http2._session cimport Session
 from regatta.server.net._sweep cimport Sweeper, Swept
 from regatta.server.net._tls_records import PacedTls
+from regatta.server.net.events import connection_ends, last_event
 from regatta.server.net.identify import parse_identity, peer_of
 from regatta.server.net.origin import refuse_all
 
@@ -23,7 +27,7 @@ cdef extern from "Python.h":
 
 cdef enum:
     INPUT_BYTES = 128 * 1024
-    FIRST_LINE_BYTES_MAX = 8192  # aiohttp rejects longer ones
+    FIRST_LINE_BYTES_MAX = 8192  # a longer line is left to the parser of HTTP/1.1
     TLS_HANDSHAKE = 22          # the first byte of a TLS record with a handshake
     OUTPUT_BYTES = 256 * 1024   # of one write
     ITERATION_OUTPUT_BYTES = 2 << 20  # sent before other connections get a turn
@@ -31,8 +35,10 @@ cdef enum:
 cdef enum:
     WRITTEN_SHARE = 64          # a peer makes progress if it reads this share of the unsent bytes
 
-cdef double DRAIN_TIMEOUT_S = 1.0  # for a peer to acknowledge the GOAWAY
-cdef double CLOSE_TIMEOUT_S = 2.0  # for a peer to close its side after ours
+cdef double DRAIN_TIMEOUT_S = 1.0  # for a peer to acknowledge the GOAWAY, or to send a last request
+cdef double CLOSE_TIMEOUT_S = 2.0  # for a peer to close its side after ours, or for a response after that
+cdef double LINGER_S = 10.0        # for a peer to finish sending a rejected body, and read the reason
+cdef double idle_s_max = limits.http1_idle_s_max
 
 cdef Budget *budget = process_budget()
 
@@ -52,15 +58,14 @@ cdef class Connection(Swept):
     cdef double written_s       # while writing is paused: time of the last progress, or 0.0
     cdef size_t written_bytes   # unsent bytes in the transport, as counted in the budget
     cdef NativeHandler handler
-    cdef object connect, make_http1
+    cdef object connect
     cdef readonly object peer   # identity of the client, None until it is known
     cdef readonly object slot   # of the connection limit
     cdef readonly double used_s  # when the peer last sent something
     cdef object on_disconnect   # called when the connection is lost, or None
     cdef Session session        # for HTTP/2, once the protocol is known
-    cdef object http1           # for HTTP/1.1, once the protocol is known
-    cdef object draining        # task that waits for the last response over HTTP/1.1
-    cdef object first_bytes_timer  # closes the connection if the peer sends nothing
+    cdef Http1Session http1     # for HTTP/1.1, once the protocol is known
+    cdef object silence_timer   # closes the connection if the peer sends nothing
     cdef object timer           # timeout for the peer to acknowledge the drain or close, or None
     cdef bint has_received      # the peer has sent something
     cdef bint is_closing        # all data was sent, and the peer has to close
@@ -68,10 +73,10 @@ cdef class Connection(Swept):
     cdef bint writing_paused, reading_paused
 
     def __cinit__(self, object loop, object listener, NativeHandler handler, object connect,
-                  object make_http1, object slot):
+                  object slot):
         self.loop, self.listener, self.handler = loop, listener, handler
         self.sweeper, self.slot = listener.sweeper, slot
-        self.connect, self.make_http1 = connect, make_http1
+        self.connect = connect
         self.first_bytes = b""
         self.used_s = coarse_ns() / 1e9
 
@@ -83,7 +88,7 @@ cdef class Connection(Swept):
         self.transport = transport
         self.write = transport.write
         self.peer = None if self.listener.is_relayed else peer_of(transport)
-        self.first_bytes_timer = self.loop.call_later(
+        self.silence_timer = self.loop.call_later(
             self.listener.first_bytes_timeout_s, self.close_if_silent)
         if isinstance(tls, PacedTls):
             tls.on_more = self.read_soon
@@ -102,26 +107,30 @@ cdef class Connection(Swept):
         if not self.has_received:
             self.has_received = True
             if self.session is not None:
-                self.first_bytes_timer.cancel()
+                self.silence_timer.cancel()
         if self.session is not None:
             self.session.feed(INPUT, nbytes)
             if self.session.streams.abuse_limits.ping_count and not self.session.streams.broken:
                 self.session.limit_pings(self.used_s)
-            self.flush()
-            if nbytes == INPUT_BYTES and self.transport is not None:
-                # There is more data. Without a pause, uvloop would read 32 such buffers before it
-                # serves other connections.
-                self.transport.pause_reading()
-                self.loop.call_soon(self.read_on)
         elif self.http1 is not None:
-            self.feed_http1(PyBytes_FromStringAndSize(<char *>INPUT, nbytes))
+            self.http1.feed(INPUT, nbytes)
         else:
             self.detect_protocol(PyBytes_FromStringAndSize(<char *>INPUT, nbytes))
+        self.flush()
+        if nbytes == INPUT_BYTES and self.transport is not None:
+            # There is more data. Without a pause, uvloop would read 32 such buffers before it
+            # serves other connections.
+            self.transport.pause_reading()
+            self.loop.call_soon(self.read_on)
 
     def eof_received(self):
-        if self.http1 is not None:
-            return self.http1.eof_received()
-        return False
+        # Some HTTP/1.1 clients close their side after the request. TLS cannot keep ours open.
+        if self.http1 is None or self.is_closing or not self.transport.can_write_eof():
+            return False
+        self.http1.end_input()
+        self.start_timer(CLOSE_TIMEOUT_S, self.transport.close)
+        self.flush_soon()
+        return True
 
     def pause_writing(self):
         self.writing_paused = True
@@ -129,33 +138,29 @@ cdef class Connection(Swept):
         self.sweeper.watch(self)
         if budget_is_spent(budget):
             self.sweeper.evict_soon()
-        if self.http1 is not None:
-            self.http1.pause_writing()
 
     def resume_writing(self):
         self.writing_paused = False
         self.written_s = 0.0
         self.count_written()
-        if self.http1 is not None:
-            self.http1.resume_writing()
         self.flush()
 
     def connection_lost(self, object exc):
         cdef Session session = self.session
-        cdef object http1 = self.http1
+        cdef Http1Session http1 = self.http1
         cdef object tls = self.transport.get_extra_info("ssl_object")
         if isinstance(tls, PacedTls):
             tls.on_more = None
         self.sweeper.unwatch(self)
         self.writing_paused = False
         self.count_written()
-        self.transport = self.write = self.session = self.http1 = self.draining = None
-        self.first_bytes_timer.cancel()
+        self.transport = self.write = self.session = self.http1 = None
+        self.silence_timer.cancel()
         self.stop_timer()
         if session is not None:
             session.close()
         if http1 is not None:
-            http1.connection_lost(exc)
+            http1.close()
         if self.on_disconnect is not None:
             self.on_disconnect()
         self.listener.closed(self)
@@ -170,32 +175,45 @@ cdef class Connection(Swept):
         if self.is_closing:
             return
         if self.session is not None:
-            self.stop_timer()
-            self.timer = self.loop.call_later(DRAIN_TIMEOUT_S, self.session.end_drain)
+            self.start_timer(DRAIN_TIMEOUT_S, self.session.end_drain)
             self.session.start_drain()
             self.flush()
         elif self.http1 is None:
             self.abort()
-        elif self.draining is None:
-            self.draining = self.loop.create_task(self.http1.drain())
-            self.draining.add_done_callback(self.report_drained)
+        elif not self.http1.is_draining and not self.http1.has_eof:
+            # If it were closed between two requests, the client could not know whether the second
+            # one was processed. So the next response closes it, if a request comes soon.
+            self.http1.start_drain()
+            self.end_events()
+
+    def drain_http1(self):
+        self.http1.end_drain()
+        self.end_events()
+
+    cdef object end_events(self):
+        """End server-sent events, which might otherwise never end, and schedule drain_http1."""
+        self.start_timer(DRAIN_TIMEOUT_S, self.drain_http1)
+        if (self.http1.end_events(last_event(Code.UNAVAILABLE, connection_ends))
+                and self.writing_paused):
+            self.abort()        # the client is not reading
 
     @property
     def idle(self):
         if self.session is not None:
             return self.session.streams.unanswered_count == 0
-        return self.http1 is None or self.http1.idle
+        return self.http1 is None or not self.http1.is_busy and self.http1.unsent.size == 0
 
     def displace(self):
         if self.transport is not None:
             self.evict()
 
-    def report_drained(self, object task=None):
-        self.listener.note_drained(self)
-
     def abort(self):
         if self.transport is not None:
             self.transport.abort()
+
+    cdef object start_timer(self, double delay_s, object callback):
+        self.stop_timer()
+        self.timer = self.loop.call_later(delay_s, callback)
 
     cdef object stop_timer(self):
         if self.timer is not None:
@@ -205,6 +223,17 @@ cdef class Connection(Swept):
         # An unused connection costs as much as one in use.
         if not self.has_received or (self.session is None and self.http1 is None):
             self.abort()
+        elif self.http1 is not None:
+            self.close_if_idle()
+
+    def close_if_idle(self):
+        cdef double left_s = self.http1.idle_since_s + idle_s_max - coarse_ns() / 1e9
+        if self.http1.is_busy or self.http1.is_receiving() or self.http1.unsent.size:
+            left_s = idle_s_max
+        if left_s > 0:
+            self.silence_timer = self.loop.call_later(left_s + 0.01, self.close_if_idle)
+        elif not self.is_closing:
+            self.close_gracefully()
 
     # -- called by the sweeper -------------------------------------------------------------------
 
@@ -222,13 +251,9 @@ cdef class Connection(Swept):
             elif now - self.written_s >= self.listener.answer_idle_s_max:
                 self.abort()
                 return 0
-        if self.http1 is not None:
-            count += <bint>self.http1.reads_body
-            if self.http1.headers_begun_s:
-                count += 1
-                if now - self.http1.headers_begun_s >= self.listener.headers_s_max:
-                    self.abort()
-                    return 0
+        if self.http1 is not None and not self.is_closing:
+            count += self.http1.sweep(now)
+            self.flush()
         if self.session is not None and not self.is_closing:
             count += self.session.sweep(now)
             self.flush()
@@ -236,7 +261,7 @@ cdef class Connection(Swept):
 
     cdef size_t held(self) noexcept:
         if self.http1 is not None:
-            return self.written_bytes + <size_t>self.http1.body_bytes
+            return self.written_bytes + self.http1.held_bytes
         return self.written_bytes + (0 if self.session is None else self.session.streams.held_bytes)
 
     cdef double progress_s(self) noexcept:
@@ -255,7 +280,8 @@ cdef class Connection(Swept):
             self.is_closing = True
             self.session.close()
         if self.http1 is not None:
-            self.http1.hold_body(0)
+            self.is_closing = True
+            self.http1.close()
         # In the next iteration, once the GOAWAY is sent.
         self.loop.call_soon(self.abort)
         return 0
@@ -264,8 +290,6 @@ cdef class Connection(Swept):
         cdef size_t size = 0
         if self.writing_paused:
             size = self.transport.get_write_buffer_size()
-            if self.http1 is not None:
-                size += <size_t>self.http1.unsent_bytes
         budget.unsent += size - self.written_bytes
         self.written_bytes = size
 
@@ -285,13 +309,12 @@ cdef class Connection(Swept):
         elif first_bytes.startswith(PREFACE):
             self.start_http2()
             self.session.receive(first_bytes)
-            self.flush()
         elif PREFACE.startswith(first_bytes) or (
                 b"\n" not in line and len(first_bytes) < FIRST_LINE_BYTES_MAX):
             self.first_bytes = first_bytes
         elif b" HTTP/" in line.partition(b"\n")[0] or len(first_bytes) >= FIRST_LINE_BYTES_MAX:
             self.start_http1()
-            self.feed_http1(first_bytes)
+            self.http1.receive(first_bytes)
         else:
             # Neither HTTP/1.1 nor HTTP/2, so no error can be sent.
             self.transport.close()
@@ -310,38 +333,35 @@ cdef class Connection(Swept):
             self.transport.close()
 
     cdef object start_http2(self):
-        if self.has_received:
-            self.first_bytes_timer.cancel()
         cdef object guard = self.listener.guard
-        cdef str problem = ""
-        cdef object connection = None
-        cdef NativeHandler handler = self.handler
-        if guard is not None:
-            problem = guard.certificate_problem(self.transport.get_extra_info("peercert"))
-        if problem:
-            handler, on_call = None, refuse_all(problem)
-        else:
-            on_call = connection = self.connect(self.peer)
-            self.on_disconnect = getattr(on_call, "on_disconnect", None)
-            if guard is not None:
-                on_call = guard.checked_calls(on_call)
+        if self.has_received:
+            self.silence_timer.cancel()
+        handler, on_call, connection = self.admit_peer()
         self.session = Session(handler, on_call, self.flush_soon, self.listener.streams_max)
         self.session.connection = connection
         self.session.streams.checks_hosts = guard is not None and guard.checks_hosts
         self.session.streams.client_name = self.peer.common_name.encode()
 
     cdef object start_http1(self):
-        if self.has_received:
-            self.first_bytes_timer.cancel()
-        self.http1 = self.make_http1()
-        self.http1.connection_made(self.transport)
+        cdef object guard = self.listener.guard
+        handler, on_call, _ = self.admit_peer()
+        self.http1 = Http1Session(handler, on_call, self.flush_soon)
+        self.http1.client_name = self.peer.common_name.encode()
+        if guard is not None and guard.checks_hosts:
+            self.http1.accepts_host = guard.accepts_host
 
-    cdef object feed_http1(self, bytes data):
-        self.http1.data_received(data)
-        if self.http1 is not None and (self.http1.headers_begun_s or self.http1.reads_body):
-            self.sweeper.watch(self)
-            if budget_is_spent(budget):
-                self.sweeper.evict_soon()
+    cdef tuple admit_peer(self):
+        """Return the native handler, the handler of Python's calls, and that one without the guard."""
+        cdef object guard = self.listener.guard
+        cdef str problem = ""
+        if guard is not None:
+            problem = guard.certificate_problem(self.transport.get_extra_info("peercert"))
+        if problem:
+            return None, refuse_all(problem), None
+        connection = self.connect(self.peer)
+        self.on_disconnect = getattr(connection, "on_disconnect", None)
+        on_call = connection if guard is None else guard.checked_calls(connection)
+        return self.handler, on_call, connection
 
     def read_soon(self):
         """Read data that has already arrived in the next iteration."""
@@ -354,14 +374,21 @@ cdef class Connection(Swept):
 
     cdef object close_gracefully(self):
         """Close the sending side, and wait for the peer: a reset could lose the last bytes."""
+        cdef bint lingers = self.http1 is not None and self.http1.was_cut_short
         self.is_closing = True
-        self.stop_timer()
-        if self.transport.can_write_eof():
-            self.timer = self.loop.call_later(CLOSE_TIMEOUT_S, self.transport.close)
+        self.start_timer(LINGER_S if lingers else CLOSE_TIMEOUT_S, self.transport.close)
+        if self.http1 is not None:
+            if self.http1.fault is not None:
+                self.listener.wrong_protocol.log_malformed(self.peer, self.http1.fault)
+            self.http1.close()
+            self.set_reading_paused(False)
+        if self.http1 is not None and self.http1.has_eof:
+            self.transport.close()
+        elif self.transport.can_write_eof():
             self.transport.write_eof()
-        else:
+        elif not lingers:
             self.transport.close()  # this waits for the peer's close_notify
-        self.report_drained()
+        self.listener.note_drained(self)
 
     def flush_soon(self):
         # All responses of one iteration are sent in one write.
@@ -369,37 +396,51 @@ cdef class Connection(Swept):
 
     cpdef object flush(self):
         """Send the session's output, and pause or resume reading."""
-        cdef bytes data
-        cdef bint paused
-        cdef Py_ssize_t left = ITERATION_OUTPUT_BYTES
-        if self.session is None or self.is_closing:
+        cdef bint is_broken, is_finished, is_paused
+        if self.is_closing or not self.send_output():
             return
-        while not self.writing_paused:
-            if left <= 0:
-                self.flush_soon()
-                break
-            data = self.session.output(OUTPUT_BYTES)
-            if not data:
-                break
-            left -= len(data)
-            self.write(data)
-            if self.session is None:
-                return
-        if self.session.streams.call_count:
-            self.sweeper.watch(self)
+        if self.session is not None:
+            if self.session.streams.call_count:
+                self.sweeper.watch(self)
+            is_broken, is_finished = self.session.streams.broken, self.session.is_finished()
+            is_paused = self.session.is_reading_paused()
+        else:
+            if self.http1.is_receiving():
+                self.sweeper.watch(self)
+            is_broken, is_finished = self.http1.is_broken, self.http1.is_finished()
+            is_paused = self.http1.is_reading_paused()
         if budget_is_spent(budget):
             self.sweeper.evict_soon()
-        if self.session.streams.broken:
-            # Abuse, or invalid HTTP/2.
+        if is_broken:           # abuse, or an invalid request
             self.abort()
-            return
-        if self.session.is_finished():
+        elif is_finished:
             self.close_gracefully()
-            return
-        paused = self.session.is_reading_paused()
+        else:
+            self.set_reading_paused(is_paused)
+
+    cdef bint send_output(self) except -1:
+        """Send output until the transport is full. Returns whether there still is a session."""
+        cdef bytes data
+        cdef Py_ssize_t left = ITERATION_OUTPUT_BYTES
+        while self.session is not None or self.http1 is not None:
+            if self.writing_paused:
+                return True
+            if left <= 0:
+                self.flush_soon()
+                return True
+            data = (self.http1.output(OUTPUT_BYTES) if self.session is None
+                    else self.session.output(OUTPUT_BYTES))
+            if not data:
+                return True
+            left -= len(data)
+            self.write(data)
+        return False
+
+    cdef int set_reading_paused(self, bint paused) except -1:
         if paused != self.reading_paused:
             self.reading_paused = paused
             if paused:
                 self.transport.pause_reading()
             else:
                 self.transport.resume_reading()
+        return 0

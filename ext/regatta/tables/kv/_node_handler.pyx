@@ -1,6 +1,6 @@
 """The native handler of a node, which dispatches each request by its method."""
 cimport cython
-from libc.stdint cimport uint8_t
+from libc.stdint cimport uint8_t, uint64_t
 
 from regatta.base.http2._handler cimport FALLBACK, NativeHandler, Reply
 
@@ -36,3 +36,6 @@ cdef class NodeHandler(NativeHandler):
     cdef int on_batch_end(self) except -1 nogil:
         self.reads.on_batch_end()
         return self.writes.on_batch_end()
+
+    cdef bint find_incarnation(self, uint64_t group, uint8_t *incarnation) noexcept nogil:
+        return self.reads.find_incarnation(group, incarnation)

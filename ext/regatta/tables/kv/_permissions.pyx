@@ -6,8 +6,7 @@ from libc.string cimport memcmp
 
 from hashlib import sha256
 
-from regatta.base.http2._handler cimport Caller
-from regatta.base.http2._streams cimport Streams
+from regatta.base.http2._handler cimport Caller, Responder
 from regatta.base.wire._buffer cimport buffer_append
 from regatta.base.wire._command cimport (
     OP_DELETE, OP_NONE, OP_PUT, OP_RANGE, TXN_COMPARE_FIELD, TXN_FAILURE_FIELD, Comparison,
@@ -231,7 +230,7 @@ cdef class Access:
         return self.names.get(name) if found is None and name else found
 
     cdef void *rights_of(self, const Reply *reply) noexcept nogil:
-        cdef Caller *caller = &(<Streams>reply.streams).caller
+        cdef Caller *caller = &(<Responder>reply.responder).caller
         cdef size_t size = reply.authorization_size
         if (caller.version != self.version or caller.authorization.size != size
                 or (size and memcmp(caller.authorization.data, reply.authorization, size) != 0)):
@@ -241,14 +240,14 @@ cdef class Access:
 
     cdef int identify(self, const Reply *reply) except -1:
         """Look up the permissions of a request's client, and cache them in its connection."""
-        cdef Streams streams = <Streams>reply.streams
-        cdef Caller *caller = &streams.caller
+        cdef Responder responder = <Responder>reply.responder
+        cdef Caller *caller = &responder.caller
         cdef size_t size = reply.authorization_size
         cdef Rights found
         caller.version, caller.rights, caller.authorization.size = 0, NULL, 0
         if size > <size_t>authorization_bytes_max:
             return 0            # long headers are not cached, and the router checks them each time
-        found = self.find(streams.client_name, reply.authorization[:size])
+        found = self.find(responder.client_name, reply.authorization[:size])
         if buffer_append(&caller.authorization, reply.authorization, size) == 0:
             caller.version = self.version
         if found is not None:

@@ -8,11 +8,10 @@ from libc.string cimport memcmp, memcpy, memset
 from regatta.base.clock cimport boot_ns, clock_ns
 from regatta.base.http2._grpc cimport NO_TIMEOUT
 from regatta.base.http2._handler cimport (
-    ANSWERED, BATCHED, FALLBACK, PENDING, NativeHandler, Reply, reply_lend, reply_reserve,
-    reply_shrink, reply_take_back,
+    ANSWERED, BATCHED, FALLBACK, PENDING, NativeHandler, Reply, Responder, reply_lend,
+    reply_reserve, reply_shrink, reply_take_back,
 )
 from regatta.base.http2._stream cimport PREFIX_BYTES, Stream
-from regatta.base.http2._streams cimport Streams
 from regatta.base.measure._native_counters cimport NATIVE_CALLS_NUMBERS, NativeCalls
 from regatta.base.wire._buffer cimport Buffer
 from regatta.base.wire._reader cimport Slice
@@ -20,7 +19,7 @@ from regatta.base.wire._sized cimport head_write, message_field_size, number_siz
 from regatta.base.wire._varint cimport varint_size, varint_write
 from regatta.cluster.replica._leaders cimport Leader, Leaders
 from regatta.storage._batch_reader cimport BatchReader
-from regatta.storage._catalogue cimport META_GROUP
+from regatta.storage._catalogue cimport INCARNATION_SIZE, META_GROUP, Group, group_load
 from regatta.storage._env cimport get
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
 from regatta.storage._lookup cimport (
@@ -99,7 +98,7 @@ cdef class SessionRead:
     cdef ReadHandler handler
     cdef uint64_t group
     cdef int64_t asked_ns       # when the leader was asked, by boot_ns(), or 0
-    cdef Streams streams
+    cdef Responder responder
     cdef Stream *stream         # NULL once the response is sent or the stream is closed
     cdef readonly bytes message
     cdef int64_t deadline_ns
@@ -130,9 +129,9 @@ cdef class SessionRead:
     cdef void end(self, const uint8_t *answer, size_t size, int code, const char *text) noexcept:
         if self.stream != NULL:
             if code != 0:       # successful reads are already counted
-                self.handler.take(False, code)
-            self.streams.answer_pending(self.stream, answer, size, code, text)
-        self.streams = None
+                self.handler.take(self.stream.grpc, False, code)
+            self.responder.answer_pending(self.stream, answer, size, code, text)
+        self.responder = None
 
 
 @cython.final
@@ -262,6 +261,18 @@ cdef class ReadHandler(NativeHandler):
             return self.answer_key(table, &request.query, &key, iterates, reply)
         return self.answer_range(table, &request.query, iterates, reply)
 
+    cdef bint find_incarnation(self, uint64_t group, uint8_t *incarnation) noexcept nogil:
+        cdef bint was_live = self.view.live
+        cdef Group found
+        cdef int code = self.view.renew()
+        if code == 0:
+            code = group_load(self.view.txn, self.view.environment.meta, group, &found)
+        if code == 0:
+            memcpy(incarnation, found.incarnation, INCARNATION_SIZE)
+        if not was_live:
+            self.view.release()
+        return code == 0
+
     cdef inline int open_snapshot(self) noexcept nogil:
         """Open the read snapshot of this batch if necessary. Returns an LMDB code."""
         if not self.view.live:
@@ -340,7 +351,7 @@ cdef class ReadHandler(NativeHandler):
         read.deadline_ns = clock_ns() + (timeout_ns_default if reply.timeout_ns == NO_TIMEOUT
                                          else reply.timeout_ns)
         self.confirm(group, read)
-        read.streams, read.stream = <Streams>reply.streams, reply.stream
+        read.responder, read.stream = <Responder>reply.responder, reply.stream
         reply.slot = &read.stream
         return PENDING
 
@@ -372,6 +383,7 @@ cdef class ReadHandler(NativeHandler):
         cdef int code, state = FALLBACK
         encoded.data, encoded.size = <uint8_t *>PyBytes_AS_STRING(read.message), len(read.message)
         memset(&reply, 0, sizeof(reply))
+        reply.is_grpc = read.stream.grpc
         request_decode(encoded, &request)
         if self.view.renew() == 0:
             code = self.view.find(request.table.data, request.table.size, &table)
@@ -380,10 +392,10 @@ cdef class ReadHandler(NativeHandler):
             elif code == 0:
                 stored_key(key_bytes, table.table_id, request.query.key, &key)
                 state = self.answer_key(table, &request.query, &key, False, &reply)
-            self.view.release()
         if state != ANSWERED:
             reply.status, reply.message = DATA_LOSS, DAMAGED
         read.end(reply.data, reply.size, reply.status, reply.message)
+        self.view.release()     # only now, for find_incarnation
         if reply.data != NULL:
             free(reply.data - PREFIX_BYTES)
         return 0
@@ -413,9 +425,11 @@ cdef class ReadHandler(NativeHandler):
 
     cdef int refuse(self, Reply *reply, bint iterates, int code, const char *text) noexcept nogil:
         reply.status, reply.message = code, text
-        return self.take(iterates, code)
+        return self.take(reply.is_grpc, iterates, code)
 
-    cdef int take(self, bint iterates, int code) noexcept nogil:
+    cdef int take(self, bint is_grpc, bint iterates, int code) noexcept nogil:
+        if not is_grpc:
+            return ANSWERED     # REST requests have their own metrics
         if iterates:
             self.iterations.count(code)
         else:
@@ -424,7 +438,7 @@ cdef class ReadHandler(NativeHandler):
 
     cdef int reserve(self, Reply *reply, bint iterates, size_t size) except -1 nogil:
         if reply_reserve(reply, size) < 0:
-            self.take(iterates, INTERNAL)
+            self.take(reply.is_grpc, iterates, INTERNAL)
             with gil:
                 raise MemoryError
         return 0
@@ -493,7 +507,7 @@ cdef class ReadHandler(NativeHandler):
         reply.size = self.write_header(reply.data, table.id)
         if found:
             reply.size = write_key(reply.data + reply.size, query, &record, KVS, COUNT) - reply.data
-        return self.take(iterates, OK)
+        return self.take(reply.is_grpc, iterates, OK)
 
     cdef int answer_range(self, const Named *table, const Query *query, bint iterates,
                           Reply *reply) except -1 nogil:
@@ -515,7 +529,7 @@ cdef class ReadHandler(NativeHandler):
         at = number_write(at, MORE, scan.more and not iterates)
         at = number_write(at, COUNT, scan.count)
         reply.size = at - reply.data
-        return self.take(iterates, OK)
+        return self.take(reply.is_grpc, iterates, OK)
 
     cdef int scan_whole(self, Scan *scan, Reply *reply) noexcept nogil:
         """Append all key-value pairs of a range. Returns -1 if the range exceeds the limits."""

@@ -6,9 +6,10 @@ from libc.string cimport memcmp
 
 from regatta.base.clock cimport clock_ns
 from regatta.base.http2._grpc cimport NO_TIMEOUT
-from regatta.base.http2._handler cimport ANSWERED, FALLBACK, PENDING, NativeHandler, Reply
+from regatta.base.http2._handler cimport (
+    ANSWERED, FALLBACK, PENDING, NativeHandler, Reply, Responder,
+)
 from regatta.base.http2._stream cimport Stream
-from regatta.base.http2._streams cimport Streams
 from regatta.base.measure._native_counters cimport NativeCalls
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_recycle
 from regatta.base.wire._command cimport (
@@ -133,7 +134,8 @@ cdef class SessionWrite(PendingWrite):
     """A write that waits for its response. See the .pyi stub for documentation."""
 
     cdef WriteHandler handler
-    cdef Streams streams
+    cdef Responder responder
+    cdef NativeCalls calls      # counts the write
     cdef Stream *stream         # NULL once the response is sent or the stream is closed
     cdef uint64_t group
     cdef int kind               # WRITE_*
@@ -190,16 +192,15 @@ cdef class SessionWrite(PendingWrite):
         return OVER
 
     cdef void end(self, const uint8_t *answer, size_t size, int code, const char *text) noexcept:
-        cdef NativeCalls calls = self.handler.calls_of(self.kind)
         if self.ended:
             return
         self.ended = True
         if self.stream == NULL:
             code = CANCELLED
         else:
-            self.streams.answer_pending(self.stream, answer, size, code, text)
-        self.streams = None
-        calls.end_pending(code, clock_ns() - self.begun_ns)
+            self.responder.answer_pending(self.stream, answer, size, code, text)
+        self.responder = None
+        self.calls.end_pending(code, clock_ns() - self.begun_ns)
 
 
 cdef inline bint may_wait(const Write *write, SessionWrite kept) noexcept:
@@ -231,6 +232,7 @@ cdef class WriteHandler(NativeHandler):
     cdef NativeCalls touches
     cdef NativeCalls increments
     cdef NativeCalls increments_with_ttl
+    cdef NativeCalls unreported         # REST requests, which have their own metrics
 
     def __cinit__(self, Backlog backlog not None, dict groups not None, frozenset read_only not None,
                   object schedule not None, uint64_t node,
@@ -247,7 +249,7 @@ cdef class WriteHandler(NativeHandler):
         self.clock = ClusterClock() if clock is None else clock
         self.puts, self.deletes, self.txns = NativeCalls(), NativeCalls(), NativeCalls()
         self.touches, self.increments = NativeCalls(), NativeCalls()
-        self.increments_with_ttl = NativeCalls()
+        self.increments_with_ttl, self.unreported = NativeCalls(), NativeCalls()
 
     @property
     def calls(self):
@@ -315,7 +317,7 @@ cdef class WriteHandler(NativeHandler):
 
     cdef int propose(self, const Write *write, Reply *reply) except -1:
         """Add a write to its group's proposals, reject it, or fall back to the router."""
-        cdef NativeCalls calls = self.calls_of(write.kind)
+        cdef NativeCalls calls = self.calls_of(write.kind) if reply.is_grpc else self.unreported
         cdef bytes name = write.table.data[:write.table.size]
         cdef object group = self.groups.get(name)
         cdef SessionWrite kept
@@ -343,7 +345,7 @@ cdef class WriteHandler(NativeHandler):
             return FALLBACK     # the router returns the error, and logs it
         kept = SessionWrite.__new__(SessionWrite)
         kept.command, kept.handler, kept.group = command, self, group.id
-        kept.work_us = work_us
+        kept.work_us, kept.calls = work_us, calls
         kept.kind, kept.counts = write.kind, write.count
         kept.begun_ns = self.batch_begun_ns
         kept.deadline_ns = kept.begun_ns + (timeout_ns_default if reply.timeout_ns == NO_TIMEOUT
@@ -355,7 +357,7 @@ cdef class WriteHandler(NativeHandler):
                 self.schedule(group)
         # Set last, when nothing can fail any more, so that the session and the write always refer
         # to each other.
-        kept.streams, kept.stream = <Streams>reply.streams, reply.stream
+        kept.responder, kept.stream = <Responder>reply.responder, reply.stream
         reply.slot = &kept.stream
         calls.begin_pending()
         return PENDING

@@ -104,7 +104,7 @@ cdef class Echo(NativeHandler):
     cdef int leave_pending(self, Reply *reply) except -1:
         cdef Pending call = Pending.__new__(Pending)
         self.pending.append(call)
-        call.streams, call.stream = <Streams>reply.streams, reply.stream
+        call.streams, call.stream = <Streams>reply.responder, reply.stream
         call.timeout_ns = reply.timeout_ns
         reply.slot = &call.stream
         return PENDING

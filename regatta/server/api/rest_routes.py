@@ -1,0 +1,98 @@
+"""The names of the REST routes, and the definitions that Python and the native handler share."""
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from google.protobuf.descriptor import MethodDescriptor
+
+from regatta.base.errors import NotFound
+from regatta.pb.regatta_pb2 import DESCRIPTOR
+
+KEY_NOT_FOUND = "key not found"
+
+
+def _unchanged(*messages: Any) -> None:
+    """Leave the messages as they are."""
+
+
+def _ask_for_the_count(request: Any) -> None:
+    """Make the response to a single-key delete report whether the key existed."""
+    if not request.range_end:
+        request.count = True
+
+
+def _tell_missing_key(request: Any, response: Any) -> None:
+    """Raise NotFound if a read of one key found nothing."""
+    if not request.range_end and not response.count and not response.kvs:
+        raise NotFound(KEY_NOT_FOUND)
+
+
+def _leave_out_header(request: Any, response: Any) -> None:
+    """Make the response to a reset empty."""
+    response.ClearField("header")
+
+
+@dataclass(frozen=True, slots=True)
+class Route:
+    """The gRPC method behind a path, and how REST adjusts its request and response."""
+
+    grpc_path: str
+    prepare: Callable[[Any], None] = _unchanged  # changes the request
+    complete: Callable[[Any, Any], None] = _unchanged  # changes the response, given the request
+
+    @property
+    def descriptor(self) -> MethodDescriptor:
+        """The protobuf descriptor of the method."""
+        found: MethodDescriptor = DESCRIPTOR.pool.FindMethodByName(
+            self.grpc_path[1:].replace("/", ".")
+        )
+        return found
+
+
+# The routes that take a JSON object with POST.
+ROUTES = {
+    "/v1/kv/range": Route("/regatta.v1.KV/Range", complete=_tell_missing_key),
+    "/v1/kv/put": Route("/regatta.v1.KV/Put"),
+    "/v1/kv/touch": Route("/regatta.v1.KV/Touch"),
+    "/v1/kv/increment": Route("/regatta.v1.KV/Increment"),
+    "/v1/kv/deleterange": Route("/regatta.v1.KV/DeleteRange", prepare=_ask_for_the_count),
+    "/v1/kv/txn": Route("/regatta.v1.KV/Txn"),
+    "/v1/tables/create": Route("/regatta.v1.Tables/Create"),
+    "/v1/tables/delete": Route("/regatta.v1.Tables/Delete"),
+    "/v1/tables/list": Route("/regatta.v1.Tables/List"),
+    "/v1/tables/raiserevision": Route("/regatta.v1.Tables/RaiseRevision"),
+    "/v1/maintenance/hash": Route("/regatta.v1.Maintenance/Hash"),
+    "/v1/maintenance/reset": Route("/regatta.v1.Maintenance/Reset", complete=_leave_out_header),
+}
+
+WATCH = "/v1/watch"  # responds to GET with server-sent events
+
+# The resource routes. Metrics use these names, which contain no table or key.
+RESOURCE = re.compile(r"/v1/tables/(?P<table>[^/]*)/keys(?:/(?P<key>.*))?", re.DOTALL)
+KEYS_PATH = "/v1/tables/{table}/keys"
+KEY_PATH = KEYS_PATH + "/{key}"
+GET_KEY, PUT_KEY, DELETE_KEY = (f"{method} {KEY_PATH}" for method in ("GET", "PUT", "DELETE"))
+LIST = f"GET {KEYS_PATH}"
+
+# Of all their responses. Caches must revalidate, and browsers must never run a value as a page.
+RESOURCE_HEADERS = (
+    ("Cache-Control", "no-cache"),
+    ("Vary", "Origin"),
+    ("X-Content-Type-Options", "nosniff"),
+    ("Content-Security-Policy", "default-src 'none'; sandbox"),
+)
+
+
+def route_name(method: str, path: str) -> str:
+    """Return the name of a request's route, or "other". *path* has no query."""
+    if path in ROUTES or path == WATCH:
+        return path
+    resource = RESOURCE.fullmatch(path)
+    if resource is not None:
+        method = "GET" if method == "HEAD" else method
+        name = f"{method} {KEYS_PATH if resource['key'] is None else KEY_PATH}"
+        if name in (GET_KEY, PUT_KEY, DELETE_KEY, LIST):
+            return name
+    return "other"

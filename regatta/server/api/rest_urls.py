@@ -1,0 +1,104 @@
+"""Decodes the paths and queries of the resource routes."""
+
+import re
+from collections.abc import Collection
+from urllib.parse import unquote_to_bytes
+
+from regatta.base.errors import InvalidArgument
+from regatta.base.printable import printable
+from regatta.base.suggestions import closest
+from regatta.config.durations import parse_duration
+
+BAD_ESCAPE = re.compile(r"%(?![0-9a-fA-F]{2})")
+INTEGER = re.compile(rb"[0-9]{1,18}")
+BOOLEANS = {b"true": True, b"1": True, b"": True, b"false": False, b"0": False}
+CACHE_BUSTER = "_"  # a parameter that some libraries add to every URL
+shown_bytes_max = 50  # of client input in an error message
+typo_similarity = 0.7
+
+
+def percent_decoded(text: str, field: str) -> bytes:
+    """Return the bytes of a part of a URL. Raises InvalidArgument, which names *field*."""
+    if BAD_ESCAPE.search(text):
+        raise InvalidArgument(
+            f"{field}: % must be followed by two hexadecimal digits; write a percent sign as %25"
+        )
+    return unquote_to_bytes(text.encode(errors="surrogateescape"))
+
+
+def shown(value: bytes) -> str:
+    """Return client input for an error message."""
+    return printable(value[:shown_bytes_max].decode(errors="backslashreplace"))
+
+
+class Parameters:
+    """The parameters in the query of a URL. All methods raise InvalidArgument."""
+
+    def __init__(self, query: str, known: Collection[str]) -> None:
+        """Reject parameters that are not *known*: ignoring one could change a result unnoticed."""
+        self._values: dict[str, list[bytes]] = {}
+        for part in filter(None, query.replace("+", " ").split("&")):
+            written, _, value = part.partition("=")
+            name = shown(percent_decoded(written, "query"))
+            if name in known:
+                self._values.setdefault(name, []).append(percent_decoded(value, name))
+            elif name != CACHE_BUSTER:
+                raise InvalidArgument(f"unknown parameter {name}: {_advice(name, known)}")
+
+    def __contains__(self, name: str) -> bool:
+        return name in self._values
+
+    def all(self, name: str) -> list[bytes]:
+        """Return the values of a parameter that may be repeated."""
+        return self._values.get(name, [])
+
+    def get(self, name: str) -> bytes:
+        """Return the value of a parameter, or b"" if it is missing."""
+        values = self._values.get(name, [b""])
+        if len(values) > 1:
+            raise InvalidArgument(f"{name} is given twice")
+        return values[0]
+
+    def flag(self, name: str, *, default: bool = False) -> bool:
+        """Return a boolean; a parameter without a value is true."""
+        found = BOOLEANS.get(self.get(name)) if name in self else default
+        if found is None:
+            raise self.invalid(name, "true or false")
+        return found
+
+    def count(self, name: str, default: int) -> int:
+        """Return an integer that is not negative."""
+        if name not in self:
+            return default
+        if not INTEGER.fullmatch(self.get(name)):
+            raise self.invalid(name, "a whole number")
+        return int(self.get(name))
+
+    def duration_s(self, name: str) -> float | None:
+        """Return a duration that is not negative, or None if the parameter is missing."""
+        if name not in self:
+            return None
+        try:
+            seconds = parse_duration(self.get(name).decode())
+        except ValueError:
+            seconds = -1.0
+        if seconds < 0:
+            raise self.invalid(name, "a duration with a unit, such as 500ms, 30s, 5m or 24h")
+        return seconds
+
+    def invalid(self, name: str, wanted: str) -> InvalidArgument:
+        """Return the error for a value that is not what *wanted* describes."""
+        return InvalidArgument(f'{name} must be {wanted}, got "{shown(self.get(name))}"')
+
+    def exclude(self, name: str, *others: str) -> None:
+        """Reject the combination of a parameter with any of the *others*."""
+        for other in others:
+            if name in self and other in self:
+                raise InvalidArgument(f"{name}: cannot be combined with {other}; set only one")
+
+
+def _advice(name: str, known: Collection[str]) -> str:
+    if near := closest(name.lower(), list(known), typo_similarity):
+        return f"did you mean {near}?"
+    accepted = f"accepts {', '.join(known)}" if known else "has no parameters"
+    return f"this request {accepted}. In a key, write ? as %3F"
