@@ -1,7 +1,10 @@
 # For Traefik's file provider. It serves gRPC, REST and server-sent events on one port. Start Traefik with
 #   --entryPoints.regatta.address=:443
 #   --entryPoints.regatta.transport.respondingTimeouts.readTimeout=0
+#   --entryPoints.regatta.http.sanitizePath=false
+#   --entryPoints.regatta.http.encodeQuerySemicolons=true
 #   --providers.file.filename=/etc/regatta/proxy/traefik-routes.yml
+# URLs contain keys. By default, Traefik would turn the key a//b into a/b, and ; in a query into &.
 
 http:
   routers:
