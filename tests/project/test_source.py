@@ -10,6 +10,8 @@ from collections.abc import Callable, Iterable, Iterator
 from graphlib import TopologicalSorter
 from pathlib import Path
 
+from regatta.base.http2 import Call
+
 ROOT = Path(__file__).parents[2]
 lines_max = 900
 
@@ -297,11 +299,8 @@ Definition = ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef
 
 
 # Methods that override these base classes need no docstring of their own.
-INHERITED = {
-    name
-    for base in (asyncio.BufferedProtocol, asyncio.Protocol, logging.LoggerAdapter, logging.Handler)
-    for name in dir(base)
-}
+BASES = asyncio.BufferedProtocol, asyncio.Protocol, logging.LoggerAdapter, logging.Handler, Call
+INHERITED = {name for base in BASES for name in dir(base)}
 
 
 def is_overload(node: Definition) -> bool:

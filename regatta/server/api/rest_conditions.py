@@ -54,7 +54,7 @@ class TagList(NamedTuple):
         return sorted(tag.revision for tag in self.tags if tag.incarnation == incarnation)
 
 
-class Conditions(NamedTuple):
+class Preconditions(NamedTuple):
     """The conditions of a request; None for a missing header."""
 
     match: TagList | None

@@ -28,7 +28,7 @@ from regatta.server.api.rest_calls import (
     RestRequest,
     StatusError,
 )
-from regatta.server.api.rest_conditions import Conditions, EntityTag
+from regatta.server.api.rest_conditions import EntityTag, Preconditions
 from regatta.server.api.rest_routes import KEY_NOT_FOUND
 from regatta.server.api.rest_urls import Parameters
 
@@ -40,7 +40,7 @@ WATCH = "/regatta.v1.Watch/Watch"
 RevisionOf = Callable[[bytes], tuple[int, bytes]]
 
 
-class Version(NamedTuple):
+class KeyVersion(NamedTuple):
     """The result of reading a key."""
 
     pair: KeyValue | None  # None if the key does not exist
@@ -52,13 +52,13 @@ class Version(NamedTuple):
         """The key's entity tag."""
         return EntityTag(self.incarnation, self.pair.mod_revision if self.pair else 0)
 
-    def newer_tag(self, conditions: Conditions) -> EntityTag | None:
+    def newer_tag(self, conditions: Preconditions) -> EntityTag | None:
         """Return a tag that the client got from a node which is ahead of this one, or None."""
         known = conditions.none_match
         newest = max(known.revisions(self.incarnation), default=0) if known else 0
         return EntityTag(self.incarnation, newest) if newest > self.table_revision else None
 
-    def is_news(self, conditions: Conditions) -> bool:
+    def is_news(self, conditions: Preconditions) -> bool:
         """Return whether this version ends a long poll."""
         known = conditions.none_match
         if known is None:
@@ -78,7 +78,7 @@ class KeyRoutes:
         parameters = Parameters(request.query, ("wait", "linearizable"))
         wait_s = min(parameters.duration_s("wait") or 0.0, limits.call_s_max)
         message = RangeRequest(table=table, key=key, linearizable=parameters.flag("linearizable"))
-        conditions = Conditions.of(request.headers)
+        conditions = Preconditions.of(request.headers)
         found = await self._read(message, request)
         if wait_s and not found.is_news(conditions):
             del found  # the value must not stay in memory
@@ -100,13 +100,13 @@ class KeyRoutes:
             return 304, headers, b""
         return 200, [("Content-Type", "application/octet-stream"), *headers], found.pair.value
 
-    async def _read(self, message: RangeRequest, request: RestRequest) -> Version:
+    async def _read(self, message: RangeRequest, request: RestRequest) -> KeyVersion:
         encoded, context = await self._caller.call(RANGE, message, request)
         pairs = RangeResponse.FromString(encoded).kvs
-        return Version(pairs[0] if pairs else None, *context.table_read)
+        return KeyVersion(pairs[0] if pairs else None, *context.table_read)
 
     async def _until_changed(
-        self, request: RestRequest, table: bytes, key: bytes, conditions: Conditions
+        self, request: RestRequest, table: bytes, key: bytes, conditions: Preconditions
     ) -> None:
         """Wait until a key differs from what the client has."""
         watch = self._caller.methods[WATCH]
@@ -127,7 +127,7 @@ class KeyRoutes:
         check_body(request)
         put = RequestOp.Put(key=key, value=request.body, ttl_ms=ttl_ms(parameters))
         put.keep_ttl = parameters.flag("keep_ttl")
-        conditions = Conditions.of(request.headers)
+        conditions = Preconditions.of(request.headers)
         if any(conditions):
             done = await self._write_if(request, table, key, RequestOp(request_put=put), conditions)
             response = PutResponse(header=done.header)
@@ -144,7 +144,7 @@ class KeyRoutes:
     async def delete(self, request: RestRequest, table: bytes, key: bytes) -> Response:
         """Delete a key; a missing key is not an error."""
         Parameters(request.query, ())
-        conditions = Conditions.of(request.headers)
+        conditions = Preconditions.of(request.headers)
         if any(conditions):
             operation = RequestOp(request_delete_range=RequestOp.DeleteRange(key=key, count=True))
             done = await self._write_if(request, table, key, operation, conditions)
@@ -162,7 +162,7 @@ class KeyRoutes:
         table: bytes,
         key: bytes,
         operation: RequestOp,
-        conditions: Conditions,
+        conditions: Preconditions,
     ) -> TxnResponse:
         """Run an operation in a transaction that checks the conditions; fail with 412.
 

@@ -1,0 +1,41 @@
+"""Fixtures for the tests of the REST routes."""
+
+import itertools
+from collections.abc import Iterator
+
+import pytest
+
+from testing import fixtures
+from testing.daemon import Certificate, Daemon
+from tests.integration.rest.connections import PROTOCOLS, Connection, connected
+
+certificate = fixtures.certificate
+table_numbers = itertools.count(1)
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Daemon]:
+    """A node for all tests of a module; each test uses its own table."""
+    with Daemon(tmp_path_factory.mktemp("node"), certificate) as started:
+        yield started
+
+
+@pytest.fixture(params=PROTOCOLS)
+def http(request: pytest.FixtureRequest, node: Daemon) -> Iterator[Connection]:
+    """A connection with each protocol."""
+    with connected(node, request.param) as connection:
+        yield connection
+
+
+@pytest.fixture
+def table(http: Connection) -> str:
+    """The name of a new, empty table."""
+    name = f"table{next(table_numbers)}"
+    assert http.post("/v1/tables/create", name=name).status == 200
+    return name
+
+
+@pytest.fixture
+def keys(table: str) -> str:
+    """The URL of that table's keys."""
+    return f"/v1/tables/{table}/keys"
