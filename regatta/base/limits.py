@@ -282,6 +282,7 @@ watcher_unsent_bytes_max = 16 * KIB  # of messages that a waiting watcher hasn't
 feed_bytes_max = 256 * KIB  # of messages not yet delivered to all watchers of the same keys
 watch_deliveries_max = 4096  # messages to watchers in one iteration of the event loop
 watchers_continued_max = 64  # watchers per table that resume from the log at once
+sleepers_resumed_max = 16  # long polls and event streams per table and iteration, 0.2 ms each
 watch_entries_bytes_max = MIB  # of log entries read at once for a watcher that is behind
 watch_newest_entries_bytes_max = 32 * MIB  # the same with newest_only, unless a response is full
 watch_progress_wait_s = 1.0  # for the leader to confirm that a watcher is up to date

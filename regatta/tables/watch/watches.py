@@ -1,6 +1,7 @@
 """Tracks the waiting watchers of all tables, and resumes lagging watchers in Python."""
 
 import asyncio
+from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -51,6 +52,7 @@ class WaitingWatchers:
         self._loop = asyncio.get_running_loop()
         self.native = Watchers(replica.id, data, self._work_soon, continuer.counts)
         self._continued_count = 0
+        self._woken: deque[asyncio.Future[None]] = deque()  # sleepers that wait for their turn
         self._telling: asyncio.Task[None] | None = None
         self._joined = asyncio.Event()  # set for a new watcher, whose progress may be due earlier
         replica.listeners.append(self.native.take)
@@ -70,7 +72,9 @@ class WaitingWatchers:
 
             def on_wake(index: int, revision: int) -> None:
                 watch.skip_to(index, revision)
-                woken.set_result(None)
+                if not self._woken:
+                    self._loop.call_soon(self._resume_sleepers)
+                self._woken.append(woken)
 
             stop = partial(self.native.wake, self.native.add_sleeper(*selected, on_wake))
         else:  # the data thread has applied entries that are yet to be reported
@@ -80,6 +84,13 @@ class WaitingWatchers:
             await timer.wait(woken)
         finally:
             stop()
+
+    def _resume_sleepers(self) -> None:
+        """Resume a few sleepers per iteration, since one change may wake thousands."""
+        for _ in range(min(len(self._woken), limits.sleepers_resumed_max)):
+            self._woken.popleft().set_result(None)
+        if self._woken:
+            self._loop.call_soon(self._resume_sleepers)
 
     def tell_progress(self) -> None:
         """Start sending progress responses, for as long as any watcher wants them."""
