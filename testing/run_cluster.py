@@ -18,10 +18,8 @@ Three nodes are running, each with a replica of every table. Their data is in {f
 
 Write to one node, and read from another:
 
-  curl --cacert {certificate} https://localhost:{first}/v1/kv/put \\
-    -d '{{"table_text": "t", "key_text": "k", "value_text": "v"}}'
-  curl --cacert {certificate} 'https://localhost:{second}/v1/kv/range?text=1' \\
-    -d '{{"table_text": "t", "key_text": "k"}}'
+  curl --cacert {certificate} https://localhost:{first}/v1/tables/t/keys/k -X PUT -d v
+  curl --cacert {certificate} https://localhost:{second}/v1/tables/t/keys/k
 
 Ctrl-C stops all nodes and deletes their data."""
 

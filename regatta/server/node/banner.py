@@ -6,6 +6,7 @@ import textwrap
 from collections.abc import Sequence
 from ipaddress import ip_address
 from pathlib import Path
+from urllib.parse import quote
 
 from regatta.config import FLAGS, Settings, default_cert_filename
 from regatta.config.endpoint import Endpoint
@@ -124,23 +125,22 @@ def with_certificate(command: str, settings: Settings) -> str:
 
 def write_command(endpoint: Endpoint) -> str:
     """Return a command that writes a key."""
-    body = '{"table_text":"table_1","key_text":"key_1","value_text":"table_1value_1"}'
-    return curl_command(endpoint, "put", body)
+    return f"{curl_command(endpoint, 'table_1/keys/key_1')} -X PUT -d table_1value_1"
 
 
 def read_command(endpoint: Endpoint, table: str) -> str:
     """Return a command that reads the first keys of *table*."""
-    body = f'{{"table_text":"{table}","key":"AA==","range_end":"AA==","limit":"10"}}'
-    return curl_command(endpoint, "range", body)
+    return curl_command(endpoint, f"{quote(table, safe='')}/keys?limit=10")
 
 
-def curl_command(endpoint: Endpoint, method: str, body: str) -> str:
-    """Return a REST call as a curl command."""
+def curl_command(endpoint: Endpoint, resource: str) -> str:
+    """Return a curl command for a percent-encoded *resource* below /v1/tables."""
     options = "-k " if endpoint.encrypted else ""
     if isinstance(endpoint.where, Path):
         options += f"--unix-socket {shlex.quote(str(endpoint.where))} "
     scheme = "https" if endpoint.encrypted else "http"
-    return f"curl {options}{scheme}://{reachable(endpoint)}/v1/kv/{method} -d '{body}'"
+    url = f"{scheme}://{reachable(endpoint)}/v1/tables/{resource}"
+    return f"curl {options}{shlex.quote(url)}"
 
 
 def client_command(settings: Settings, endpoint: Endpoint) -> str:

@@ -330,7 +330,13 @@ def test_skip_link_bypasses_header(browser: Browser, node: Daemon) -> None:
 
 
 @needs_curl
-@pytest.mark.parametrize("key", [b"eu/2026/0003", b'-it\'s "$HOME"', b"\0\xff"])
+@pytest.mark.parametrize(
+    "key",
+    [
+        *(b"eu/2026/0003", b'-it\'s "$HOME"', b"\0\xff", b"..", b".", b"/a/.././/b/"),
+        b"{a,b}[1-2]?c=%2F&d+e#f!",
+    ],
+)
 def test_example_commands_read_key(
     browser: Browser, node: Daemon, tmp_path: Path, key: bytes
 ) -> None:
@@ -343,7 +349,7 @@ def test_example_commands_read_key(
     in_json = b64(b"the value")
     with opened(browser, node, f"browse/copied/{quote(key, safe='')}") as page:
         for name, expected in (
-            ("curl", '"value_text":"the value"'),
+            ("curl", "the value"),
             ("grpcurl", f'"value": "{in_json}"'),
             ("regatta get", "the value"),
         ):

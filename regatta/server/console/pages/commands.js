@@ -1,8 +1,9 @@
 // Commands that read a key, to be pasted into a shell.
 
-import { isText, toBase64, toText } from "./format.js";
+import { isText, toBase64, toPath, toText } from "./format.js";
 
 const anywhere = /^(?:0\.0\.0\.0|\[::\]|)$/;
+const dotSegment = /\/\.\.?(?:\/|$)/; // curl would resolve it, and read another key
 const here = "https://localhost:8443"; // the default address of `regatta get`
 
 export function commands(client, table, key) {
@@ -25,22 +26,16 @@ function target({ address, port }) {
 function curl(client, table, key) {
   const { scheme, path, host } = target(client);
   const isSecure = scheme.endsWith("s");
-  const url = `${isSecure ? "https" : "http"}://${host}/v1/kv/range?text=1`;
-  const body = { ...field("table", table), ...field("key", key) };
+  const resource = `/v1/tables/${toPath(table)}/keys/${toPath(key).replaceAll(/%2F/gi, "/")}`;
   return words(
     "curl",
     isSecure && client.is_self_signed && "-k",
     client.wants_certificate && "--cert client.crt --key client.key",
     client.wants_token && '-H "Authorization: Bearer $TOKEN"',
     path && ["--unix-socket", quoted(path)],
-    quoted(url),
-    ["-d", quoted(JSON.stringify(body))],
+    dotSegment.test(resource) && "--path-as-is",
+    quoted(`${isSecure ? "https" : "http"}://${host}${resource}`),
   );
-}
-
-function field(name, bytes) {
-  const text = toText(bytes);
-  return isText(text) ? { [`${name}_text`]: text } : { [name]: toBase64(bytes) };
 }
 
 function grpcurl(client, table, key) {

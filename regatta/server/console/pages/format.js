@@ -87,8 +87,8 @@ export const nameText = (bytes) =>
 
 export const isText = (text) => text !== null && !controls.test(text);
 
-// Console URLs percent-encode bytes.
-const toPath = (bytes) =>
+// Percent-encodes bytes, for the URLs of the console and of the API.
+export const toPath = (bytes) =>
   Array.from(bytes, (byte) => {
     const character = String.fromCharCode(byte);
     return /[\w.~-]/.test(character) ? character : `%${hex(byte)}`;

@@ -2,6 +2,7 @@
 
 import logging
 import re
+import shlex
 from pathlib import Path
 
 import pytest
@@ -30,7 +31,9 @@ def test_banner_shows_commands_that_reach_node(listening: str, curl: str, grpcur
     reflection = {"api.reflection-api": Given(["true"], "here")}
     endpoint = parse_endpoint(listening)
     lines = banner(load(reflection), endpoint).splitlines()
-    assert any(line.strip().startswith(f"curl {curl}/v1/kv/put -d ") for line in lines)
+    (command,) = [line for line in lines if line.startswith("    curl ")]
+    expected = f"curl {curl}/v1/tables/table_1/keys/key_1 -X PUT -d table_1value_1"
+    assert shlex.split(command) == shlex.split(expected)
     assert f"    grpcurl {grpcurl} list" in lines
     assert any("certificate" in line for line in lines) is endpoint.encrypted
     assert "grpcurl" not in banner(load(), endpoint)
@@ -61,8 +64,8 @@ def test_volatile_directories_are_named_with_their_flags(
 
 def test_banner_with_kafka_topics_shows_read_command() -> None:
     shown = banner(load({"kafka.topics": Given(["a"], "")}), parse_endpoint("localhost:8443"))
-    assert """/v1/kv/range -d '{"table_text":"a",""" in shown
-    assert "/v1/kv/put" not in shown
+    assert "curl -k 'https://localhost:8443/v1/tables/a/keys?limit=10'\n" in shown
+    assert "-X PUT" not in shown
 
 
 @pytest.mark.parametrize(
