@@ -33,7 +33,8 @@ from regatta.raft import Entry
 from regatta.server.api import json_codec
 from regatta.server.api.kv import KV
 from regatta.server.api.maintenance import Maintenance
-from regatta.server.api.rest import ROUTES, Rest
+from regatta.server.api.rest import Rest
+from regatta.server.api.rest_routes import ROUTES
 from regatta.server.api.service import methods_of
 from regatta.server.api.tables import TablesService
 from regatta.server.api.timeouts import TimerWheel

@@ -6,6 +6,7 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
+from regatta.server.api._native_rest import NativeRest
 from regatta.server.api.kv import KV
 from regatta.server.api.maintenance import Maintenance
 from regatta.server.api.rest import Rest
@@ -41,10 +42,8 @@ async def serve(engine: Engine) -> tuple[Listener, Router]:
     )
     methods, wheel = methods_of(services), TimerWheel()
     router = Router(methods, wheel, Rest(methods, wheel))
-    handler = engine.handler()
-    return await listen(
-        "127.0.0.1", 0, None, handler, router.connection, router.rest.handle
-    ), router
+    handler = NativeRest(engine.handler(), router.rest.native_counts[0])
+    return await listen("127.0.0.1", 0, None, handler, router.connection), router
 
 
 async def measure(

@@ -14,7 +14,7 @@ from grpc_reflection.v1alpha.proto_reflection_descriptor_database import (
     ProtoReflectionDescriptorDatabase,
 )
 
-from regatta.server.api.rest import ROUTES
+from regatta.server.api.rest_routes import ROUTES
 from regatta.server.auth.authorizer import RULES
 from testing.daemon import Certificate, Daemon
 from testing.waiting import TIMEOUT_S

@@ -8,7 +8,7 @@ from google.protobuf.json_format import MessageToJson
 from google.protobuf.message import Message
 
 from regatta.base.errors import HTTP_STATUS, Code
-from regatta.server.api.rest import ROUTES
+from regatta.server.api.rest_routes import ROUTES
 from tests.integration.auth.files import Headers
 from tests.integration.daemon.raw_http2 import H2, connected, frame
 from tests.integration.workers.processes import Node

@@ -309,34 +309,36 @@ def test_ambiguous_request_gets_400_and_closes_connection(
     with connected(shared_daemon, "http/1.1") as connection:
         connection.sendall(HEAD + rest_of_request + SMUGGLED)
         received = read_all(connection)
-    assert received.startswith((b"HTTP/1.1 400 ", b"HTTP/1.0 400 ")), received[:200]
+    assert received.startswith(b"HTTP/1.1 400 "), received[:200]
     # The smuggled request gets no response.
     assert received.count(b"HTTP/1.") == 1
 
 
 @pytest.mark.parametrize(
-    "request_line",
+    ("request_line", "reason"),
     [
-        b"POST /v1/kv/range HTTP/1.1 x",
-        b"POST /v1/kv/range",
-        b"POST /v1/kv/range HTTP/0.9",
-        b"POST /v1/kv/range HTTP/2.0",
-        b"POST /v1/kv/range HTTP/9.9.9",
-        b"P\0ST / HTTP/1.1",
-        b"PO ST / HTTP/1.1",
-        b"GET /\x7f\x01 HTTP/1.1",
-        b"x" * 100_000,
+        (b"POST /v1/kv/range HTTP/1.1 x", "version"),
+        (b"POST /v1/kv/range", "version"),
+        (b"POST /v1/kv/range HTTP/0.9", "version"),
+        (b"POST /v1/kv/range HTTP/2.0", "version"),
+        (b"POST /v1/kv/range HTTP/9.9.9", "version"),
+        (b"P\0ST / HTTP/1.1", "method"),
+        (b"PO ST / HTTP/1.1", "method"),
+        (b"GET /\x7f\x01 HTTP/1.1", "url"),
+        (b"x" * 100_000, "method"),
     ],
     ids=lambda line: repr(line[:28]),
 )
-def test_malformed_request_line_gets_400(shared_daemon: Daemon, request_line: bytes) -> None:
+def test_malformed_request_line_gets_400(
+    shared_daemon: Daemon, request_line: bytes, reason: str
+) -> None:
     with connected(shared_daemon, "http/1.1") as connection:
         connection.sendall(request_line + b"\r\nHost: localhost\r\n\r\n")
         received = read_all(connection)
-    assert received.startswith((b"HTTP/1.1 400 ", b"HTTP/1.0 400 "))
+    assert received.startswith(b"HTTP/1.1 400 ")
     fault = json.loads(received.partition(b"\r\n\r\n")[2])
-    assert fault["message"] == "invalid HTTP request, or one of its lines is too long"
-    assert b"aiohttp" not in received
+    assert fault["message"].startswith("invalid HTTP request: ")
+    assert reason in fault["message"]
 
 
 def test_well_formed_chunked_and_pipelined_requests_are_served(

@@ -307,7 +307,7 @@ def test_malformed_body_returns_invalid_argument(client: Client, body: bytes) ->
 
 
 def test_unknown_path_returns_404(client: Client) -> None:
-    for path in ("/", "/v1/kv", "/v1/kv/range/", "/v1/kv/txn", "/regatta.v1.KV/Range"):
+    for path in ("/", "/v1/kv", "/v1/kv/range/", "/v1/kv/iterate", "/regatta.v1.KV/Range"):
         for method in ("GET", "POST"):
             answer = client.send(method, path, b"{}")
             assert (answer.status, answer.body) == (404, error_body(NO_SUCH_PATH, 5))

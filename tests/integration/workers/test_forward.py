@@ -17,7 +17,6 @@ from regatta.base.http2 import Call
 from regatta.pb.regatta_pb2 import DeleteRangeRequest, PutRequest, RangeRequest
 from regatta.server.net import listen
 from regatta.server.net.client_identity import Peer
-from regatta.server.net.rest_handler import RestAnswer
 from regatta.server.workers.forward import CallForwarder
 from testing.daemon import Certificate
 from testing.waiting import TIMEOUT_S, wait_until
@@ -191,16 +190,16 @@ def test_node_receives_identity_of_forwarded_client(tmp_path: Path, peer: Peer) 
             heard.append(client)
             return lambda call: call.respond(200, [], b"")
 
-        async def rest(*_: object, peer: Peer) -> RestAnswer:
-            raise AssertionError("unexpected HTTP/1.1 request")
-
-        node = await listen(tmp_path / "socket", 0, None, None, connect, rest)
+        node = await listen(tmp_path / "socket", 0, None, None, connect)
         node.is_relayed = True
+        forwarder = CallForwarder(tmp_path / "socket", set())
+        worker = await listen("127.0.0.1", 0, None, None, lambda _: forwarder.connection(peer))
         async with asyncio.timeout(TIMEOUT_S):
-            answer = await CallForwarder(tmp_path / "socket", set()).rest(
-                "GET", "/", {}, b"", peer=peer
-            )
-        assert answer[0] == 200
+            reader, writer = await asyncio.open_connection(*worker.addresses[0])
+            writer.write(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            assert await reader.readline() == b"HTTP/1.1 200 OK\r\n"
+        writer.close()
+        await worker.stop(0)
         await node.stop(0)
         return tuple(heard)
 

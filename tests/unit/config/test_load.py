@@ -61,6 +61,7 @@ def test_flag_types_and_defaults_are_stable() -> None:
         "api.max-concurrent-connections": ("uint", "0"),
         "api.max-concurrent-streams": ("uint", "0"),
         "api.allowed-hosts": ("strings", ""),
+        "api.allowed-origins": ("strings", ""),
         "api.access-filename": ("path", ""),
         "api.max-read-age": ("duration", "0s"),
         "api.workers": ("uint", "0"),

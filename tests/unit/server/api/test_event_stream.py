@@ -391,7 +391,7 @@ class Endless:
 async def test_client_disconnect_ends_watch(option: str) -> None:
     service = Endless()
     router = router_of(service)
-    listener = await listen("127.0.0.1", 0, None, None, router.connection, router.rest.handle)
+    listener = await listen("127.0.0.1", 0, None, None, router.connection)
     url = f"http://127.0.0.1:{listener.addresses[0][1]}/v1/watch"
     # uvloop would fork this process, which has run other tests (testing.program.output_of).
     curl = subprocess.Popen(

@@ -10,7 +10,9 @@ import pytest
 from regatta.base import limits
 from regatta.base.errors import HTTP_STATUS, Code, RegattaError
 from regatta.server.api import json_codec
-from regatta.server.api.rest import ROUTES, Rest, json_size_factor
+from regatta.server.api.rest import Rest
+from regatta.server.api.rest_calls import json_size_factor
+from regatta.server.api.rest_routes import ROUTES
 from regatta.server.api.service import Policy, methods_of
 from regatta.server.api.timeouts import TimerWheel
 from tests.unit.server.api.services import Names, Store, Upkeep
@@ -140,8 +142,9 @@ async def test_methods_other_than_post_are_not_allowed(node, method):
     assert json.loads(body) == {"error": text, "code": 12, "message": text}
 
 
-async def test_head_response_has_no_body(node):
-    assert (await node.rest.handle("HEAD", "/v1/kv/range", {}, b""))[2] == b""
+async def test_head_gets_the_response_to_get_whose_body_the_session_drops(node):
+    head, get = [await node.rest.handle(one, "/v1/kv/range", {}, b"") for one in ("HEAD", "GET")]
+    assert head == get
 
 
 async def test_query_does_not_affect_routing(node):

@@ -38,7 +38,7 @@ class Node:
         def connect(peer: str) -> Callable[[Call], None]:
             return self.router.connection(peer)
 
-        self.listener = await listen("127.0.0.1", 0, None, None, connect, self.router.rest.handle)
+        self.listener = await listen("127.0.0.1", 0, None, None, connect)
         host, port = self.listener.addresses[0]
         self.address = f"{host}:{port}"
 

@@ -3,7 +3,7 @@
 import asyncio
 import datetime
 import ssl
-from collections.abc import AsyncIterator, Callable, Coroutine, Mapping
+from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -15,6 +15,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+from regatta.base.http1._session import Http1Call
 from regatta.base.http2 import Call, live_streams
 from regatta.server.net import Bounds, Hosts, Listener, listen
 from regatta.server.net.listener import DEFAULT_BOUNDS
@@ -72,16 +73,15 @@ def echo(call: Call) -> None:
             if call.ended:
                 call.finish()
         elif call.ended and not call.cancelled:
-            call.respond(200, [(b"content-type", b"text/plain")], b"h2:" + call.take_body())
+            version = b"h1:" if isinstance(call, Http1Call) else b"h2:"
+            headers = [
+                (b"content-type", b"text/plain"),
+                (b"x-path", call.method + b" " + call.path),
+            ]
+            call.respond(200, headers, version + call.take_body())
 
     call.listener = go_on
     go_on()
-
-
-async def rest(
-    method: str, path: str, headers: Mapping[str, str], body: bytes, *, peer: str
-) -> tuple[int, list[tuple[str, str]], bytes]:
-    return 200, [("Content-Type", "text/plain"), ("X-Path", f"{method} {path}")], b"h1:" + body
 
 
 @asynccontextmanager
@@ -93,9 +93,7 @@ async def node(
     bounds: Bounds = DEFAULT_BOUNDS,
 ) -> AsyncIterator[Node]:
     before = live_streams()
-    listener = await listen(
-        host, 0, tls, None, lambda peer: on_call, rest, hosts=hosts, bounds=bounds
-    )
+    listener = await listen(host, 0, tls, None, lambda peer: on_call, hosts=hosts, bounds=bounds)
     try:
         yield Node(listener)
     finally:

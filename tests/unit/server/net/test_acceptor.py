@@ -179,9 +179,9 @@ def test_accepting_pauses_without_descriptors(
     ("head", "expected_s"),
     [
         (b"", first_bytes_timeout_s),
-        (HALF_HEADERS, limits.headers_s_max),
-        # The timeout of a pipelined request starts with the next read.
-        (REQUEST + HALF_HEADERS, DRIP_S + limits.headers_s_max),
+        # The timeout starts with the next sweep.
+        (HALF_HEADERS, limits.sweep_interval_s + limits.headers_s_max),
+        (REQUEST + HALF_HEADERS, limits.sweep_interval_s + limits.headers_s_max),
     ],
     ids=["method", "headers", "pipelined"],
 )
@@ -213,7 +213,9 @@ def test_stalled_body_times_out() -> None:
             writer.write(REQUEST[:-1])
             begun_s = clock.monotonic()
             assert b" 408 " in await reader.readline()
-            assert clock.monotonic() - begun_s == pytest.approx(limits.request_idle_s_max)
+            assert clock.monotonic() - begun_s == pytest.approx(
+                limits.sweep_interval_s + limits.request_idle_s_max
+            )
             writer.close()
 
     run_on_virtual_time(scenario())

@@ -6,7 +6,7 @@ import shutil
 import socket
 import ssl
 import time
-from collections.abc import AsyncIterator, Callable, Coroutine, Mapping
+from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
@@ -50,13 +50,7 @@ class Port:
 
     def connect(self, peer: Peer) -> Callable[[Call], None]:
         self.peers.append(peer)
-        return echo
-
-    async def rest(
-        self, method: str, path: str, headers: Mapping[str, str], body: bytes, *, peer: Peer
-    ) -> tuple[int, list[tuple[str, str]], bytes]:
-        self.peers.append(peer)
-        return 200, [], b"welcome"
+        return lambda call: echo(call) if call.is_grpc else call.respond(200, [], b"welcome")
 
     async def ask(self, client: Path | None) -> bytes:
         """Return the response over HTTP/1.1. Raises ssl.SSLError with the port's reason."""
@@ -76,7 +70,7 @@ async def port(
     made = Port(trusted or node / "ca.crt")
     context = tls_context(node / "server.crt", node / "server.key", node / "ca.crt")
     made.listener = await listen(
-        "127.0.0.1", 0, context, None, made.connect, made.rest, required_names=required_names
+        "127.0.0.1", 0, context, None, made.connect, required_names=required_names
     )
     try:
         yield made

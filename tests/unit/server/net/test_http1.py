@@ -1,21 +1,17 @@
 """HTTP/1.1 bodies that are large, numerous, or split into tiny chunks."""
 
-import ast
 import asyncio
-import inspect
 
 import pytest
 import uvloop
-from aiohttp import web
-from aiohttp.web_protocol import RequestHandler
 
 from regatta.base.http2 import memory_state, set_memory_max
-from regatta.base.limits import MIB
-from regatta.server.net.http1 import Http1Protocol, read_bytes
+from regatta.base.limits import KIB, MIB
 from testing.waiting import TIMEOUT_S, wait_until_async
 from tests.unit.server.net.nodes import node
 
 HEAD = b"POST / HTTP/1.1\r\nHost: localhost\r\n"
+READ_BYTES = 128 * KIB  # of a connection, in one iteration of the event loop
 
 
 def received() -> int:
@@ -31,15 +27,17 @@ def test_partial_bodies_are_counted_and_largest_are_evicted() -> None:
         before, whole = received(), memory_state()["max"]
         async with node() as n:
             peers = [await asyncio.open_connection("127.0.0.1", n.port) for _ in range(8)]
+            # Buffers count with their capacity, which is at most the announced size.
+            partial = HEAD + b"Content-Length: %d\r\n\r\n" % MIB + bytes(MIB - 1)
             for _, writer in peers[:2]:
-                writer.write(HEAD + b"Content-Length: %d\r\n\r\n" % (2 * MIB) + bytes(MIB))
-            await until_received(before + 2 * MIB, before + 2 * MIB)
+                writer.write(partial)
+            await until_received(before + 2 * MIB, before + 2 * MIB + 8 * KIB)
             peers[0][1].close()
-            await until_received(before + MIB, before + MIB)
+            await until_received(before + MIB, before + MIB + 4 * KIB)
             set_memory_max(4 * MIB)
             try:
                 for _, writer in peers[2:]:
-                    writer.write(HEAD + b"Content-Length: %d\r\n\r\n" % (2 * MIB) + bytes(MIB))
+                    writer.write(partial)
                 await wait_until_async(lambda: n.listener.connection_count <= 4)
                 assert received() <= 5 * MIB
             finally:
@@ -52,19 +50,25 @@ def test_partial_bodies_are_counted_and_largest_are_evicted() -> None:
 
 
 def test_body_in_tiny_chunks_does_not_block_event_loop() -> None:
-    chunks = 20 * read_bytes // 16
+    chunks = 20 * READ_BYTES // len(b"1\r\nx\r\n")
 
     async def scenario() -> None:
         async with node() as n:
             reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
             writer.write(HEAD + b"Transfer-Encoding: chunked\r\n\r\n")
             writer.write(b"1\r\nx\r\n" * chunks + b"0\r\n\r\n")
+
+            async def read_body() -> bytes:
+                await reader.readuntil(b"h1:")
+                return await reader.readexactly(chunks)
+
             iterations = 0
-            answer = asyncio.create_task(reader.readuntil(b"x" * chunks))
+            answer = asyncio.create_task(read_body())
             while not answer.done():
                 iterations += 1
                 await asyncio.sleep(0)
             assert iterations >= 20
+            assert answer.result() == b"x" * chunks
             writer.close()
 
     uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
@@ -75,8 +79,8 @@ def test_nothing_is_parsed_after_a_malformed_request() -> None:
         async with node() as n:
             reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
             writer.write(b"GET / HTTP/1.1\r\n" + b"a: b\r\n" * 200_000)
-            answer = await reader.read(1000)
-            assert answer.startswith(b"HTTP/1.0 400 Bad Request\r\n")
+            answer = await reader.read()
+            assert answer.startswith(b"HTTP/1.1 431 Request Header Fields Too Large\r\n")
             assert answer.count(b"HTTP/") == 1
             writer.close()
 
@@ -105,25 +109,3 @@ def test_expect_header_gets_response_before_body(expected: bytes, told: bytes) -
             writer.close()
 
     uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
-
-
-def test_aiohttp_has_all_private_members_that_are_used() -> None:
-    """If a new version lacks any of them, keep the upper version bound in pyproject.toml."""
-    used = {
-        node.attr
-        for node in ast.walk(ast.parse(inspect.getsource(Http1Protocol)))
-        if isinstance(node, ast.Attribute) and node.attr.startswith("_") and node.attr[1] != "_"
-    }
-    needed = {
-        *("_loop", "_messages", "_reading_paused", "_request_count", "_request_in_progress"),
-        "_waiter",
-    }
-    assert used - vars(Http1Protocol).keys() == needed
-
-    async def scenario() -> None:
-        server = web.Server(lambda request: None)
-        handler = RequestHandler(server, loop=asyncio.get_running_loop(), read_bufsize=1)
-        assert [name for name in sorted(needed) if not hasattr(handler, name)] == []
-        assert "resume_parser" in inspect.signature(handler.resume_reading).parameters
-
-    asyncio.run(scenario())

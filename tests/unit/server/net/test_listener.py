@@ -16,12 +16,11 @@ from regatta.base import clock
 from regatta.base.errors import StartError
 from regatta.base.http2 import Call
 from regatta.server.net import listen, listener as listener_module, tls_context
-from regatta.server.net.http1 import last_request_s
 from regatta.server.node.ports import connection_age
 from testing.waiting import TIMEOUT_S, wait_until_async
-from tests.unit.server.net.nodes import echo, node, rest, run_on_virtual_time, write_certificate
+from tests.unit.server.net.nodes import echo, node, run_on_virtual_time, write_certificate
 
-DRAIN_TIMEOUT_S = 1.0  # for the response to the ping that follows the first GOAWAY
+DRAIN_TIMEOUT_S = 1.0  # for the response to the ping after the first GOAWAY, or a last request
 
 
 def test_port_in_use_gives_one_line_error() -> None:
@@ -31,7 +30,7 @@ def test_port_in_use_gives_one_line_error() -> None:
             taken.listen()
             port = taken.getsockname()[1]
             with pytest.raises(StartError) as caught:
-                await listen("127.0.0.1", port, None, None, echo, rest)
+                await listen("127.0.0.1", port, None, None, lambda peer: echo)
         assert str(caught.value) == f"cannot listen on 127.0.0.1:{port}: Address already in use"
 
     uvloop.run(scenario())
@@ -41,7 +40,7 @@ def test_port_in_use_gives_one_line_error() -> None:
 def test_unknown_host_gives_one_line_error(host: str) -> None:
     async def scenario() -> None:
         with pytest.raises(StartError, match=f"^cannot resolve {host}: [^\n]+$"):
-            await listen(host, 0, None, None, echo, rest)
+            await listen(host, 0, None, None, lambda peer: echo)
 
     uvloop.run(scenario())
 
@@ -49,7 +48,7 @@ def test_unknown_host_gives_one_line_error(host: str) -> None:
 def test_non_local_address_gives_one_line_error() -> None:
     async def scenario() -> None:
         with pytest.raises(StartError, match=r"^cannot listen on 192\.0\.2\.1:8443: [^\n]+$"):
-            await listen("192.0.2.1", 8443, None, None, echo, rest)
+            await listen("192.0.2.1", 8443, None, None, lambda peer: echo)
 
     uvloop.run(scenario())
 
@@ -142,15 +141,15 @@ def test_stop_sends_connection_close_to_http1_clients() -> None:
             writer.write(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
             assert b"connection: close" not in (await reader.readuntil(b"h1:")).lower()
             stopping = asyncio.ensure_future(n.listener.stop(10))
-            await asyncio.sleep(0.99 * last_request_s)
+            await asyncio.sleep(0.99 * DRAIN_TIMEOUT_S)
             start = clock.monotonic()
             writer.write(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
             answer = await reader.read()
             assert answer.startswith(b"HTTP/1.1 200 OK\r\n")
             assert b"connection: close\r\n" in answer.lower()
+            writer.close()
             await stopping
             assert clock.monotonic() == start
-            writer.close()
 
     run_on_virtual_time(scenario())
 
@@ -164,32 +163,27 @@ def test_stop_soon_closes_idle_http1_and_undecided_connections() -> None:
             silent, _ = await asyncio.open_connection("127.0.0.1", n.port)
             await wait_until_async(lambda: n.listener.connection_count >= 2)
             start = clock.monotonic()
-            await n.listener.stop(10)
-            assert clock.monotonic() - start == pytest.approx(last_request_s)
-            assert await kept.read() == b""
+            stopping = asyncio.ensure_future(n.listener.stop(10))
             assert await silent.read() == b""
+            assert await kept.read() == b""
             writer.close()
+            await stopping
+            assert clock.monotonic() - start == pytest.approx(DRAIN_TIMEOUT_S)
 
     run_on_virtual_time(scenario())
 
 
 def test_stop_lets_a_busy_http1_connection_finish() -> None:
     async def scenario() -> None:
-        asked, go_on = asyncio.Event(), asyncio.Event()
-
-        async def slow(*request: object, peer: str) -> tuple[int, list[tuple[str, str]], bytes]:
-            asked.set()
-            await go_on.wait()
-            return 200, [], b"done"
-
-        listener = await listen("127.0.0.1", 0, None, None, echo, slow)
+        calls: list[Call] = []
+        listener = await listen("127.0.0.1", 0, None, None, lambda peer: calls.append)
         reader, writer = await asyncio.open_connection(*listener.addresses[0])
         writer.write(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
-        await asked.wait()
+        await wait_until_async(lambda: calls)
         stopping = asyncio.ensure_future(listener.stop(10))
         await asyncio.sleep(9.9)
         assert not stopping.done()
-        go_on.set()
+        calls[0].respond(200, [], b"done")
         assert (await reader.read()).endswith(b"\r\n\r\ndone")
         await asyncio.wait_for(stopping, TIMEOUT_S)
         writer.close()
@@ -199,10 +193,10 @@ def test_stop_lets_a_busy_http1_connection_finish() -> None:
 
 def test_rest_handler_exception_returns_500(caplog: pytest.LogCaptureFixture) -> None:
     async def scenario() -> None:
-        async def broken(*request: object, peer: str) -> tuple[int, list[tuple[str, str]], bytes]:
+        def broken(call: Call) -> None:
             raise RuntimeError("a fault")
 
-        listener = await listen("127.0.0.1", 0, None, None, echo, broken)
+        listener = await listen("127.0.0.1", 0, None, None, lambda peer: broken)
         reader, writer = await asyncio.open_connection(*listener.addresses[0])
         writer.write(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
         assert (await reader.readline()) == b"HTTP/1.1 500 Internal Server Error\r\n"
@@ -324,9 +318,7 @@ def test_old_connection_is_drained_and_its_calls_finish() -> None:
     calls: list[Call] = []
 
     async def scenario() -> None:
-        listener = await listen(
-            "127.0.0.1", 0, None, None, lambda peer: calls.append, rest, lambda: 0.3
-        )
+        listener = await listen("127.0.0.1", 0, None, None, lambda peer: calls.append, lambda: 0.3)
         port = listener.addresses[0][1]
         async with grpc.aio.insecure_channel(f"127.0.0.1:{port}") as channel:
             answers = []
@@ -347,28 +339,24 @@ def test_old_connection_is_drained_and_its_calls_finish() -> None:
 
 def test_old_http1_connection_is_closed_after_its_response() -> None:
     async def scenario() -> None:
-        asked, go_on = asyncio.Event(), asyncio.Event()
-
-        async def slow(*request: object, peer: str) -> tuple[int, list[tuple[str, str]], bytes]:
-            asked.set()
-            await go_on.wait()
-            return 200, [], b"done"
-
-        listener = await listen("127.0.0.1", 0, None, None, echo, slow, lambda: 30)
+        calls: list[Call] = []
+        listener = await listen("127.0.0.1", 0, None, None, lambda peer: calls.append, lambda: 30)
         address = listener.addresses[0]
         busy, writer = await asyncio.open_connection(*address)
         writer.write(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
-        await asked.wait()
+        await wait_until_async(lambda: calls)
         await asyncio.sleep(60)
         assert listener.connection_count == 1
-        go_on.set()
+        calls[0].respond(200, [], b"done")
         assert (await busy.read()).endswith(b"\r\n\r\ndone")
         writer.close()
         start = clock.monotonic()
         idle, writer = await asyncio.open_connection(*address)
         writer.write(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
+        await wait_until_async(lambda: len(calls) == 2)
+        calls[1].respond(200, [], b"done")
         assert (await idle.read()).endswith(b"\r\n\r\ndone")
-        assert clock.monotonic() - start == pytest.approx(30 + last_request_s)
+        assert clock.monotonic() - start == pytest.approx(30 + DRAIN_TIMEOUT_S)
         writer.close()
         await asyncio.wait_for(listener.stop(10), TIMEOUT_S)
 

@@ -120,30 +120,32 @@ def test_arbitrary_header_values_are_checked(hosts: list[str], origins: list[str
     assert problem or (known and all(host in NAMES for host in hosts if host))
 
 
-async def ask(port: int, head: str) -> tuple[int, bytes]:
-    """Send an HTTP/1.1 request whose body never arrives; return the response."""
-    reader, writer = await asyncio.open_connection("127.0.0.1", port)
-    writer.write(f"POST /v1/x HTTP/1.1\r\n{head}\r\n".encode())
+async def ask(
+    reader: asyncio.StreamReader, writer: asyncio.StreamWriter, head: str
+) -> tuple[int, bytes]:
+    """Send an HTTP/1.1 request with a body; return the response."""
+    writer.write(f"POST /v1/x HTTP/1.1\r\n{head}Content-Length: 4\r\n\r\nbody".encode())
     answer = await reader.readuntil(b"\r\n\r\n")
     length = answer.lower().partition(b"content-length: ")[2].partition(b"\r")[0]
-    body = await reader.readexactly(int(length))
-    writer.close()
-    return int(answer.split()[1]), body
+    return int(answer.split()[1]), await reader.readexactly(int(length))
 
 
-def test_body_of_rejected_request_is_not_read() -> None:
+def test_rejected_http1_request_does_not_affect_the_others_of_its_connection() -> None:
     async def scenario() -> None:
         async with node(hosts=Hosts([], None)) as n:
+            reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
             for head in (
                 f"Host: localhost\r\nOrigin: {EVIL}\r\n",
                 "Host: localhost\r\nSec-Fetch-Site: cross-site\r\n",
                 "Host: evil.example\r\n",
             ):
-                status, body = await ask(n.port, head + "Content-Length: 1000\r\n")
+                status, body = await ask(reader, writer, head)
                 assert status == 403
                 said = json.loads(body)
                 assert said["code"] == grpc.StatusCode.PERMISSION_DENIED.value[0]
                 assert head.split("\r\n")[-2].partition(":")[0] in said["message"]
+                assert await ask(reader, writer, "Host: localhost\r\n") == (200, b"h1:body")
+            writer.close()
 
     run(scenario)
 

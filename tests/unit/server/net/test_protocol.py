@@ -321,9 +321,9 @@ def test_without_alpn_protocol_is_detected_from_first_bytes(certificate: tuple[P
     ("hello", "answer"),
     [
         (b"INVALID CONNECTION PREFACE\r\n\r\n", b""),
-        (b"PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n", b"HTTP/1.0 400 Bad Request\r\n"),
+        (b"PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n", b"HTTP/1.1 400 Bad Request\r\n"),
         (b"\r\nGET / HTTP/1.1\r\nHost: x\r\n\r\n", b"HTTP/1.1 200 OK\r\n"),
-        (b"x" * 9000, b"HTTP/1.0 400 Bad Request\r\n"),
+        (b"x" * 9000, b"HTTP/1.1 400 Bad Request\r\n"),
     ],
 )
 def test_unknown_protocol_gets_no_response(hello: bytes, answer: bytes) -> None:

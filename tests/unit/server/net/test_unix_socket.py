@@ -21,7 +21,7 @@ from regatta.server.net.unix_socket import bind_unix
 from testing.prerequisites import needs_curl
 from testing.program import output_of
 from testing.waiting import TIMEOUT_S
-from tests.unit.server.net.nodes import echo, rest
+from tests.unit.server.net.nodes import echo
 
 
 def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
@@ -31,7 +31,7 @@ def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
 @asynccontextmanager
 async def node(path: Path, certificate: tuple[Path, Path] | None = None) -> AsyncIterator[Listener]:
     tls = tls_context(*certificate) if certificate else None
-    listener = await listen(path, 0, tls, None, lambda peer: echo, rest)
+    listener = await listen(path, 0, tls, None, lambda peer: echo)
     try:
         yield listener
     finally:
