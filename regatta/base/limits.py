@@ -125,7 +125,8 @@ http1_idle_s_max = 600.0  # between requests
 http1_pipelined_max = 128  # requests of one connection in one iteration of the event loop
 http1_buffered_bytes_max = 64 * KIB  # of pipelined requests, at which reading pauses
 list_limit_default = 1000  # keys in a page of a list over REST
-entity_tags_max = 10  # in a condition of a write over REST; each may take a transaction
+entity_tags_max = 32  # in If-Match or If-None-Match; for a write, each may take a transaction
+url_parameters_max = 500  # of a resource route, such as the keys of a multi-key read
 # Clients may send a keepalive PING every 30 s, less some tolerance for timers and the network, and
 # one after each response.
 ping_interval_s_min = 27.0

@@ -124,7 +124,8 @@ def encode_txn(encoded: bytes, form: Form) -> bytes:
 
 
 def _encode_operation(operation: bytes, form: Form) -> bytes:
-    for field in ResponseOp.DESCRIPTOR.fields:
+    fields: Sequence[Any] = ResponseOp.DESCRIPTOR.fields
+    for field in fields:
         for encoded in fields_in(operation, field.number):
             shell = without_list(GetMessageClass(field.message_type), encoded)
             return b'{"%s":%s}' % (field.name.encode(), encode(shell, encoded, form))
@@ -151,7 +152,7 @@ def _flat_response(descriptor: Any) -> FlatSchema:
     return FlatSchema(members)
 
 
-def _kind_of(field: FieldDescriptor) -> MemberKind:
+def _kind_of(field: Any) -> MemberKind:
     """Return the kind of a field. Raises KeyError if the native handler does not support it."""
     if field.is_repeated:
         return {KeyValue.DESCRIPTOR: MemberKind.PAIRS}[field.message_type]

@@ -103,14 +103,12 @@ class KV:
         check_names(request)
         await self._recency.wait_for(request.table, context, linearizable=request.linearizable)
         with self._engine.snapshot() as snapshot:
-            table = readable(snapshot.find(request.table))
-            context.table_read = RevisionMap(table).newest, table.incarnation
-            group, scan = self._scan(snapshot, request)
+            group, scan = self._scan(request, context, snapshot)
             if scan.step():
                 return self._page(group, scan)
         # The range is too long to read on the event loop: restart the scan in a thread.
         async with self._engine.reading(context.client) as reading:
-            group, scan = await reading.begin(lambda snapshot: self._scan(snapshot, request))
+            group, scan = await reading.begin(partial(self._scan, request, context))
             return self._page(group, scan)
 
     async def iterate_range(
@@ -120,12 +118,12 @@ class KV:
         check_range(request)
         check_names(request)
         await self._recency.wait_for(request.table, context, linearizable=request.linearizable)
-        page = self._only_page(request)
+        page = self._only_page(request, context)
         if page is not None:
             yield page
             return
         async with self._engine.reading(context.client) as reading:
-            group, scan = await reading.begin(lambda snapshot: self._scan(snapshot, request))
+            group, scan = await reading.begin(partial(self._scan, request, context))
             while not scan.exhausted:
                 page = self._page(group, scan)
                 reading.pause()
@@ -136,17 +134,20 @@ class KV:
             page = self._page(group, scan, is_last=True)
         yield page
 
-    def _only_page(self, request: RangeRequest) -> bytes | None:
+    def _only_page(self, request: RangeRequest, context: Context) -> bytes | None:
         """Read a short range immediately and return its page; return None for a longer one."""
         with self._engine.snapshot() as snapshot:
-            group, scan = self._scan(snapshot, request)
+            group, scan = self._scan(request, context, snapshot)
             if scan.step() and scan.exhausted:
                 return self._page(group, scan, is_last=True)
             return None
 
-    def _scan(self, snapshot: ReadSnapshot, request: RangeRequest) -> tuple[int, RangeScan]:
+    def _scan(
+        self, request: RangeRequest, context: Context, snapshot: ReadSnapshot
+    ) -> tuple[int, RangeScan]:
         table = readable(snapshot.find(request.table))
         check_lengths(request)
+        context.table_read = RevisionMap(table).newest, table.incarnation
         return table.group, snapshot.scan(table.table_id, request)
 
     def _page(self, group: int, scan: RangeScan, *, is_last: bool = False) -> bytes:

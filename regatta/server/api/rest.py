@@ -128,6 +128,8 @@ class Rest:
         if reserve is None:
             memory = MemoryBudget(limits.txn_answer_bytes_max, self.response_memory)
             reserve = partial(memory.reserve, output=AlwaysWritable())
+        if method not in ("POST", "PUT"):
+            body = b""  # or it would stay in memory throughout a long poll
         path, _, query = url.partition("?")
         lowered = {name.lower(): value for name, value in headers.items()}
         request = RestRequest(method, path, query, lowered, body, peer, client, reserve, on_wait)

@@ -34,8 +34,13 @@ class TagList(NamedTuple):
     has_weak: bool
 
     @classmethod
-    def parse(cls, text: str, *, accepts_weak: bool) -> Self:
-        """Parse a header's value."""
+    def parse(cls, name: str, headers: Mapping[str, str]) -> Self | None:
+        """Parse a header, or return None if it is missing. Raises InvalidArgument."""
+        text, accepts_weak = headers.get(name.lower()), name == "If-None-Match"
+        if text is None:
+            return None
+        if text.count(",") >= limits.entity_tags_max:
+            raise InvalidArgument(f"{name} may list at most {limits.entity_tags_max} ETags")
         items = [item.strip() for item in text.split(",")]
         found = [match for match in map(TAG.fullmatch, items) if match]
         tags = frozenset(
@@ -63,11 +68,7 @@ class Preconditions(NamedTuple):
     @classmethod
     def of(cls, headers: Mapping[str, str]) -> Self:
         """Return the conditions in headers with lower-case names."""
-        match, none_match = headers.get("if-match"), headers.get("if-none-match")
-        return cls(
-            None if match is None else TagList.parse(match, accepts_weak=False),
-            None if none_match is None else TagList.parse(none_match, accepts_weak=True),
-        )
+        return cls(TagList.parse("If-Match", headers), TagList.parse("If-None-Match", headers))
 
     @property
     def needs_table(self) -> bool:
@@ -79,9 +80,6 @@ class Preconditions(NamedTuple):
 
         Trying them in order misses no version, since a key's revision only increases.
         """
-        for name, listed in zip(("If-Match", "If-None-Match"), self, strict=True):
-            if listed is not None and len(listed.tags) > limits.entity_tags_max:
-                raise InvalidArgument(f"{name}: a write may have {limits.entity_tags_max} tags")
 
         def compare(result: Compare.CompareResult, revision: int) -> Compare:
             target = Compare.MOD_REVISION  # 0 for a missing key

@@ -1,12 +1,11 @@
 """The resource route of a table's keys: pages of a range, JSON Lines, and multi-key reads."""
 
-import asyncio
-from collections.abc import AsyncGenerator, Iterator
+from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 from functools import partial
 
 from regatta.base import limits
-from regatta.base.errors import InvalidArgument, ResourceExhausted
+from regatta.base.errors import InvalidArgument
 from regatta.base.wire._checksum import checksum
 from regatta.base.wire._json import fields_in, last_field, pairs_encode, pairs_encode_lines
 from regatta.pb.mvcc_pb2 import KeyValue, RequestOp, ResponseOp
@@ -26,7 +25,6 @@ LINES_TYPES = ("application/jsonl", "application/x-ndjson")
 KVS = RangeResponse.KVS_FIELD_NUMBER
 NO_BOUND = b"\0"  # as key the first possible key; as range_end, no end
 CHECKSUM_BYTES = 4
-piece_bytes = 256 * limits.KIB  # of JSON Lines, which the client must read within the idle limit
 
 
 class ListRoute:
@@ -93,18 +91,16 @@ class ListRoute:
         self, request: RestRequest, message: RangeRequest, form: Form
     ) -> AsyncGenerator[bytes]:
         """Yield b"" once the scan has begun, and then its keys, all from one snapshot."""
-        method, loop = self._caller.methods[ITERATE], asyncio.get_running_loop()
-        end_s = loop.time() + limits.scan_total_s_max
+        method = self._caller.methods[ITERATE]
 
-        async def next_page() -> bytes | None:
+        async def next_page() -> list[bytes]:
             async with reserved(method, message, request):
                 page = await anext(pages, None)
                 if page is None:
-                    return None
+                    return []
                 convert = partial(pairs_encode_lines, page, KVS, *form)
-                return await self._caller.convert(
-                    convert, is_large=len(page) > limits.slice_bytes_max
-                )
+                is_large = len(page) > limits.slice_bytes_max
+                return [await self._caller.convert(convert, is_large=is_large)]
 
         async with self._caller.timed(method, request) as context:
             pages = method.handler(message, context)
@@ -112,11 +108,8 @@ class ListRoute:
             async with self._caller.timed(method, request):
                 lines = await next_page()
             yield b""
-            while lines is not None:
-                for piece in pieces_of(lines):
-                    if loop.time() > end_s:
-                        raise ResourceExhausted("snapshot expired")
-                    yield piece
+            while lines:
+                yield lines.pop()  # keep no reference while the client reads
                 lines = await next_page()
 
 
@@ -198,12 +191,3 @@ def found_keys_json(encoded: bytes, form: Form, as_lines: bool) -> bytes:
     if as_lines:
         return pairs_encode_lines(joined, number, *form)
     return pairs_encode(b'{"kvs":[', joined, number, b"]}", *form)
-
-
-def pieces_of(lines: bytes) -> Iterator[bytes]:
-    """Split lines into pieces that end with a line."""
-    begin = 0
-    while begin < len(lines):
-        end = lines.find(b"\n", begin + piece_bytes) + 1 or len(lines)
-        yield lines[begin:end]
-        begin = end

@@ -4,6 +4,7 @@ import re
 from collections.abc import Collection
 from urllib.parse import unquote_to_bytes
 
+from regatta.base import limits
 from regatta.base.errors import InvalidArgument
 from regatta.base.printable import printable
 from regatta.base.suggestions import closest
@@ -36,6 +37,11 @@ class Parameters:
 
     def __init__(self, query: str, known: Collection[str]) -> None:
         """Reject parameters that are not *known*: ignoring one could change a result unnoticed."""
+        if query.count("&") >= limits.url_parameters_max:
+            raise InvalidArgument(
+                f"the URL has more than {limits.url_parameters_max} parameters; read more keys "
+                "with several requests, or with POST /v1/kv/txn"
+            )
         self._values: dict[str, list[bytes]] = {}
         for part in filter(None, query.replace("+", " ").split("&")):
             written, _, value = part.partition("=")

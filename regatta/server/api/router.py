@@ -355,9 +355,14 @@ class RestExchange(Exchange):
         if not self.sends_lines:
             self._set_endless()
         self.call.send_head(status, encoded(headers))
-        async with aclosing(parts):
+        total_s = limits.scan_total_s_max if self.sends_lines else None
+        async with aclosing(parts), self.connection.router.wheel.limit(total_s, _snapshot_expired):
             async for part in parts:
                 self.call.send_data(part, encoded=False)
+                del part  # the session accounts for its copy
+                # A page of lines is long, and the session ends a response without progress.
+                while self.sends_lines and not self.call.writable:
+                    await self._change()
                 await self.until_writable()
         self.call.end_response()
 

@@ -94,6 +94,7 @@ def test_ttl_is_set_kept_and_removed(http: Connection, keys: str) -> None:
         ("PUT", "/", {}, 400, "key must be set"),
         ("PUT", "/a", {"Content-Range": "bytes 0-2/9"}, 400, "Content-Range"),
         ("PUT", "/a", {"Content-Encoding": "gzip"}, 415, "Content-Encoding"),
+        ("PUT", "/a", {"If-None-Match": "x," * 32 + "*"}, 400, "at most 32 ETags"),
         ("PUT", "", {}, 405, "use GET to list keys"),
         ("POST", "/a", {}, 405, "PUT to write it"),
         ("DELETE", "", {}, 405, "/v1/kv/deleterange"),
@@ -101,7 +102,7 @@ def test_ttl_is_set_kept_and_removed(http: Connection, keys: str) -> None:
         ("DELETE", "/a?recurse", {}, 400, "unknown parameter recurse"),
         ("GET", "/a?wait=soon", {}, 400, "wait must be a duration"),
     ],
-    ids=range(20),
+    ids=range(21),
 )
 def test_invalid_request_names_cause_and_changes_nothing(
     http: Connection,

@@ -126,6 +126,7 @@ def test_invalid_list_names_cause(http: Connection, table: str, keys: str) -> No
         "format=xml": "format must be json or jsonl",
         "key=a&limit=1": "key: cannot be combined with limit",
         "key=": "key must be set",
+        "key=a&" * 501: "more than 500 parameters",
     }.items():
         status, text = http.get(f"{keys}?{query}").error
         assert status == 400
