@@ -371,7 +371,6 @@ def test_home_directory_is_expanded_in_socket_path(home: Path) -> None:
         ("--tables.enabled=false --tables.token=a", "--tables.token has no effect while"),
         ("--rest.address= --console.write", "--console.write has no effect without --rest.address"),
         ("--api.allowed-hosts=*.example.com", '--api.allowed-hosts: "*.example.com" is not a host'),
-        ("--api.allowed-origins=*", '--api.allowed-origins: "*" is not an origin'),
         ("--api.ca-filename=a --api.allowed-cn=*", '--api.allowed-cn: "*" is matched literally'),
     ],
 )

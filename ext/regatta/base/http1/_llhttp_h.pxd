@@ -19,9 +19,9 @@ cdef extern from "llhttp.h" nogil:
     ctypedef int (*llhttp_data_cb)(llhttp_t *, const char *, size_t) noexcept nogil
 
     ctypedef struct llhttp_settings_t:
-        llhttp_cb on_message_begin, on_url_complete, on_header_value_complete
+        llhttp_cb on_message_begin, on_url_complete, on_protocol_complete, on_header_value_complete
         llhttp_cb on_headers_complete, on_message_complete
-        llhttp_data_cb on_url, on_header_field, on_header_value, on_body
+        llhttp_data_cb on_url, on_protocol, on_header_field, on_header_value, on_body
 
     void llhttp_init(llhttp_t *, int, const llhttp_settings_t *)
     int llhttp_execute(llhttp_t *, const char *, size_t)

@@ -16,10 +16,12 @@ cdef enum:
 
 cdef size_t head_bytes_max = limits.http1_head_bytes_max
 cdef size_t body_bytes_max = limits.rest_body_bytes_max
+cdef const char *BAD_VERSION = "the version must be HTTP/1.1 or HTTP/1.0"
 
 cdef llhttp_settings_t CALLBACKS
 CALLBACKS.on_message_begin, CALLBACKS.on_message_complete = on_begin, on_end
 CALLBACKS.on_url, CALLBACKS.on_url_complete = on_value, on_url_end
+CALLBACKS.on_protocol, CALLBACKS.on_protocol_complete = on_name, on_protocol_end
 CALLBACKS.on_header_field, CALLBACKS.on_header_value = on_name, on_value
 CALLBACKS.on_header_value_complete, CALLBACKS.on_headers_complete = on_header_end, on_headers_end
 CALLBACKS.on_body = on_body
@@ -120,6 +122,14 @@ cdef bint take_scheme(Slice *url, const char *scheme) noexcept nogil:
     return True
 
 
+cdef int on_protocol_end(llhttp_t *http) noexcept nogil:
+    """Reject RTSP and ICE, which llhttp also parses."""
+    cdef Parser *parser = <Parser *>http.data
+    cdef Slice name = Slice(parser.name.data, parser.name.size)
+    parser.name.size = 0
+    return 0 if text_equals(name, "HTTP") else fail(parser, 400, BAD_VERSION)
+
+
 cdef bint is_word(Slice value, const char *word) noexcept nogil:
     return value.size == strlen(word) and not strncasecmp(<const char *>value.data, word, value.size)
 
@@ -154,9 +164,9 @@ cdef int on_header_end(llhttp_t *http) noexcept nogil:
 cdef int on_headers_end(llhttp_t *http) noexcept nogil:
     cdef Parser *parser = <Parser *>http.data
     if http.http_major != 1:
-        return fail(parser, 400, "the version must be HTTP/1.1 or HTTP/1.0")
+        return fail(parser, 400, BAD_VERSION)
     parser.has_headers, parser.is_old = True, http.http_minor == 0
-    parser.keeps_alive = llhttp_should_keep_alive(http)
+    parser.keeps_alive, parser.header_flags = llhttp_should_keep_alive(http), http.flags
     http.upgrade = 0            # the header Upgrade is ignored
     if http.method == HTTP_CONNECT:
         return fail(parser, 400, "CONNECT is not supported")
@@ -180,4 +190,5 @@ cdef int on_body(llhttp_t *http, const char *data, size_t size) noexcept nogil:
 
 
 cdef int on_end(llhttp_t *http) noexcept nogil:
+    http.flags = (<Parser *>http.data).header_flags     # ignore Connection in a trailer
     return HPE_PAUSED

@@ -453,7 +453,8 @@ cdef class Http1Session(Responder):
         cdef size_t received = self.input_.capacity if self.input_.size else 0
         cdef size_t unsent = self.unsent.capacity if self.unsent.size else 0
         if stream != NULL:
-            received += stream.headers.capacity + stream.body.capacity + self.parser.value.capacity
+            received += stream.headers.capacity + stream.body.capacity
+            received += self.parser.name.capacity + self.parser.value.capacity
         if self.call is not None:
             received += PyBytes_GET_SIZE(self.call.body)
         budget.received += received - self.budgeted_received

@@ -252,7 +252,7 @@ cdef class Connection(Swept):
                 self.abort()
                 return 0
         if self.http1 is not None and not self.is_closing:
-            count += self.http1.sweep(now)
+            count += self.http1.sweep(now) or self.http1.held_bytes > 0
             self.flush()
         if self.session is not None and not self.is_closing:
             count += self.session.sweep(now)
@@ -405,7 +405,8 @@ cdef class Connection(Swept):
             is_broken, is_finished = self.session.streams.broken, self.session.is_finished()
             is_paused = self.session.is_reading_paused()
         else:
-            if self.http1.is_receiving():
+            # Only watched connections can be evicted, and waiting requests hold memory, too.
+            if self.http1.is_receiving() or self.http1.held_bytes:
                 self.sweeper.watch(self)
             is_broken, is_finished = self.http1.is_broken, self.http1.is_finished()
             is_paused = self.http1.is_reading_paused()

@@ -1,17 +1,27 @@
-"""HTTP/1.1 bodies that are large, numerous, or split into tiny chunks."""
+"""HTTP/1.1 over sockets: large bodies, pipelining, half-close and idle connections."""
 
 import asyncio
+import http.client
+import ssl
+from contextlib import closing
+from pathlib import Path
 
 import pytest
 import uvloop
 
-from regatta.base.http2 import memory_state, set_memory_max
+from regatta.base import clock, limits
+from regatta.base.http2 import Call, memory_state, set_memory_max
 from regatta.base.limits import KIB, MIB
+from regatta.server.net import tls_context
+from testing import virtual_time
+from testing.h1peer import parse_responses, request
 from testing.waiting import TIMEOUT_S, wait_until_async
-from tests.unit.server.net.nodes import node
+from tests.unit.server.net.nodes import echo, node, run_on_virtual_time, run_without_timeouts
 
 HEAD = b"POST / HTTP/1.1\r\nHost: localhost\r\n"
 READ_BYTES = 128 * KIB  # of a connection, in one iteration of the event loop
+CLOSE_TIMEOUT_S = 2.0  # for a response after the client has closed its side
+LINGER_S = 10.0  # for a client to finish sending a rejected request
 
 
 def received() -> int:
@@ -109,3 +119,162 @@ def test_expect_header_gets_response_before_body(expected: bytes, told: bytes) -
             writer.close()
 
     uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
+
+
+def test_pipelined_requests_are_served_in_order_after_half_close() -> None:
+    bodies = [b"%d" % number for number in range(5000)]
+
+    def later(call: Call) -> None:
+        asyncio.get_running_loop().call_soon(echo, call)
+
+    async def scenario() -> None:
+        for on_call in (echo, later):
+            async with node(on_call=on_call) as n:
+                reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
+                writer.write(b"".join(request(b"POST", body=body) for body in bodies))
+                writer.write_eof()
+                found = parse_responses(await reader.read())
+                assert [one.body.removeprefix(b"h1:") for one in found] == bodies
+                writer.close()
+
+    run_without_timeouts(scenario())
+
+
+def test_client_that_does_not_read_is_not_read_from() -> None:
+    count, body, calls = 400, bytes(100 * KIB), list[Call]()
+
+    def note(call: Call) -> None:
+        calls.append(call)
+        echo(call)
+
+    async def scenario() -> None:
+        before = received()
+        async with node(on_call=note) as n:
+            reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
+            writer.write(request(b"POST", body=body) * count)
+            await asyncio.sleep(1)  # until nothing moves
+            assert 0 < len(calls) < count // 2
+            assert received() - before < MIB
+            writer.write(request(b"GET", b"/", b"Connection: close"))
+            assert len(parse_responses(await reader.read())) == count + 1
+            writer.close()
+
+    run_on_virtual_time(scenario())
+
+
+def test_connections_with_waiting_requests_are_evicted() -> None:
+    calls: list[Call] = []
+
+    async def scenario() -> None:
+        before, whole = received(), memory_state()["max"]
+        async with node(on_call=calls.append) as n:
+            peers = [await asyncio.open_connection("127.0.0.1", n.port) for _ in range(20)]
+            for _, writer in peers[:-1]:
+                writer.write(request() * (100 * KIB // len(request())))
+            await asyncio.sleep(3 * limits.sweep_interval_s)
+            assert received() - before > MIB
+            set_memory_max(before + MIB)
+            try:
+                peers[-1][1].write(request())
+                await asyncio.sleep(limits.sweep_interval_s)
+                assert received() - before <= MIB
+            finally:
+                set_memory_max(whole)
+            assert not calls[-1].cancelled
+            for _, writer in peers:
+                writer.close()
+
+    run_on_virtual_time(scenario())
+
+
+def test_disconnect_cancels_request() -> None:
+    calls: list[Call] = []
+
+    async def scenario() -> None:
+        async with node(on_call=calls.append) as n:
+            _, writer = await asyncio.open_connection("127.0.0.1", n.port)
+            writer.write(request())
+            await wait_until_async(lambda: calls)
+            writer.close()  # the server cannot tell this from a half-close
+            await asyncio.sleep(CLOSE_TIMEOUT_S - 0.001)
+            assert not calls[0].cancelled
+            await asyncio.sleep(0.002)
+            assert (calls[0].cancelled, n.listener.connection_count) == (True, 0)
+
+    run_on_virtual_time(scenario())
+
+
+@pytest.mark.parametrize("encrypted", [False, True])
+@pytest.mark.parametrize(
+    ("headers", "is_chunked", "status"),
+    [
+        ({}, False, 413),
+        ({}, True, 413),
+        ({"X": "x" * limits.http1_head_bytes_max}, False, 431),
+        ({"Expect": "200-ok"}, False, 417),
+        ({"Transfer-Encoding": "gzip"}, False, 400),
+    ],
+    ids=["413", "413 chunked", "431", "417", "400"],
+)
+def test_client_that_reads_only_after_sending_gets_the_error(
+    certificate: tuple[Path, Path],
+    encrypted: bool,
+    headers: dict[str, str],
+    is_chunked: bool,
+    status: int,
+) -> None:
+    def post(port: int) -> int:
+        client = http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_S)
+        if encrypted:
+            context = ssl.create_default_context(cafile=certificate[0])
+            client = http.client.HTTPSConnection(
+                "localhost", port, timeout=TIMEOUT_S, context=context
+            )
+        with closing(client):
+            client.request(
+                "POST", "/", [bytes(MIB)] * 24 if is_chunked else bytes(24 * MIB), headers
+            )
+            return client.getresponse().status
+
+    async def scenario() -> None:
+        async with node(tls_context(*certificate) if encrypted else None) as n:
+            assert await asyncio.to_thread(post, n.port) == status
+
+    run_without_timeouts(scenario())
+
+
+def test_rejected_body_is_discarded_for_a_limited_time() -> None:
+    async def scenario() -> None:
+        before = received()
+        async with node() as n:
+            reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
+            writer.write(HEAD + b"Content-Length: %d\r\n\r\n" % (100 * MIB))
+            assert [one.status for one in parse_responses(await reader.read())] == [413]
+            writer.write(bytes(MIB))
+            await asyncio.sleep(LINGER_S - 0.001)
+            assert (n.listener.connection_count, received()) == (1, before)
+            await asyncio.sleep(0.002)
+            assert n.listener.connection_count == 0
+            writer.close()
+
+    run_on_virtual_time(scenario())
+
+
+def test_connection_is_closed_when_idle_but_not_during_a_request() -> None:
+    calls: list[Call] = []
+
+    async def scenario() -> None:
+        async with node(on_call=calls.append) as n:
+            reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
+            writer.write(request())
+            await asyncio.sleep(2.5 * limits.http1_idle_s_max)
+            echo(calls[0])
+            await reader.readuntil(b"h1:")
+            start_s = clock.monotonic()
+            await asyncio.sleep(limits.http1_idle_s_max / 2)
+            writer.write(b"\r\n")
+            assert await reader.read() == b""
+            assert clock.monotonic() - start_s == pytest.approx(limits.http1_idle_s_max, abs=0.1)
+            writer.close()
+
+    virtual_time.run(scenario())
