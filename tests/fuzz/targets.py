@@ -38,7 +38,7 @@ from regatta.server.api.rest_routes import ROUTES
 from regatta.server.api.service import methods_of
 from regatta.server.api.tables import TablesService
 from regatta.server.api.timeouts import TimerWheel
-from regatta.storage import BatchReader, RaftLog, ReadSnapshot, StateMachine, journal
+from regatta.storage import RaftLog, ReadSnapshot, StateMachine, journal
 from regatta.storage._env import Environment
 from regatta.storage._snapshot_transfer import copies
 from regatta.storage.opening import open_stores
@@ -46,8 +46,6 @@ from regatta.tables.backups import snappy_frames as frames
 from regatta.tables.backups.backup_stream import RecordReader
 from regatta.tables.engine import Engine
 from regatta.tables.kv._node_handler import NodeHandler
-from regatta.tables.kv._read import ReadHandler
-from testing import dataset
 from tests.fuzz import (
     acl,
     changes,
@@ -63,6 +61,7 @@ from tests.fuzz import (
     raft,
     raft_forgery,
     replicated,
+    rest_requests,
     txns,
     writes,
 )
@@ -75,6 +74,7 @@ from tests.fuzz.frames import (
     message,
     parse_frames,
 )
+from tests.fuzz.handlers import GROUP, META_GROUP, VALUE, read_handler
 from tests.fuzz.mutation import below, mutate_bytes, pick
 from tests.unit.storage import pages
 from tests.unit.storage.storage import running
@@ -83,24 +83,10 @@ Run = Callable[[Random], None]
 
 SETTINGS, END_STREAM, END_HEADERS = 4, 1, 4
 FRAME_BYTES_MAX = 16_384
-VALUE = b"value" * 20
-META_GROUP, GROUP = 1000, 10001
 
 
 def nothing() -> None:
     """Ignore the notification that output is ready; the targets poll for it."""
-
-
-@contextmanager
-def read_handler(directory: Path) -> Iterator[ReadHandler]:
-    """Yield a read handler for one table that contains all of messages.KEYS except the last."""
-    keys = list(messages.KEYS[:-1])
-    environment = dataset.make(directory, messages.TABLE.decode(), keys, VALUE)
-    leaders = Leaders()
-    leaders.set(META_GROUP, 1, 1)
-    leaders.set(GROUP, 1, 1)
-    yield ReadHandler(BatchReader(environment), 1, leaders, txn_keys_max=10)
-    environment.close()
 
 
 # HTTP/2: any client input yields valid frames and leaks no streams.
@@ -721,6 +707,8 @@ def journals(directory: Path) -> Iterator[Run]:
 
 TARGETS = {
     "http2": http2,
+    "http1": rest_requests.http1,
+    "rest": rest_requests.rest,
     "range": ranges,
     "write": native_writes,
     "txn": transactions,

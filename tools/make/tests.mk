@@ -102,10 +102,11 @@ coverage: $(DEV) ## report which lines of Python and Cython the tests reach; muc
 # out, because the daemon would be instrumented, too.
 SANITIZED = PYTHONMALLOC=malloc ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_stacktrace=1 \
   LD_PRELOAD="$$(cc -print-file-name=libasan.so) $$(cc -print-file-name=libubsan.so)"
-SANITIZED_TESTS := tests/unit/base/wire tests/unit/base/http2 tests/unit/raft tests/unit/storage tests/unit/tables/kv tests/unit/cluster/replica \
+SANITIZED_TESTS := tests/unit/base/wire tests/unit/base/http1 tests/unit/base/http2 tests/unit/raft tests/unit/storage \
+  tests/unit/tables/kv tests/unit/cluster/replica \
   tests/integration/python_client/test_calls.py tests/unit/server/api --ignore=tests/unit/server/api/test_sockets.py
-SANITIZED_TESTS_SHORT := tests/unit/base/wire tests/unit/base/http2 tests/unit/raft --ignore=tests/unit/raft/conformance \
-  tests/unit/storage/test_state_machine.py \
+SANITIZED_TESTS_SHORT := tests/unit/base/wire tests/unit/base/http1 tests/unit/base/http2 \
+  tests/unit/raft --ignore=tests/unit/raft/conformance tests/unit/storage/test_state_machine.py \
   tests/unit/storage/test_journal.py tests/unit/storage/test_replay.py tests/unit/tables/kv/test_read.py \
   tests/integration/python_client/test_calls.py
 
@@ -122,8 +123,8 @@ sanitize-short: build/.sanitized .venv/.requirements-dev ## run the quick part o
 	$(SANITIZED) $(call PYTEST_OF,sanitize) $(TOGETHER) -n2 $(SANITIZED_TESTS_SHORT)
 
 # Each input is derived from its number: `make fuzz INPUTS=1 FIRST=4711` repeats one. TARGET is http2,
-# range, write, txn, command, json, raft, snappy, kafka-batch, lookup, pages, journal, peer, piece,
-# replicated, authorization, files, keys, client or answers; the default is all of them.
+# http1, rest, range, write, txn, command, json, raft, snappy, kafka-batch, lookup, pages, journal, peer,
+# piece, replicated, authorization, files, keys, client or answers; the default is all of them.
 fuzz: build/.sanitized .venv/.requirements-dev ## feed random input to the sanitized build; INPUTS=20000, TARGET=name
 	$(SANITIZED) $(ELSEWHERE) PYTHONPATH=$(CURDIR)/build/sanitize:$(CURDIR) .venv/bin/python \
 	  -m tests.fuzz $(TARGET) --inputs $(or $(INPUTS),20000) --first $(or $(FIRST),0) $(ARGS)
