@@ -96,10 +96,10 @@ class Http1(Connection):
 class Http2(Connection):
     protocol = "h2"
 
-    def __init__(self, connected: socket.socket) -> None:
+    def __init__(self, connected: socket.socket, settings: Mapping[int, int] | None = None) -> None:
         self.socket = connected
         self._client = ngh2.Connection(ngh2.Role.CLIENT, ngh2.Configuration())
-        self._client.initiate_connection({})
+        self._client.initiate_connection(settings or {})
 
     def send(self, method: str, url: str, body: bytes, headers: Mapping[str, str]) -> None:
         pairs = [(name.lower().encode(), value.encode()) for name, value in headers.items()]

@@ -5,11 +5,13 @@ from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote
 
 import pytest
+from ngh2 import Setting
 
 from regatta.base.limits import value_bytes_max
 from regatta.pb.regatta_pb2 import RangeRequest
 from testing.daemon import KV, Daemon
-from tests.integration.rest.connections import Connection, connected, wait_for_polls
+from testing.hostile_http2 import Endpoint
+from tests.integration.rest.connections import Connection, Http2, connected, wait_for_polls
 
 ALL_BYTES = bytes(range(256))
 OTHER_TAG = f'"{"0" * 32}-2"'
@@ -63,6 +65,21 @@ def test_head_has_headers_of_get_and_no_body(http: Connection, keys: str, size: 
     for url in (f"{keys}/missing", f"{keys}/a?bad", "/v1/kv/range", f"{keys}?format=jsonl"):
         assert http.ask("HEAD", url).body == b""
     assert http.get(f"{keys}/a").status == 200
+
+
+@pytest.mark.parametrize("table_bytes", [0, 100, 400])
+@pytest.mark.parametrize("window_bytes", [3, 65_535])
+def test_http2_settings_of_client_do_not_change_responses(
+    node: Daemon, table_bytes: int, window_bytes: int
+) -> None:
+    keys = "/v1/tables/settings/keys"
+    settings = {Setting.HEADER_TABLE_SIZE: table_bytes, Setting.INITIAL_WINDOW_SIZE: window_bytes}
+    with connected(node, Http2) as usual, Endpoint.of(node).connect() as opened:
+        http = Http2(opened, settings)
+        usual.put(f"{keys}/a?ttl=1h", b"value")
+        usual.put(f"{keys}/b", b"")
+        for url in [f"{keys}/{key}" for key in "aabbcabc"] + [keys, "/"] * 2:
+            assert http.get(url) == usual.get(url)
 
 
 def test_ttl_is_set_kept_and_removed(http: Connection, keys: str) -> None:

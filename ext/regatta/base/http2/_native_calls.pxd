@@ -12,9 +12,7 @@ from regatta.base.http2._grpc cimport INTERNAL, RESOURCE_EXHAUSTED
 from regatta.base.http2._handler cimport (
     BATCHED, ERROR, FALLBACK, PENDING, Reply, reply_begin, reply_end,
 )
-from regatta.base.http2._headers cimport ANSWER_HEADERS_MAX, set_headers
 from regatta.base.http2._linked_list cimport link_alone, link_append, link_remove
-from regatta.base.http2._nghttp2_h cimport nghttp2_nv
 from regatta.base.http2._output_limit cimport output_is_full
 from regatta.base.http2._responses cimport send_error, send_grpc_error
 from regatta.base.http2._stream cimport (
@@ -136,14 +134,13 @@ cdef inline int send_native(Streams streams, Stream *stream, Reply *reply) noexc
 cdef inline int send_plain(Streams streams, Stream *stream, const uint8_t *message, size_t size,
                            int code, const char *text) noexcept nogil:
     """Send the handler's message or error as the response to a plain HTTP request."""
-    cdef nghttp2_nv[ANSWER_HEADERS_MAX] headers
     if streams.handler.write_plain(stream, message, size, code, text) < 0:
         return -1
     stream.finished = True
     streams.output_limit.unsent_bytes += stream.answer.size
     streams.abandon_request(stream)
-    return streams.submit(
-        stream, headers, set_headers(headers, &stream.trailers), stream.answer.size > 0)
+    streams.submit_native(stream)
+    return 0
 
 
 cdef inline int decline(Streams streams, Stream *stream) noexcept nogil:

@@ -9,6 +9,7 @@ from regatta.base.http2._handler cimport NativeHandler, Responder
 from regatta.base.http2._linked_list cimport Link
 from regatta.base.http2._nghttp2_h cimport nghttp2_frame, nghttp2_nv, nghttp2_session
 from regatta.base.http2._output_limit cimport OutputLimit
+from regatta.base.http2._plain_responses cimport PlainIndexes
 from regatta.base.http2._request_cache cimport RequestCache
 from regatta.base.http2._scheduler cimport Scheduler
 from regatta.base.http2._short_responses cimport AnswerBlocks
@@ -31,6 +32,7 @@ cdef class Streams(Responder):
     cdef int32_t overflown_id           # a stream whose window the peer has made too large, or 0
     cdef RequestCache request_cache
     cdef AnswerBlocks answer_blocks
+    cdef PlainIndexes plain_indexes
 
     # Limits.
     cdef AbuseLimits abuse_limits
@@ -135,10 +137,13 @@ cdef class Streams(Responder):
     # Responses, see also _responses. These return -1 if there is no memory.
     cdef int submit(self, Stream *stream, const nghttp2_nv *headers, size_t count,
                     bint with_data) noexcept nogil
-    # Queue the complete, successful response of a native handler for the next output.
+    # Queue a native handler's complete response, except a gRPC error, for the next output.
     cdef void submit_native(self, Stream *stream) noexcept nogil
     # Add the first such response to the output, or leave it to libnghttp2.
     cdef int send_answered(self) noexcept nogil
+    cdef int send_answered_plain(self, Stream *stream) noexcept nogil
+    # Account for a response that was added to the output, and close its stream.
+    cdef int close_answered(self, Stream *stream) noexcept nogil
     # Continue sending a response that has more data.
     cdef int resume_data(self, Stream *stream) noexcept nogil
     cdef int reset(self, Stream *stream, uint32_t error_code) noexcept nogil

@@ -22,7 +22,9 @@ from regatta.base.http2._grpc cimport (
     CONTENT_PLAIN, INTERNAL, RESOURCE_EXHAUSTED, UNAVAILABLE, content_kind,
 )
 from regatta.base.http2._handler cimport NativeHandler
-from regatta.base.http2._headers cimport begin_count, begin_headers, set_header
+from regatta.base.http2._headers cimport (
+    ANSWER_HEADERS_MAX, begin_count, begin_headers, set_header, set_headers,
+)
 from regatta.base.http2._linked_list cimport link_alone, link_append, link_init, link_remove
 from regatta.base.http2._memory cimport block_memory
 from regatta.base.http2._native_calls cimport answer_batched, send_plain, serve_native
@@ -31,6 +33,7 @@ from regatta.base.http2._nghttp2_h cimport *
 from regatta.base.http2._output_limit cimport (
     output_is_full, output_limit_credit, output_limit_init, output_limit_update,
 )
+from regatta.base.http2._plain_responses cimport has_short_head, write_plain_answer
 from regatta.base.http2._request_cache cimport cache_free, cache_keep, set_recall
 from regatta.base.http2._request_checks cimport Fault, check_grpc, check_plain
 from regatta.base.http2._short_responses cimport (
@@ -646,11 +649,26 @@ cdef class Streams(Responder):
         cdef const nghttp2_nv *headers = begin_headers(coding)
         cdef size_t count = begin_count(stream, coding)
         link_remove(&stream.answered)
+        if not stream.grpc:
+            return self.send_answered_plain(stream)
         if not take_answer(self.h2, stream.id, stream.answer.size):
             return self.submit(stream, headers, count, True)
         if (encode_blocks(&self.answer_blocks, self.h2, headers, count) < 0
                 or write_answer(&collected, &self.answer_blocks, stream) < 0):
             return -1
+        return self.close_answered(stream)
+
+    cdef int send_answered_plain(self, Stream *stream) noexcept nogil:
+        cdef nghttp2_nv[ANSWER_HEADERS_MAX] headers
+        cdef size_t count = set_headers(headers, &stream.trailers)
+        if not has_short_head(stream, count) or not take_answer(
+                self.h2, stream.id, stream.answer.size):
+            return self.submit(stream, headers, count, stream.answer.size > 0)
+        if write_plain_answer(&collected, &self.plain_indexes, self.h2, stream, headers, count) < 0:
+            return -1
+        return self.close_answered(stream)
+
+    cdef int close_answered(self, Stream *stream) noexcept nogil:
         stream.sent = stream.answer.size
         self.progress.moved_bytes += stream.sent
         self.output_limit.unsent_bytes -= stream.sent
