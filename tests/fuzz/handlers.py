@@ -34,5 +34,6 @@ def rest_handler(directory: Path) -> Iterator[tuple[NativeRest, Writes]]:
     """Yield a REST handler for that table, and its writes, which the caller completes."""
     with read_handler(directory) as reads:
         writes = Writes(Leaders())
+        writes.clock.is_open = True
         counts = memoryview(bytearray(8 * COUNT_NUMBERS)).cast("Q")
         yield NativeRest(NodeHandler(reads, writes.handler), counts), writes

@@ -66,7 +66,7 @@ JSON_FIELDS = {
     PutRequest: (("value", "dmFsdWU="), ("value_text", 'é\n"\U0001f600'), ("ttl_ms", "0")),
     DeleteRangeRequest: (("count", False), ("prevKv", False), ("range_end", "")),
     TouchRequest: (("ttl_ms", "5000"), ("ttlMs", 1)),
-    IncrementRequest: (("delta", "-1"), ("delta", 2**63 - 1)),
+    IncrementRequest: (("by", "-1"), ("by", 2**63 - 1), ("by", 7), ("ttlMs", 1000)),
 }
 # Header lines that affect the framing or the connection.
 LINES = (

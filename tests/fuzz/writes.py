@@ -10,6 +10,7 @@ from google.protobuf.message import DecodeError
 from regatta.base import limits
 from regatta.base.errors import Code, Internal
 from regatta.base.http2 import Session
+from regatta.cluster.replica._cluster_clock import ClusterClock
 from regatta.cluster.replica._leaders import Leaders
 from regatta.cluster.replica._pending import Backlog, check_deadlines
 from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue, Txn
@@ -49,7 +50,12 @@ class Writes:
         self.queue = Backlog()
         self.queue.is_open, self.queue.reserve_room = True, self.reserve_room
         groups: Any = {table: self.log}
-        self.handler = WriteHandler(self.queue, groups, frozenset(), lambda group: None, 1, leaders)
+        self.clock = ClusterClock()  # writes with a TTL are declined until it is open
+        self.handler = WriteHandler(
+            *(self.queue, groups, frozenset(), lambda group: None, 1, leaders),
+            clock=self.clock,
+            knows_added_ttls=lambda: True,
+        )
 
     def reserve_room(self, size: int, count: int, _adds_data: object) -> bool:
         """Report that the disk has space for *count* commands."""

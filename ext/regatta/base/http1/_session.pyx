@@ -415,6 +415,8 @@ cdef class Http1Session(Responder):
         code, text = FAULTS[status]
         if status == 400 and self.parser.fault != NULL:
             text = f"{text}: {self.parser.fault.decode()}"
+            if "in url" in text:
+                text += "; percent-encode spaces, control characters and non-ASCII characters"
         cdef bytes body = as_json(code, text)
         add_pairs(&pairs, [(b":status", b"%d" % status), (b"content-type", b"application/json")])
         self.parser.keeps_alive, self.was_cut_short, self.fault = False, status == 413, text

@@ -149,6 +149,11 @@ MALFORMED = {
 }
 
 
+def test_unescaped_url_gets_advice(peer):
+    (response,) = peer.ask(MALFORMED["UTF-8 in URL"])
+    assert "percent-encode" in response.message
+
+
 @pytest.mark.parametrize("step", [1, 1000])
 @pytest.mark.parametrize("data", MALFORMED.values(), ids=MALFORMED)
 def test_malformed_request_gets_400_and_ends_connection(peer, data, step):
