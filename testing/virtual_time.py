@@ -20,6 +20,7 @@ from unittest.mock import patch
 import regatta_client.clock
 from regatta.base import clock
 from regatta.server.net._protocol import Connection
+from regatta.server.net._tls_transport import TlsTransport
 
 __all__ = ["advance", "frozen", "run"]
 
@@ -62,7 +63,8 @@ def frozen() -> Iterator[None]:
 def run(main: Coroutine[Any, Any, Result]) -> Result:
     """Run a coroutine on virtual time, and return its result."""
     # uvloop recognizes a buffered protocol by its methods, but asyncio calls isinstance().
-    buffered = patch("asyncio.protocols.BufferedProtocol", (asyncio.BufferedProtocol, Connection))
+    kinds = asyncio.BufferedProtocol, Connection, TlsTransport
+    buffered = patch("asyncio.protocols.BufferedProtocol", kinds)
     with frozen(), buffered, asyncio.Runner(loop_factory=VirtualLoop) as runner:
         try:
             return runner.run(main)

@@ -104,7 +104,8 @@ SANITIZED = PYTHONMALLOC=malloc ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_
   LD_PRELOAD="$$(cc -print-file-name=libasan.so) $$(cc -print-file-name=libubsan.so)"
 SANITIZED_TESTS := tests/unit/base/wire tests/unit/base/http1 tests/unit/base/http2 tests/unit/raft tests/unit/storage \
   tests/unit/tables/kv tests/unit/cluster/replica \
-  tests/integration/python_client/test_calls.py tests/unit/server/api --ignore=tests/unit/server/api/test_sockets.py
+  tests/integration/python_client/test_calls.py tests/unit/server/net/test_tls_transport.py \
+  tests/unit/server/api --ignore=tests/unit/server/api/test_sockets.py
 SANITIZED_TESTS_SHORT := tests/unit/base/wire tests/unit/base/http1 tests/unit/base/http2 \
   tests/unit/raft --ignore=tests/unit/raft/conformance tests/unit/storage/test_state_machine.py \
   tests/unit/storage/test_journal.py tests/unit/storage/test_replay.py tests/unit/tables/kv/test_read.py \

@@ -53,7 +53,5 @@ class Connection(Swept, asyncio.BufferedProtocol):
     peer: Peer
     """The identity of the client, None until it is known."""
 
-    def read_soon(self) -> None:
-        """Read data that has already arrived in the next iteration."""
     def read_on(self) -> None:
         """Resume reading, unless it is paused for another reason."""

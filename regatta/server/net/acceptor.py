@@ -8,16 +8,18 @@ import resource
 import socket
 import ssl
 from collections.abc import Callable
+from functools import partial
+from typing import cast
 
 from regatta.base import limits
 from regatta.base.paced_log import PacedLog
+from regatta.server.net._tls_transport import TlsTransport
 from regatta.server.net.connection_limit import Slot, Slots, address_of
 from regatta.server.net.handshakes import HandshakeQueue
 from regatta.server.net.identify import peer_name
-from regatta.server.net.wrong_protocol import WrongProtocol, send_and_close
+from regatta.server.net.wrong_protocol import WrongProtocol
 
 handshake_timeout_s = 10.0
-flush_timeout_s = 10.0  # for the last bytes of a TLS connection to be sent
 accepted_together_max = 8  # in one iteration of the event loop
 shortage_log_s = 600.0  # between log lines about a shortage
 pause_s = 0.2  # between attempts while descriptors or memory are short
@@ -109,41 +111,35 @@ class Acceptor:
 
     async def _connect(self, accepted: socket.socket, peer: str, slot: Slot) -> None:
         try:
-            if self._tls:
-                async with asyncio.timeout(handshake_timeout_s):
-                    await self._handshakes.wait(accepted)
-                if await self._wrong_protocol.answer_http(accepted, peer):
-                    self._drop(accepted, slot)
-                    return
-            if self._tls and self._tls.verify_mode:
-                await self._identify(accepted, slot)
+            make_connection = partial(self._make_connection, slot)
+            if self._tls is None:
+                await self._loop.connect_accepted_socket(make_connection, accepted)
+                return
+            async with asyncio.timeout(handshake_timeout_s):
+                await self._handshakes.wait(accepted)
+            if await self._wrong_protocol.answer_http(accepted, peer):
+                self._drop(accepted, slot)
             else:
-                await self._start_protocol(accepted, slot)
+                await self._shake_hands(
+                    accepted, TlsTransport(self._loop, self._tls, make_connection)
+                )
         except asyncio.CancelledError:  # closed in favour of another connection
             self._drop(accepted, slot)
         except OSError as error:
             self._wrong_protocol.log_failure(error, peer)
             self._drop(accepted, slot)
 
-    async def _identify(self, accepted: socket.socket, slot: Slot) -> None:
-        """Do the handshake with a peer that needs a certificate, and send an alert if it fails."""
-        spare = accepted.dup()  # the event loop closes *accepted* without sending the alert
+    async def _shake_hands(self, accepted: socket.socket, tls: TlsTransport) -> None:
+        """Wait until a connection is open. Raises OSError after the connection was closed."""
+        protocol = cast(asyncio.BaseProtocol, tls)
         try:
-            await self._start_protocol(accepted, slot)
-        except ssl.SSLError as error:
-            await send_and_close(spare, getattr(error, "alert", b""))
+            async with asyncio.timeout(handshake_timeout_s):
+                await self._loop.connect_accepted_socket(lambda: protocol, accepted)
+                if error := await tls.opened:
+                    raise error
+        except BaseException:
+            tls.abort()
             raise
-        finally:
-            spare.close()
-
-    async def _start_protocol(self, accepted: socket.socket, slot: Slot) -> None:
-        await self._loop.connect_accepted_socket(
-            lambda: self._make_connection(slot),
-            accepted,
-            ssl=self._tls,
-            ssl_handshake_timeout=handshake_timeout_s if self._tls else None,
-            ssl_shutdown_timeout=flush_timeout_s if self._tls else None,
-        )
 
     def _drop(self, accepted: socket.socket, slot: Slot) -> None:
         self._slots.free(slot)

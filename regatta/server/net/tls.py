@@ -12,7 +12,6 @@ from regatta.base.errors import StartError
 from regatta.base.files import Stamp, hint_on_missing, stamp
 from regatta.base.paced_log import PacedLog
 from regatta.base.pem import PemFile, in_memory
-from regatta.server.net._tls_records import PacedTls
 from regatta.server.net.served_certificate import NO_CHECK_TIME, shake_hands
 
 check_interval_s = 1.0  # between checks of the files, which only new connections trigger
@@ -158,7 +157,6 @@ class LoggedHandshake(ssl.SSLObject):
 def load(cert_file: Path, key_file: Path, protocols: Sequence[str] = BOTH) -> ssl.SSLContext:
     """Return a new server context with the certificate and key. Raises StartError."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.sslobject_class = PacedTls  # type: ignore[assignment]  # it has the needed methods
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.set_alpn_protocols(protocols)
     load_pair(context, cert_file, key_file)

@@ -17,7 +17,6 @@ from regatta.base.http2._budget cimport Budget, budget_is_spent, process_budget
 from regatta.base.http2._handler cimport NativeHandler
 from regatta.base.http2._session cimport Session
 from regatta.server.net._sweep cimport Sweeper, Swept
-from regatta.server.net._tls_records import PacedTls
 from regatta.server.net.events import connection_ends, last_event
 from regatta.server.net.identify import parse_identity, peer_of
 from regatta.server.net.origin import refuse_all
@@ -90,8 +89,6 @@ cdef class Connection(Swept):
         self.peer = None if self.listener.is_relayed else peer_of(transport)
         self.silence_timer = self.loop.call_later(
             self.listener.first_bytes_timeout_s, self.close_if_silent)
-        if isinstance(tls, PacedTls):
-            tls.on_more = self.read_soon
         self.listener.opened(self)
         if protocol == "h2":
             self.start_http2()
@@ -148,9 +145,6 @@ cdef class Connection(Swept):
     def connection_lost(self, object exc):
         cdef Session session = self.session
         cdef Http1Session http1 = self.http1
-        cdef object tls = self.transport.get_extra_info("ssl_object")
-        if isinstance(tls, PacedTls):
-            tls.on_more = None
         self.sweeper.unwatch(self)
         self.writing_paused = False
         self.count_written()
@@ -362,11 +356,6 @@ cdef class Connection(Swept):
         self.on_disconnect = getattr(connection, "on_disconnect", None)
         on_call = connection if guard is None else guard.checked_calls(connection)
         return self.handler, on_call, connection
-
-    def read_soon(self):
-        """Read data that has already arrived in the next iteration."""
-        self.transport.pause_reading()
-        self.transport.resume_reading()
 
     def read_on(self):
         if self.transport is not None and not self.reading_paused:

@@ -21,7 +21,7 @@ from regatta.server.net.client_certificates import ANY, is_for
 from regatta.server.net.client_identity import Peer
 from regatta.server.node.certificate_authority import FOR_CLIENTS, Issued, issue
 from testing.authority import Authority, client_context, credentials
-from testing.waiting import TIMEOUT_S
+from testing.waiting import TIMEOUT_S, wait_until_async
 from tests.unit.server.net.nodes import echo
 
 REQUEST = b"GET / HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n"
@@ -139,8 +139,10 @@ def test_missing_and_invalid_certificates_are_rejected_with_reason(
     async def scenario() -> None:
         async with port(server) as opened:
             for alert, (client, reason) in bad.items():
+                caplog.clear()
                 with pytest.raises(ssl.SSLError, match=alert):
                     await opened.ask(client)
+                await wait_until_async(lambda: caplog.messages)  # logged once the client has closed
                 assert reason in caplog.messages[-1]
                 assert "127.0.0.1:" in caplog.messages[-1]
             assert not opened.peers
