@@ -1,30 +1,81 @@
 """Prints regatta.json, the OpenAPI description of the REST routes: `make openapi`.
 
-Routes and fields come from the code, and their descriptions from the tables in api.md.
+Routes, fields and limits come from the code, and descriptions from the tables in api.md and
+rest.md. `make fuzz-openapi` checks that a node accepts and rejects what the schemas say.
 """
 
+import itertools
 import json
 import re
 import sys
-from collections.abc import Iterator, Mapping
+from base64 import b64encode
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-from google.protobuf.descriptor import Descriptor, FieldDescriptor, MethodDescriptor
+from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.struct_pb2 import Struct
 
 from regatta import __version__
-from regatta.pb import regatta_pb2
-from regatta.server.api.json_codec import PRINTED_NAMES, TEXT
-from regatta.server.api.rest import ROUTES, WATCH, Route
+from regatta.base import limits
+from regatta.config.durations import NUMBER_AND_UNIT
+from regatta.server.api import rest_lists
+from regatta.server.api.json_codec import INTEGERS, PRINTED_NAMES, TEXT
+from regatta.server.api.rest_routes import KEY_PATH, KEYS_PATH, ROUTES, WATCH, Route
+from regatta.tables.watch.resume_tokens import TOKEN
 
-API_PAGE = Path(__file__).parents[1] / "docs/api.md"
+Json = dict[str, Any]
+
+DOCS = Path(__file__).parents[1] / "docs"
 MARKUP = re.compile(r"\[([^\]]*)\]\([^)]*\)|[`*]")
+WATCH_METHOD = Route("/regatta.v1.Watch/Watch").descriptor
 
 DESCRIPTION = """\
-Keys, values and table names are bytes. JSON carries them as base64, as in `key`, or as text, as in
+Keys, values and table names are bytes. The routes below /v1/tables/{table}/keys have names in the
+URL, and values in the body. JSON carries bytes as base64, as in `key`, or as text, as in
 `key_text`. Requests set one of the two; responses use text with `?text=1`. Responses omit fields
-that are 0, false or empty, unless `?defaults=1` is set."""
+that are 0, false or empty, unless `?defaults=1` is set.
+
+Length limits count bytes, not characters. Nodes also accept some forms that the schemas omit: names
+in camel case, null for an absent field, other spellings of numbers, and base64 that is URL-safe,
+unpadded or wrapped."""
+
+STRING: Json = {"type": "string"}
+BOOLEAN: Json = {"type": "boolean"}
+DIGITS = STRING | {"pattern": "^[0-9]+$"}
+BASE64 = STRING | {
+    "contentEncoding": "base64",
+    "pattern": "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$",
+}
+TABLE = STRING | {
+    "minLength": 1,
+    "maxLength": limits.table_name_bytes_max,
+    "pattern": r"^[^\x00-\x1f/\x7f]+$",
+    "examples": ["users"],
+}
+KEY = STRING | {"minLength": 1, "maxLength": limits.key_bytes_max, "examples": ["ada"]}
+BOUND = STRING | {"maxLength": limits.key_bytes_max}
+DURATION = STRING | {"pattern": f"^({NUMBER_AND_UNIT.pattern})+$", "examples": ["30s"]}
+WAIT = STRING | {"pattern": f"^(0|({NUMBER_AND_UNIT.pattern})+)$"}
+RESUME_TOKEN = STRING | {"pattern": f"^({TOKEN.pattern})?$"}
+VALUE = {"application/octet-stream": {"schema": STRING | {"format": "binary"}}}
+
+# Request fields, by name. All others allow any value of their type.
+REQUIRED = ("table", "key", "name", "above")
+OPTIONAL_TABLE = ("HashRequest", "ResetRequest")
+BYTES_MAX = {
+    "table": limits.table_name_bytes_max,
+    "key": limits.key_bytes_max,
+    "range_end": limits.key_bytes_max,
+}
+REVISION_FILTERS = [f"{end}_{of}_revision" for end in ("min", "max") for of in ("mod", "create")]
+RANGES = dict.fromkeys(("limit", *REVISION_FILTERS), (0, 2**63 - 1)) | {
+    "ttl_ms": (0, limits.ttl_ms_max),
+    "add_ttl_ms": (0, limits.ttl_ms_max),
+    "above": (1, limits.raised_revision_max),
+}
+CONFLICTS = (("keys_only", "count_only"), ("ttl_ms", "keep_ttl"))
+READS = ("/v1/kv/range", "/v1/kv/txn")
 
 ERROR = {
     "type": "object",
@@ -35,33 +86,76 @@ ERROR = {
         "message": {"type": "string", "description": "the same as error"},
     },
 }
+# The error statuses of all routes.
+ERRORS = {
+    400: "the request is invalid, or the stored data does not allow it",
+    401: "the request has no token or certificate that the node recognizes",
+    403: "the caller lacks permission, or is a web page of another origin",
+    404: "the table, key or node does not exist",
+    408: "the request arrived too slowly",
+    413: "the body is too large",
+    429: "a limit was reached",
+    431: "the URL and the headers are too large",
+    500: "the node has failed",
+    501: "the node does not support the request",
+    503: "the node is overloaded or stopping, or the table has no leader",
+    504: "the request timed out",
+}
+CONDITION_FAILED = {412: "a condition is false"}
+ENCODED_BODY = {415: "the request has a Content-Encoding"}
 
-PARAMETERS = {
-    "text": {
-        "in": "query",
-        "description": "1: return keys and values as text where possible",
-        "schema": {"type": "string", "enum": ["1"]},
+
+def parameter(name: str, where: str, schema: Json, meaning: str) -> Json:
+    """Return the description of a parameter."""
+    found = {"name": name, "in": where, "description": meaning, "schema": schema}
+    return found | ({"required": True} if where == "path" else {})
+
+
+PARAMETERS = [
+    parameter("table", "path", TABLE, "the table's name"),
+    parameter("key", "path", KEY, "the key; its slashes need not be percent-encoded"),
+    parameter("text", "query", STRING, "exactly 1: return keys and values as text where possible"),
+    parameter("defaults", "query", STRING, "exactly 1: also return fields that are 0 or empty"),
+    parameter(
+        "grpc-timeout",
+        "header",
+        STRING | {"pattern": "^[0-9]{1,8}[HMSmun]$"},
+        "the request timeout, such as 500m (milliseconds) or 10S",
+    ),
+    parameter(
+        "regatta-min-revision",
+        "header",
+        STRING | {"pattern": "^[0-9]{1,19}$"},
+        "a read waits until the node has this revision of the table",
+    ),
+    parameter(
+        "regatta-max-age",
+        "header",
+        STRING | {"pattern": "^[0-9]{1,9}([.][0-9]{1,9})?$"},
+        "a read includes every write acknowledged more than this many seconds ago",
+    ),
+    parameter("if-match", "header", STRING, "ETags, one of which the key must have; * for any"),
+    parameter("if-none-match", "header", STRING, "ETags that the key must not have; * for any"),
+]
+FRESHNESS = ("regatta-min-revision", "regatta-max-age")
+CONDITIONS = ("if-match", "if-none-match")
+
+HEADERS = {
+    "ETag": {"description": "the key's version", "schema": STRING | {"pattern": '^".+"$'}},
+    "Regatta-Revision": {"description": "the revision that last wrote the key", "schema": DIGITS},
+    "Regatta-Deadline-Ms": {
+        "description": "the expiry time of a key with a TTL, in Unix milliseconds",
+        "schema": DIGITS,
     },
-    "defaults": {
-        "in": "query",
-        "description": "1: also return fields that are 0, false or empty",
-        "schema": {"type": "string", "enum": ["1"]},
-    },
-    "grpc-timeout": {
-        "in": "header",
-        "description": "the request timeout, such as 500m (milliseconds) or 10S",
-        "schema": {"type": "string", "pattern": "^[0-9]{1,8}[HMSmun]$"},
-    },
-    "regatta-min-revision": {
-        "in": "header",
-        "description": "a read waits until the node has this revision of the table",
-        "schema": {"type": "string", "pattern": "^[0-9]+$"},
-    },
-    "regatta-max-age": {
-        "in": "header",
-        "description": "a read includes every write acknowledged more than this many seconds ago",
-        "schema": {"type": "string", "pattern": "^[0-9]{1,9}([.][0-9]{1,9})?$"},
-    },
+}
+
+# The parameters of a list that are not booleans.
+LIST_SCHEMAS = dict.fromkeys(("prefix", "start", "end"), BOUND) | {
+    "key": {"type": "array", "items": KEY},
+    "limit": {"type": "integer", "minimum": 0, "maximum": 10**18 - 1},
+    "page_token": STRING,
+    "format": STRING | {"enum": ["json", "jsonl"]},
+    "text": BOOLEAN | {"default": True},
 }
 
 
@@ -105,50 +199,159 @@ class Page:
         assert paragraph, f"{service}/{name} is not in api.md"
         return plain(paragraph.replace("\n", " "))
 
+    def names(self, table: str) -> list[str]:
+        """Return the first column of a table."""
+        return [row[0].strip("`") for row in self._tables[table]]
+
     def fields(self, message: str) -> dict[str, str]:
         """Return the descriptions of a message's fields, by field name."""
-        rows = self._tables.get(message, [])
+        # The tables of a transaction's operations list fields instead of descriptions.
+        rows = [] if message.endswith("Op") else self._tables.get(message, [])
         return {name.strip("`"): plain(meaning) for name, _, meaning in rows}
 
 
-def integer(*, is_answer: bool) -> dict[str, Any]:
+def parameters_in(text: str, heading: str) -> dict[str, str]:
+    """Return the descriptions of the parameters in a section of rest.md, by name."""
+    section = text.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    (rows,) = tables(section).values()
+    return {name: plain(row[-1]) for row in rows for name in re.findall(r"`(\w+)[^`]*`", row[-2])}
+
+
+# Messages
+
+
+def reference(kind: str, name: str) -> Json:
+    """Return a reference to a component."""
+    return {"$ref": f"#/components/{kind}/{name}"}
+
+
+def name_of(message: Descriptor) -> str:
+    """Return the name of a message's schema, such as RequestOpPut for a nested message."""
+    return str(message.full_name).removeprefix(f"{message.file.package}.").replace(".", "")
+
+
+def message_of(field: FieldDescriptor) -> str:
+    """Return the name of the message that a field belongs to."""
+    return field.full_name.split(".")[-2]
+
+
+def is_required(field: FieldDescriptor) -> bool:
+    """Return whether a request must set a field."""
+    if message_of(field) == "WatchRequest":
+        return field.name == "table"
+    return field.name in REQUIRED and message_of(field) not in OPTIONAL_TABLE
+
+
+def integer_schema(field: FieldDescriptor, *, is_response: bool) -> Json:
     """Return the schema of a 64-bit integer. Responses use strings, since many parsers round."""
-    text = {"type": "string", "pattern": "^-?[0-9]+$"}
-    return text if is_answer else {"oneOf": [{"type": "integer"}, text]}
+    if is_response:
+        return STRING | {"pattern": "^-?[0-9]+$"}
+    low, high = RANGES.get(field.name, INTEGERS[field.cpp_type])
+    digits = f"{'-?' if low < 0 else ''}[1-9][0-9]{{0,{len(str(high)) - 1}}}"
+    pattern = f"^({'' if low > 0 else '0|'}{digits})$"
+    return {"type": ["integer", "string"], "minimum": low, "maximum": high, "pattern": pattern}
 
 
-def schema_of(field: FieldDescriptor, *, is_answer: bool) -> dict[str, Any]:
+def bytes_schemas(field: FieldDescriptor, *, is_response: bool) -> tuple[Json, Json]:
+    """Return the schemas of a bytes field as base64 and as text."""
+    message = message_of(field)
+    # Deletes take a range_end of any length, and an empty table asks for the hash of all tables.
+    is_free = message == "HashRequest" or ("DeleteRange" in message and field.name == "range_end")
+    if is_response or is_free or field.name not in BYTES_MAX:
+        return BASE64, STRING
+    size_max = BYTES_MAX[field.name]
+    encoded = BASE64 | {"maxLength": (size_max + 2) // 3 * 4}
+    if is_required(field) or field.name == "table":
+        text = TABLE if field.name == "table" else KEY
+        examples = [b64encode(example.encode()).decode() for example in text["examples"]]
+        return encoded | {"minLength": 4, "examples": examples}, text
+    return encoded, BOUND
+
+
+def schema_of(field: FieldDescriptor, *, is_response: bool) -> Json:
     """Return the schema of a single value of a field."""
     if field.message_type is Struct.DESCRIPTOR:
         return {"type": "object"}
     if field.message_type is not None:
-        return {"$ref": f"#/components/schemas/{field.message_type.name}"}
+        return reference("schemas", name_of(field.message_type))
     if field.enum_type is not None:
-        return {"type": "string", "enum": [value.name for value in field.enum_type.values]}
+        numbers = {value.name: value.number for value in field.enum_type.values}
+        return {"type": ["string", "integer"], "enum": [*numbers, *numbers.values()]}
     if field.type == field.TYPE_BYTES:
-        return {"type": "string", "contentEncoding": "base64"}
+        return bytes_schemas(field, is_response=is_response)[0]
     if field.type == field.TYPE_STRING:
-        return {"type": "string"}
+        is_new = message_of(field) == "CreateTableRequest"
+        special = {
+            "name": TABLE | ({"examples": ["orders"]} if is_new else {}),
+            "resume_token": RESUME_TOKEN,
+        }
+        return STRING if is_response else special.get(field.name, STRING)
     if field.type == field.TYPE_BOOL:
-        return {"type": "boolean"}
-    return integer(is_answer=is_answer)
+        return BOOLEAN
+    return integer_schema(field, is_response=is_response)
 
 
-def message_schema(page: Page, message: Descriptor, *, is_answer: bool) -> dict[str, Any]:
-    """Return the schema of a message."""
-    properties: dict[str, Any] = {}
+def properties_of(page: Page, message: Descriptor, *, is_response: bool) -> dict[str, Json]:
+    """Return the schemas of a message's fields, by their names in JSON."""
+    properties = {}
     meanings = page.fields(message.name)
     for field in message.fields:
         name = PRINTED_NAMES.get(field.full_name, field.name)
-        schema = schema_of(field, is_answer=is_answer)
+        schema = schema_of(field, is_response=is_response)
         if field.is_repeated:
             schema = {"type": "array", "items": schema}
         if meaning := meanings.get(field.name):
             schema = schema | {"description": meaning}
         properties[name] = schema
         if field.type == field.TYPE_BYTES and not field.is_repeated:
-            properties[name + TEXT] = {"type": "string", "description": f"{name}, as text"}
-    return {"type": "object", "properties": properties}
+            text = bytes_schemas(field, is_response=is_response)[1]
+            properties[name + TEXT] = text | {"description": f"{name}, as text"}
+    return properties
+
+
+def spellings(field: FieldDescriptor) -> list[str]:
+    """Return the names of a field in JSON."""
+    return [field.name, *([field.name + TEXT] if field.type == field.TYPE_BYTES else [])]
+
+
+def all_set(*names: str) -> Json:
+    """Return the condition that fields are present, and neither 0 nor false."""
+    return {
+        "required": names,
+        "properties": {name: {"not": {"enum": [0, "0", False]}} for name in names},
+    }
+
+
+def rules_of(message: Descriptor) -> Iterator[Json]:
+    """Yield the conditions that involve several fields of a request."""
+    for field in message.fields:
+        if field.type == field.TYPE_BYTES and is_required(field):
+            yield {"oneOf": [{"required": [name]} for name in spellings(field)]}
+        elif field.type == field.TYPE_BYTES:
+            yield {"not": {"required": spellings(field)}}
+    for oneof in message.oneofs:
+        for one, other in itertools.combinations(oneof.fields, 2):
+            for names in itertools.product(spellings(one), spellings(other)):
+                yield {"not": {"required": names}}
+    for names in CONFLICTS:
+        if all(name in message.fields_by_name for name in names):
+            yield {"not": all_set(*names)}
+    if "add_ttl_ms" in message.fields_by_name:
+        yield {"oneOf": [all_set("ttl_ms"), all_set("add_ttl_ms")]}
+
+
+def required_in(message: Descriptor) -> list[str]:
+    """Return the required fields of a request that have only one name."""
+    return [one.name for one in message.fields if is_required(one) and len(spellings(one)) == 1]
+
+
+def message_schema(page: Page, message: Descriptor, *, is_response: bool) -> Json:
+    """Return the schema of a message."""
+    schema = {"type": "object", "properties": properties_of(page, message, is_response=is_response)}
+    if is_response:
+        return schema
+    rules = {"required": required_in(message), "allOf": list(rules_of(message))}
+    return schema | {name: listed for name, listed in rules.items() if listed}
 
 
 def messages_in(message: Descriptor) -> Iterator[Descriptor]:
@@ -159,72 +362,218 @@ def messages_in(message: Descriptor) -> Iterator[Descriptor]:
             yield from messages_in(field.message_type)
 
 
-def method_of(route: Route) -> MethodDescriptor:
-    """Return the gRPC method behind a route."""
-    service, _, name = route.grpc_path.rpartition(".")[2].partition("/")
-    return regatta_pb2.DESCRIPTOR.services_by_name[service].methods_by_name[name]
+def event_schema(page: Page) -> Json:
+    """Return the schema of one server-sent event."""
+    data = {"anyOf": [reference("schemas", name) for name in ("WatchResponse", "Error")]}
+    properties = {
+        "event": STRING | {"enum": page.names("event")},
+        "id": RESUME_TOKEN,
+        "retry": {"type": "integer"},
+        "data": STRING | {"contentMediaType": "application/json", "contentSchema": data},
+    }
+    return {"type": "object", "required": ["event", "data"], "properties": properties}
 
 
-def operation(page: Page, route: Route) -> dict[str, Any]:
-    """Return the description of a route."""
-    method = method_of(route)
+def schemas(page: Page) -> Json:
+    """Return the schemas of all request and response bodies."""
+    listed = {
+        "kvs": {"type": "array", "items": reference("schemas", "KeyValue")},
+        "next_page_token": STRING | {"description": "the page_token of the next page, if any"},
+        "count": DIGITS | {"description": "with count_only: the number of keys"},
+    }
+    found: Json = {"Error": ERROR, "KeyList": {"type": "object", "properties": listed}}
+    found["Event"] = event_schema(page)
+    for message in messages_in(WATCH_METHOD.output_type):
+        found[name_of(message)] = message_schema(page, message, is_response=True)
+    for route in ROUTES.values():
+        method = route.descriptor
+        for is_response, top in ((False, method.input_type), (True, method.output_type)):
+            for message in messages_in(top):
+                found[name_of(message)] = message_schema(page, message, is_response=is_response)
+    return dict(sorted(found.items()))
+
+
+# Operations
+
+
+def json_of(name: str) -> Json:
+    """Return the content object for a JSON body with the given schema."""
+    return {"application/json": {"schema": reference("schemas", name)}}
+
+
+def shared(*names: str) -> list[Json]:
+    """Return references to PARAMETERS."""
+    return [reference("parameters", name) for name in names]
+
+
+def errors(*more: int) -> Json:
+    """Return the error responses of all routes, and those with the statuses *more*."""
+    return {
+        str(status): reference("responses", f"Error{status}") for status in sorted([*ERRORS, *more])
+    }
+
+
+def headers(required: Iterable[str], optional: Iterable[str]) -> Json:
+    """Return the descriptions of response headers."""
+    found = {name: HEADERS[name] | {"required": True} for name in required}
+    return found | {name: HEADERS[name] for name in optional}
+
+
+def post_operation(page: Page, path: str, route: Route) -> Json:
+    """Return the description of a route that takes JSON."""
+    method = route.descriptor
     service = method.containing_service.name
     return {
         "operationId": service.lower() + method.name,
         "tags": [service],
         "description": page.method(service, method.name),
-        "parameters": [{"$ref": f"#/components/parameters/{name}"} for name in PARAMETERS],
-        "requestBody": {"content": json_of(method.input_type.name)},
+        "parameters": shared(
+            "text", "defaults", "grpc-timeout", *(FRESHNESS if path in READS else ())
+        ),
+        "requestBody": {
+            "required": any(map(is_required, method.input_type.fields)),
+            "content": json_of(name_of(method.input_type)),
+        },
         "responses": {
-            "200": {"description": "the response", "content": json_of(method.output_type.name)},
-            "default": {"description": "an error", "content": json_of("Error")},
+            "200": {"description": "the response", "content": json_of(name_of(method.output_type))},
+            **errors(),
         },
     }
 
 
-def watch_operation(page: Page) -> dict[str, Any]:
+def watch_operation(page: Page) -> Json:
     """Return the description of the route that streams server-sent events."""
-    request = method_of(Route("/regatta.v1.Watch/Watch")).input_type
-    fields = message_schema(page, request, is_answer=False)
-    prefix = {"type": "string", "description": "select the keys with this prefix"}
-    properties = fields["properties"] | {"prefix": prefix, "prefix_text": prefix}
+    fields = properties_of(page, WATCH_METHOD.input_type, is_response=False)
+    meaning = {"description": "select the keys with this prefix, instead of key and range_end"}
+    fields |= {"prefix": fields["key"] | meaning, "prefix_text": fields["key_text"] | meaning}
+    fields["incarnation"]["pattern"] = "^([A-Za-z0-9+/]{22}==)?$"  # 16 random bytes
+    del fields["incarnation_text"]
     parameters = [
-        {"name": name, "in": "query", "schema": schema} for name, schema in properties.items()
+        parameter(name, "query", schema, schema.pop("description"))
+        for name, schema in fields.items()
     ]
-    last_id = {"name": "last-event-id", "in": "header", "schema": {"type": "string"}}
-    shared = [{"$ref": f"#/components/parameters/{name}"} for name in ("text", "defaults")]
-    events = {"text/event-stream": {"schema": {"type": "string"}}}
+    last_id = parameter("last-event-id", "header", RESUME_TOKEN, "resume after this event")
+    events = {"text/event-stream": {"schema": reference("schemas", "Event")}}
     return {
         "operationId": "watchWatch",
         "tags": ["Watch"],
-        "description": page.method("Changes", "Watch"),
-        "parameters": [*parameters, last_id, *shared],
-        "responses": {
-            "200": {"description": "server-sent events", "content": events},
-            "default": {"description": "an error", "content": json_of("Error")},
-        },
+        "description": f"{page.method('Changes', 'Watch')} Set either table or table_text.",
+        "parameters": [*parameters, last_id, *shared("text", "defaults")],
+        "responses": {"200": {"description": "server-sent events", "content": events}, **errors()},
     }
 
 
-def json_of(message: str) -> dict[str, Any]:
-    """Return the OpenAPI content object for a JSON body of the given message type."""
-    return {"application/json": {"schema": {"$ref": f"#/components/schemas/{message}"}}}
+def with_head(get: Json) -> Json:
+    """Return the operations GET and HEAD, which has the same responses without bodies."""
+    meanings = ERRORS | CONDITION_FAILED
+    responses = {
+        status: {"description": meanings[int(status)]}
+        if "$ref" in response
+        else {name: part for name, part in response.items() if name != "content"}
+        for status, response in get["responses"].items()
+    }
+    head = {
+        "operationId": f"{get['operationId']}Head",
+        "description": "Returns the status and the headers of GET.",
+        "responses": responses,
+    }
+    return {"get": get, "head": get | head}
 
 
-def schemas(page: Page, routes: Mapping[str, Route]) -> dict[str, Any]:
-    """Return the schemas of all request and response messages of the routes."""
-    found: dict[str, Any] = {"Error": ERROR}
-    for route in routes.values():
-        method = method_of(route)
-        for is_answer, top in enumerate((method.input_type, method.output_type)):
-            for message in messages_in(top):
-                found[message.name] = message_schema(page, message, is_answer=bool(is_answer))
-    return dict(sorted(found.items()))
+def key_operations(manual: str) -> Json:
+    """Return the descriptions of the routes of one key."""
+    meanings = parameters_in(manual, "Write, read and delete")
+    meanings["wait"] = "wait up to this long for a version that is not in If-None-Match"
+
+    def query(**schemas: Json) -> list[Json]:
+        return [parameter(name, "query", one, meanings[name]) for name, one in schemas.items()]
+
+    common = shared("table", "key", *CONDITIONS, "grpc-timeout")
+    version = headers(("ETag", "Regatta-Revision"), ("Regatta-Deadline-Ms",))
+    get = {
+        "operationId": "keysGet",
+        "tags": ["Keys"],
+        "description": "Returns the value of a key.",
+        "parameters": [*common, *query(wait=WAIT, linearizable=BOOLEAN), *shared(*FRESHNESS)],
+        "responses": {
+            "200": {"description": "the value", "headers": version, "content": VALUE},
+            "304": {
+                "description": "the key has no version that is newer than If-None-Match",
+                "headers": headers(("ETag",), ("Regatta-Revision", "Regatta-Deadline-Ms")),
+            },
+            **errors(*CONDITION_FAILED),
+        },
+    }
+    same_key = {
+        "parameters": {f"path.{name}": f"$request.path.{name}" for name in ("table", "key")}
+    }
+    links = {name: {"operationId": name} | same_key for name in ("keysGet", "keysDelete")}
+    put = {
+        "operationId": "keysPut",
+        "tags": ["Keys"],
+        "description": "Stores the body as the value of a key. The first put creates the table.",
+        "parameters": [*common, *query(ttl=DURATION, keep_ttl=BOOLEAN)],
+        "requestBody": {"description": "the value, of up to 2 MiB", "content": VALUE},
+        "responses": {
+            "200": {
+                "description": "the value is stored",
+                "headers": headers(("Regatta-Revision",), ("ETag",)),
+                "content": json_of("PutResponse"),
+                "links": links,
+            },
+            **errors(*CONDITION_FAILED, *ENCODED_BODY),
+        },
+    }
+    delete = {
+        "operationId": "keysDelete",
+        "tags": ["Keys"],
+        "description": "Deletes a key. Deleting a missing key is not an error.",
+        "parameters": common,
+        "responses": {
+            "200": {
+                "description": "the key no longer exists",
+                "content": json_of("DeleteRangeResponse"),
+                "links": {"keysGet": links["keysGet"]},
+            },
+            **errors(*CONDITION_FAILED),
+        },
+    }
+    return with_head(get) | {"put": put, "delete": delete}
 
 
-def description() -> dict[str, Any]:
+def list_operations(manual: str) -> Json:
+    """Return the descriptions of the routes of a table's keys."""
+    meanings = parameters_in(manual, "List keys")
+    meanings["key"] = "read these keys; excludes the bounds, limit, page_token and count_only"
+    meanings["text"] = "false: return all keys and values as base64"
+    meanings["format"] = "jsonl: stream all keys as JSON Lines, from one read snapshot"
+    query = [
+        parameter(name, "query", LIST_SCHEMAS.get(name, BOOLEAN), meanings[name])
+        for name in rest_lists.PARAMETERS
+    ]
+    lines = {"schema": STRING | {"description": "one KeyValue on each line"}}
+    content = json_of("KeyList") | dict.fromkeys(rest_lists.LINES_TYPES, lines)
+    return with_head(
+        {
+            "operationId": "keysList",
+            "tags": ["Keys"],
+            "description": "Returns a page or a stream of a table's keys, or the given keys.",
+            "parameters": [*shared("table"), *query, *shared("grpc-timeout", *FRESHNESS)],
+            "responses": {"200": {"description": "the keys", "content": content}, **errors()},
+        }
+    )
+
+
+def description() -> Json:
     """Return the whole description."""
-    page = Page(API_PAGE.read_text())
+    page, manual = Page((DOCS / "api.md").read_text()), (DOCS / "rest.md").read_text()
+    paths = {KEY_PATH: key_operations(manual), KEYS_PATH: list_operations(manual)}
+    paths |= {path: {"post": post_operation(page, path, route)} for path, route in ROUTES.items()}
+    paths[WATCH] = {"get": watch_operation(page)}
+    responses = {
+        f"Error{status}": {"description": meaning, "content": json_of("Error")}
+        for status, meaning in sorted((ERRORS | CONDITION_FAILED | ENCODED_BODY).items())
+    }
     return {
         "openapi": "3.1.0",
         "info": {
@@ -235,12 +584,12 @@ def description() -> dict[str, Any]:
         },
         "servers": [{"url": "https://localhost:8443"}],
         "security": [{}, {"token": []}],
-        "paths": {path: {"post": operation(page, route)} for path, route in ROUTES.items()}
-        | {WATCH: {"get": watch_operation(page)}},
+        "paths": paths,
         "components": {
             "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
-            "parameters": {name: {"name": name, **rest} for name, rest in PARAMETERS.items()},
-            "schemas": schemas(page, ROUTES),
+            "parameters": {one["name"]: one for one in PARAMETERS},
+            "responses": responses,
+            "schemas": schemas(page),
         },
     }
 

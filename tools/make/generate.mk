@@ -33,6 +33,15 @@ dashboard: .venv/.built ## generate deploy/grafana/regatta.json, and validate it
 openapi: .venv/.built ## generate docs/openapi/regatta.json
 	.venv/bin/python tools/openapi.py >docs/openapi/regatta.json
 
+# Schemathesis has its own environment, so that its many dependencies do not constrain ours.
+build/schemathesis/.installed: tools/requirements/schemathesis.txt | .venv/.checkout
+	$(STEP) "Creating build/schemathesis" .venv/bin/python -m venv --clear $(@D)
+	$(STEP) "Installing Schemathesis" $(@D)/bin/python -m pip --disable-pip-version-check -q install -r $<
+	@touch $@
+
+fuzz-openapi: $(DEV) build/schemathesis/.installed ## check a node against docs/openapi with Schemathesis; ARGS="--seed=2"
+	.venv/bin/python -m testing.openapi_fuzzing.run build/schemathesis/bin/schemathesis $(ARGS)
+
 # Pins tools/requirements/*.in for Python 3.11 and newer, with the hashes of all files of a version.
 PIN = build/lock/bin/uv pip compile -q --universal --python-version 3.11 --generate-hashes --no-annotate \
   --custom-compile-command "make lock"
@@ -41,4 +50,6 @@ lock: ## pin the newest versions of all packages; UPGRADE= keeps the pinned vers
 	build/lock/bin/pip install -q uv
 	$(PIN) $(UPGRADE) -o tools/requirements/runtime.txt tools/requirements/runtime.in
 	$(PIN) $(UPGRADE) -o tools/requirements/build.txt tools/requirements/build.in
-	$(PIN) $(UPGRADE) -o tools/requirements/dev.txt -c tools/requirements/runtime.txt -c tools/requirements/build.txt tools/requirements/*.in
+	$(PIN) $(UPGRADE) -o tools/requirements/dev.txt -c tools/requirements/runtime.txt -c tools/requirements/build.txt \
+	  tools/requirements/build.in tools/requirements/dev.in tools/requirements/runtime.in
+	$(PIN) $(UPGRADE) -o tools/requirements/schemathesis.txt tools/requirements/schemathesis.in

@@ -7,13 +7,16 @@ from collections.abc import Iterator
 from copy import deepcopy
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from jsonschema import ValidationError
 from openapi_schema_validator import OAS31Validator
 from openapi_spec_validator import validate
 
-from regatta.server.api.rest import ROUTES, WATCH
+from regatta.server.api.rest import Rest
+from regatta.server.api.rest_routes import KEY_PATH, KEYS_PATH, ROUTES, WATCH, route_name
+from regatta.server.api.timeouts import TimerWheel
 from testing.daemon import Daemon
 from tests.integration.daemon.rest import Answer, send_http1
 
@@ -34,6 +37,18 @@ REQUESTS: list[tuple[str, dict[str, Any]]] = [
     ("/v1/kv/touch", PAIR | {"add_ttl_ms": "90000"}),
     ("/v1/kv/increment", PAIR | {"by": "2", "ttl_ms": "60000"}),
     ("/v1/kv/range", PAIR),
+    (
+        "/v1/kv/txn",
+        {
+            "table_text": "table",
+            "compare": [{"key_text": "key", "target": "MOD_REVISION", "result": "GREATER"}],
+            "success": [
+                {"request_put": {"key_text": "other", "value_text": "1", "prev_kv": True}},
+                {"request_range": {"key_text": "other"}},
+                {"request_delete_range": {"key_text": "other", "prev_kv": True}},
+            ],
+        },
+    ),
     ("/v1/tables/list", {}),
     ("/v1/maintenance/hash", {}),
     ("/v1/kv/deleterange", PAIR | {"prev_kv": True}),
@@ -52,13 +67,30 @@ def test_description_matches_its_generator() -> None:
 
 def test_description_is_valid_and_has_every_route() -> None:
     validate(DESCRIPTION)
-    assert list(DESCRIPTION["paths"]) == [*ROUTES, WATCH]
+    assert list(DESCRIPTION["paths"]) == [KEY_PATH, KEYS_PATH, *ROUTES, WATCH]
+    described = {
+        route_name(method.upper(), path)
+        for path, operations in DESCRIPTION["paths"].items()
+        for method in operations
+    }
+    # The server counts responses for each of its routes.
+    methods = {route.grpc_path: Mock() for route in ROUTES.values()}
+    rest = Rest(methods | {"/regatta.v1.Watch/Watch": Mock()}, Mock(TimerWheel))
+    assert described == {name for name, _ in rest.counts}
+
+
+@pytest.mark.long
+def test_description_has_every_method_of_each_path(daemon: Daemon) -> None:
+    for path, operations in DESCRIPTION["paths"].items():
+        answer = send_http1(daemon, "PATCH", path.format(table="table", key="key"), {}, b"")
+        assert answer.status == 405
+        assert set(answer.headers["allow"].lower().split(", ")) == set(operations)
 
 
 def strict(node: Any) -> Iterator[dict[str, Any]]:
     """Yield every object schema, so that additional fields can be forbidden."""
     if isinstance(node, dict):
-        if "properties" in node:
+        if node.get("type") == "object" and "properties" in node:
             yield node
         for item in node.values():
             yield from strict(item)
@@ -105,8 +137,24 @@ def test_errors_match_description(daemon: Daemon, closed: dict[str, Any]) -> Non
     for path in ROUTES:
         answer = send(daemon, path, [])
         assert answer.status == 400
-        operation = DESCRIPTION["paths"][path]["post"]
-        check(closed, name_of(operation["responses"]["default"]), answer.json)
+        name = DESCRIPTION["paths"][path]["post"]["responses"]["400"]["$ref"].rpartition("/")[2]
+        check(closed, name_of(DESCRIPTION["components"]["responses"][name]), answer.json)
+
+
+@pytest.mark.long
+def test_resource_responses_match_description(daemon: Daemon, closed: dict[str, Any]) -> None:
+    for method, path, url in (
+        ("put", KEY_PATH, "/a?ttl=1h"),
+        ("put", KEY_PATH, "/%FF"),
+        ("get", KEYS_PATH, "?limit=1&defaults=true"),
+        ("get", KEYS_PATH, "?key=a&key=%FF"),
+        ("get", KEYS_PATH, "?count_only=true"),
+        ("delete", KEY_PATH, "/a"),
+    ):
+        body = b"value" if method == "put" else b""
+        answer = send_http1(daemon, method.upper(), f"/v1/tables/resources/keys{url}", {}, body)
+        assert answer.status == 200, answer.body
+        check(closed, name_of(DESCRIPTION["paths"][path][method]["responses"]["200"]), answer.json)
 
 
 def test_validation_detects_undeclared_field(closed: dict[str, Any]) -> None:

@@ -1,0 +1,1 @@
+"""Checks a node against its OpenAPI description with Schemathesis: `make fuzz-openapi`."""
