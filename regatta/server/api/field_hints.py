@@ -37,7 +37,7 @@ TTL_NAMES = (
     "ttl* expir* ex px exat pxat exptime lease lease_id deadline lifetime lifespan time_to_live "
     "timeout duration max_age valid_for valid_until seconds ms"
 )
-IN_TXN = "conditions need a transaction: use regatta.v1.KV/Txn over gRPC, or `regatta txn`"
+IN_TXN = "conditions need a transaction: use /v1/kv/txn, or If-Match or If-None-Match with PUT"
 
 TABLE = Hint("tables table_name bucket namespace collection db database", "table")
 KEY = Hint("k key_name name path", "key")
@@ -74,7 +74,10 @@ LINEARIZABLE = (
     Hint("serializable", "linearizable", ignored=(True, "1", "true")),
 )
 ASCENDING = "keys are returned in ascending order"
-NEXT_PAGE = "to continue, set key to the last key that was returned, with a zero byte appended"
+NEXT_PAGE = (
+    "to continue, set key to the last key that was returned, with a zero byte appended; or use "
+    "GET /v1/tables/TABLE/keys, which has page tokens"
+)
 DRY_RUN = Hint("dry_run", advice="dry runs are not supported; omit it to run the request")
 
 PUT = (

@@ -36,7 +36,9 @@ class ListRoute:
     async def get(self, request: RestRequest, table: bytes) -> Response:
         """Return the keys that the query selects."""
         parameters = Parameters(request.query, PARAMETERS)
-        parameters.exclude("key", "prefix", "start", "end", "limit", "page_token", "count_only")
+        parameters.exclude("key", "prefix", "start", "end", "limit", "page_token")
+        if parameters.flag("count_only"):
+            parameters.exclude("key", "count_only")
         form = Form(parameters.flag("text", default=True), parameters.flag("defaults"))
         lines_type = wanted_lines_type(parameters, request.headers.get("accept", ""))
         headers = [("Content-Type", lines_type) if lines_type else JSON]

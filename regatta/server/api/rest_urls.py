@@ -89,7 +89,9 @@ class Parameters:
         except ValueError:
             seconds = -1.0
         if seconds < 0:
-            raise self.invalid(name, "a duration with a unit, such as 500ms, 30s, 5m or 24h")
+            raise self.invalid(
+                name, "a duration with a unit, such as 30s, 5m or 24h, up to 100 years"
+            )
         return seconds
 
     def invalid(self, name: str, wanted: str) -> InvalidArgument:

@@ -1,4 +1,4 @@
-"""Runs the curl and grpcurl examples of README.md and docs/examples.md against a new node."""
+"""Runs the curl and grpcurl examples of README.md and the manual against a new node."""
 
 import os
 import re
@@ -52,3 +52,17 @@ def test_examples_print_documented_output(node: Daemon, document: str) -> None:
             check=True,
         )
         assert done.stdout.decode().rstrip("\n") == output, command
+
+
+@needs_curl
+def test_examples_of_resource_routes_run_in_order(daemon: Daemon) -> None:
+    text = (ROOT / "docs/rest.md").read_text().replace(":8443", f":{daemon.port}")
+    examples = re.findall(r"```sh\n([^`]*)```\n(?:```text\n([^`]*)```)?", text)
+    examples = [(commands, output) for commands, output in examples if "while true" not in commands]
+    script = "".join(f"{commands}echo; echo ---\n" for commands, _ in examples)
+    done = subprocess.run(
+        ["bash", "-ec", script], capture_output=True, timeout=TIMEOUT_S, check=True, text=True
+    )
+    found = [output.strip() for output in done.stdout.split("---\n")[:-1]]
+    assert found == [output.strip() for _, output in examples]
+    assert len(found) > 5
