@@ -64,7 +64,7 @@ class Http1Session(Responder):
     def start_drain(self) -> None:
         """Close the connection with the next response."""
     def end_drain(self) -> None:
-        """Finish, unless a request is being served or its body is arriving."""
+        """Finish, unless a request is being served or its headers are complete."""
     def end_events(self, last_event: bytes) -> bool:
         """End a stream of server-sent events, and the connection. Returns whether there was one."""
     def close(self) -> None:

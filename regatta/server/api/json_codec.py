@@ -75,6 +75,7 @@ typo_names_max = 2
 typo_characters_max = 24
 query_names_max = 100  # number of URL parameters of a POST that are checked
 
+TABLE_NAMES = ("table", "table_text", "tableText")
 FORM_OPTIONS = ("text", "defaults")  # URL parameters that select a Form
 BOOLEANS = {"true": True, "1": True, "false": False, "0": False}  # in a URL
 
@@ -412,6 +413,8 @@ def _check_unknown(
     descriptor: Any, unknown: dict[str, Any], given: Mapping[str, Any], where: str
 ) -> None:
     """Raise InvalidArgument if an unknown field must not be ignored, with the best advice."""
+    if where and (name := next((name for name in TABLE_NAMES if name in unknown), None)):
+        raise _wrong(where, f"unknown field {name}: a transaction has one table, set at its top")
     for check in (_problem_with, _resemblance, _lost_value):
         for name, item in unknown.items():
             if problem := check(descriptor, name, item, given):

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -166,6 +167,8 @@ class Rest:
         if resource is None:
             raise NotFound(no_such_path(self._routes))
         table = percent_decoded(resource["table"], "table")
+        if table.decode(errors="ignore").encode() != table:
+            request = replace(request, hint="percent-encode the UTF-8 bytes of the table's name")
         if resource["key"] is None:
             check_method(request, USE_KEY, "GET", "HEAD")
             return await self._lists.get(request, table)

@@ -58,6 +58,18 @@ class RestRequest:
     client: Hashable  # requests with the same client share its limits
     reserve: Reserve
     on_wait: Callable[[], None]  # to be called before waiting for a change
+    hint: str = ""  # see Context.hint
+
+    @property
+    def timeout_s(self) -> float | None:
+        """The client's timeout, or None. Raises InvalidArgument."""
+        text = self.headers.get("grpc-timeout")
+        if text is None:
+            return None
+        match = TIMEOUT.fullmatch(text)
+        if match is None:
+            raise InvalidArgument(f"invalid grpc-timeout: {text}")
+        return min(int(match[1]) * UNIT_S[match[2]], limits.call_s_max)
 
 
 class MethodCaller:
@@ -78,11 +90,12 @@ class MethodCaller:
     @asynccontextmanager
     async def timed(self, method: Method, request: RestRequest) -> AsyncIterator[Context]:
         """Create the context for a call, and enforce its timeout."""
-        timeout_s = _timeout_s(request.headers.get("grpc-timeout"))
+        timeout_s = request.timeout_s
         if timeout_s is None:
             timeout_s = method.policy.timeout_s
         deadline_s = None if timeout_s is None else asyncio.get_running_loop().time() + timeout_s
         context = Context(_metadata(request.headers), request.peer, deadline_s, request.client)
+        context.hint = request.hint
         async with self._wheel.limit(timeout_s, context.expired):
             yield context
 
@@ -102,15 +115,6 @@ def reserved(
     if size == 0 and len(request.body) > limits.slice_bytes_max:
         size = len(request.body)  # the request stays in memory during the call
     return request.reserve(size, len(request.body)) if size else nullcontext()
-
-
-def _timeout_s(text: str | None) -> float | None:
-    if text is None:
-        return None
-    match = TIMEOUT.fullmatch(text)
-    if match is None:
-        raise InvalidArgument(f"invalid grpc-timeout: {text}")
-    return min(int(match[1]) * UNIT_S[match[2]], limits.call_s_max)
 
 
 def _metadata(headers: Mapping[str, str]) -> list[tuple[bytes, bytes]]:

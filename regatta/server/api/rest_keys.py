@@ -1,12 +1,12 @@
 """The resource routes of one key, whose value is the body: GET, HEAD, PUT and DELETE."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing, suppress
 from typing import NamedTuple
 
 from regatta.base import limits
-from regatta.base.errors import InvalidArgument, NotFound, OutOfRange, too_long
+from regatta.base.errors import InvalidArgument, NotFound, OutOfRange, PermissionDenied, too_long
 from regatta.pb.mvcc_pb2 import KeyValue, RequestOp
 from regatta.pb.regatta_pb2 import (
     DeleteRangeRequest,
@@ -52,18 +52,12 @@ class KeyVersion(NamedTuple):
         """The key's entity tag."""
         return EntityTag(self.incarnation, self.pair.mod_revision if self.pair else 0)
 
-    def newer_tag(self, conditions: Preconditions) -> EntityTag | None:
-        """Return a tag that the client got from a node which is ahead of this one, or None."""
-        known = conditions.none_match
-        newest = max(known.revisions(self.incarnation), default=0) if known else 0
-        return EntityTag(self.incarnation, newest) if newest > self.table_revision else None
-
     def is_news(self, conditions: Preconditions) -> bool:
         """Return whether this version ends a long poll."""
         known = conditions.none_match
         if known is None:
             return self.pair is not None
-        return not self.newer_tag(conditions) and not (self.pair and known.matches(self.tag))
+        return self.pair is None or not known.matches(self.tag)
 
 
 class KeyRoutes:
@@ -80,15 +74,17 @@ class KeyRoutes:
         message = RangeRequest(table=table, key=key, linearizable=parameters.flag("linearizable"))
         conditions = Preconditions.of(request.headers)
         found = await self._read(message, request)
-        if wait_s and not found.is_news(conditions):
+        known = conditions.none_match.tags if wait_s and conditions.none_match else ()
+        ahead = next((tag for tag in known if tag.revision > found.table_revision), None)
+        if ahead or (wait_s and not found.is_news(conditions)):
             del found  # the value must not stay in memory
             request.on_wait()
+            if ahead:
+                await self._catch_up(request, table, key, ahead)
             with suppress(TimeoutError):
-                async with asyncio.timeout(wait_s):
+                async with asyncio.timeout(min(wait_s, request.timeout_s or wait_s)):
                     await self._until_changed(request, table, key, conditions)
             found = await self._read(message, request)
-            if newer := found.newer_tag(conditions):
-                return 304, [newer.header], b""
         if found.pair is None:
             raise NotFound(KEY_NOT_FOUND)
         if conditions.match is not None and not conditions.match.matches(found.tag):
@@ -105,15 +101,32 @@ class KeyRoutes:
         pairs = RangeResponse.FromString(encoded).kvs
         return KeyVersion(pairs[0] if pairs else None, *context.table_read)
 
+    async def _watch(self, request: RestRequest, message: WatchRequest) -> AsyncGenerator[bytes]:
+        watch = self._caller.methods[WATCH]
+        async with self._caller.timed(watch, request) as context:
+            responses: AsyncGenerator[bytes] = watch.handler(message, context)
+        return responses
+
+    async def _catch_up(
+        self, request: RestRequest, table: bytes, key: bytes, tag: EntityTag
+    ) -> None:
+        """Wait for the version in a tag from another node, as a resumed watch does.
+
+        Raises Unavailable if this node stays behind, so that a long poll never goes back in time.
+        """
+        message = WatchRequest(table=table, key=key, keys_only=True)
+        message.incarnation, message.since_revision = tag
+        with suppress(OutOfRange):  # the node is up to date, and the version does not exist
+            async with aclosing(await self._watch(request, message)) as responses:
+                await anext(responses)
+
     async def _until_changed(
         self, request: RestRequest, table: bytes, key: bytes, conditions: Preconditions
     ) -> None:
         """Wait until a key differs from what the client has."""
-        watch = self._caller.methods[WATCH]
         message = RangeRequest(table=table, key=key, keys_only=True)
         while True:
-            async with self._caller.timed(watch, request) as context:
-                changes = watch.handler(WatchRequest(table=table, key=key, keys_only=True), context)
+            changes = await self._watch(request, WatchRequest(table=table, key=key, keys_only=True))
             with suppress(OutOfRange):  # the table was restored or reset
                 async with aclosing(changes):
                     # The first response says that the watch has begun, so no change is missed.
@@ -169,6 +182,20 @@ class KeyRoutes:
         The transaction compares only revisions. That is enough if the table is replaced after its
         incarnation was read, since its new keys have higher revisions.
         """
+        try:
+            return await self._try_each(request, table, key, operation, conditions)
+        except PermissionDenied as error:
+            text = f"{error}; a conditional write needs both read and write permission"
+            raise PermissionDenied(text) from None
+
+    async def _try_each(
+        self,
+        request: RestRequest,
+        table: bytes,
+        key: bytes,
+        operation: RequestOp,
+        conditions: Preconditions,
+    ) -> TxnResponse:
         failure = conditions.failure(": nothing was written")
         incarnation = b""
         if conditions.needs_table:

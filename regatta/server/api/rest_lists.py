@@ -1,5 +1,6 @@
 """The resource route of a table's keys: pages of a range, JSON Lines, and multi-key reads."""
 
+import re
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 from functools import partial
@@ -25,6 +26,10 @@ LINES_TYPES = ("application/jsonl", "application/x-ndjson")
 KVS = RangeResponse.KVS_FIELD_NUMBER
 NO_BOUND = b"\0"  # as key the first possible key; as range_end, no end
 CHECKSUM_BYTES = 4
+QUALITY = re.compile(r"; *q=([01](\.[0-9]*)?)")
+accepted_types_max = 100  # further items of an Accept header are ignored
+# JSON allows these line breaks in strings, but some readers of JSON Lines split at them.
+LINE_BREAKS = {chr(point).encode(): b"\\u%04x" % point for point in (0x85, 0x2028, 0x2029)}
 
 
 class ListRoute:
@@ -100,7 +105,7 @@ class ListRoute:
                 page = await anext(pages, None)
                 if page is None:
                     return []
-                convert = partial(pairs_encode_lines, page, KVS, *form)
+                convert = partial(lines_of, page, KVS, form)
                 is_large = len(page) > limits.slice_bytes_max
                 return [await self._caller.convert(convert, is_large=is_large)]
 
@@ -117,12 +122,23 @@ class ListRoute:
 
 def wanted_lines_type(parameters: Parameters, accept: str) -> str:
     """Return the media type for JSON Lines, or "" if the client wants one JSON object."""
-    accepted = [kind for kind in LINES_TYPES if kind in accept.lower()]
+    accepted = accepted_types(accept)
+    lines_type = next((kind for kind in accepted if kind in LINES_TYPES), LINES_TYPES[0])
     if "format" not in parameters:
-        return accepted[0] if accepted else ""
+        return lines_type if accepted[:1] == [lines_type] else ""
     if parameters.get("format") not in (b"json", b"jsonl"):
         raise parameters.invalid("format", "json or jsonl")
-    return "" if parameters.get("format") == b"json" else (accepted or LINES_TYPES)[0]
+    return "" if parameters.get("format") == b"json" else lines_type
+
+
+def accepted_types(accept: str) -> list[str]:
+    """Return the types of JSON that an Accept header names, the preferred one first."""
+    qualities = {}
+    for item in accept.lower().split(",", accepted_types_max)[:accepted_types_max]:
+        kind, quality = item.partition(";")[0].strip(), QUALITY.search(item)
+        if kind in (JSON[1], *LINES_TYPES):
+            qualities[kind] = float(quality[1]) if quality else 1.0
+    return sorted(filter(qualities.get, qualities), key=lambda kind: -qualities[kind])
 
 
 def range_request(table: bytes, parameters: Parameters, *, is_paged: bool) -> RangeRequest:
@@ -191,5 +207,14 @@ def found_keys_json(encoded: bytes, form: Form, as_lines: bool) -> bytes:
     )
     number = ResponseOp.Range.KVS_FIELD_NUMBER
     if as_lines:
-        return pairs_encode_lines(joined, number, *form)
+        return lines_of(joined, number, form)
     return pairs_encode(b'{"kvs":[', joined, number, b"]}", *form)
+
+
+def lines_of(encoded: bytes, number: int, form: Form) -> bytes:
+    """Return the key-value pairs in the field *number* of a message as JSON Lines."""
+    lines = pairs_encode_lines(encoded, number, *form)
+    if not lines.isascii():
+        for character, escape in LINE_BREAKS.items():
+            lines = lines.replace(character, escape)
+    return lines

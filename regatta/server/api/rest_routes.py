@@ -7,7 +7,8 @@ from typing import Any
 
 from google.protobuf.descriptor import MethodDescriptor
 
-from regatta.base.errors import NotFound
+from regatta.base.errors import InvalidArgument, NotFound
+from regatta.pb.mvcc_pb2 import Compare
 from regatta.pb.regatta_pb2 import DESCRIPTOR
 
 KEY_NOT_FOUND = "key not found"
@@ -21,6 +22,20 @@ def _ask_for_the_count(request: Any) -> None:
     """Make the response to a single-key delete report whether the key existed."""
     if not request.range_end:
         request.count = True
+
+
+def _check_parts(request: Any) -> None:
+    """Reject mistakes in a transaction that gRPC would ignore, and that are easy in JSON."""
+    for at, compare in enumerate(request.compare):
+        field = compare.WhichOneof("target_union")
+        if field and compare.target != Compare.CompareTarget.Value(field.upper()):
+            raise InvalidArgument(f'compare[{at}]: {field} needs "target":"{field.upper()}"')
+    for branch in ("success", "failure"):
+        for at, operation in enumerate(getattr(request, branch)):
+            if operation.WhichOneof("request") is None:
+                raise InvalidArgument(
+                    f"{branch}[{at}]: set request_range, request_put or request_delete_range"
+                )
 
 
 def _tell_missing_key(request: Any, response: Any) -> None:
@@ -58,7 +73,7 @@ ROUTES = {
     "/v1/kv/touch": Route("/regatta.v1.KV/Touch"),
     "/v1/kv/increment": Route("/regatta.v1.KV/Increment"),
     "/v1/kv/deleterange": Route("/regatta.v1.KV/DeleteRange", prepare=_ask_for_the_count),
-    "/v1/kv/txn": Route("/regatta.v1.KV/Txn"),
+    "/v1/kv/txn": Route("/regatta.v1.KV/Txn", prepare=_check_parts),
     "/v1/tables/create": Route("/regatta.v1.Tables/Create"),
     "/v1/tables/delete": Route("/regatta.v1.Tables/Delete"),
     "/v1/tables/list": Route("/regatta.v1.Tables/List"),

@@ -67,7 +67,7 @@ class Parameters:
 
     def flag(self, name: str, *, default: bool = False) -> bool:
         """Return a boolean; a parameter without a value is true."""
-        found = BOOLEANS.get(self.get(name)) if name in self else default
+        found = BOOLEANS.get(self.get(name).lower()) if name in self else default
         if found is None:
             raise self.invalid(name, "true or false")
         return found

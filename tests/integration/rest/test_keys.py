@@ -266,11 +266,22 @@ def test_long_poll_ends_with_state_of_key(http: Connection, keys: str) -> None:
     assert http.get(f"{keys}/b?wait=20ms").error == (404, "key not found")
 
 
-def test_long_poll_at_lagging_node_never_returns_older_value(http: Connection, keys: str) -> None:
-    ahead = http.put(f"{keys}/a", b"1").tag[:34] + '1000000"'
-    for key in ("a", "not-here-yet"):
-        response = http.get(f"{keys}/{key}?wait=20ms", {"If-None-Match": ahead})
-        assert (response.status, response.tag) == (304, ahead)
+def test_long_poll_with_tag_that_never_existed_returns_value(http: Connection, keys: str) -> None:
+    tag = http.put(f"{keys}/a", b"1").tag
+    for unknown in (tag[:34] + '1000000"', OTHER_TAG[:34] + '1000000"'):
+        assert http.get(f"{keys}/a?wait=10m", {"If-None-Match": unknown}).body == b"1"
+
+
+def test_timeout_of_client_shortens_long_poll(http: Connection, keys: str) -> None:
+    headers = {"If-None-Match": http.put(f"{keys}/a", b"1").tag, "Grpc-Timeout": "300m"}
+    assert http.get(f"{keys}/a?wait=10m", headers).status == 304
+
+
+def test_name_of_new_table_must_be_utf_8(http: Connection) -> None:
+    for headers in ({}, {"If-None-Match": "*"}):
+        status, text = http.put("/v1/tables/caf%E9/keys/a", b"1", headers).error
+        assert (status, "must be UTF-8" in text) == (400, True)
+    assert http.put("/v1/tables/caf%C3%A9/keys/a", b"1").status == 200
 
 
 @pytest.mark.parametrize("url", ["/v1/maintenance/reset", "/v1/tables/delete"])

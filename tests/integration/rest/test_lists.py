@@ -94,6 +94,28 @@ def test_options_choose_form_of_keys(http: Connection, keys: str) -> None:
     assert accepted.json["value_text"] == "line\n"
 
 
+@pytest.mark.parametrize(
+    ("accept", "kind"),
+    [
+        ("application/json, application/x-ndjson;q=0", "application/json"),
+        ("application/json, application/jsonl", "application/json"),
+        ("application/json;q=0.5, Application/JSONL", "application/jsonl"),
+        ("application/jsonl;q=0", "application/json"),
+        ("text/html,*/*;q=0.8", "application/json"),
+    ],
+)
+def test_accept_header_chooses_format(http: Connection, keys: str, accept: str, kind: str) -> None:
+    assert http.get(keys, {"Accept": accept}).headers["content-type"] == kind
+
+
+def test_no_line_contains_a_unicode_line_break(http: Connection, keys: str) -> None:
+    text = "a\x85b\u2028c\u2029\r\n"
+    http.put(f"{keys}/a", text.encode())
+    for query in ("", "&key=a"):
+        (line,) = http.get(f"{keys}?format=jsonl{query}").body.decode().splitlines()
+        assert json.loads(line)["value_text"] == text
+
+
 def test_large_values_span_pages_and_stream_is_one_snapshot(
     node: Daemon, http: Connection, keys: str
 ) -> None:
@@ -184,6 +206,10 @@ def test_transaction_runs_one_branch(http: Connection, table: str, keys: str) ->
     [
         ({"table_text": "t", "success": [{"request_put": {}}]}, "key must be set"),
         ({"table_text": "t", "sucess": []}, "did you mean success?"),
+        ({"table_text": "t", "compare": [{"key": "YQ", "create_revision": 0}]}, "CREATE_REVISION"),
+        ({"table_text": "t", "compare": [{"target": "MOD_REVISION", "value": ""}]}, '"VALUE"'),
+        ({"table_text": "t", "failure": [{"request_increment": {}}]}, "failure[0]: set request_"),
+        ({"table_text": "t", "success": [{"request_put": {"table_text": "u"}}]}, "one table"),
         ({"table": "test", "success": [{"request_put": {"key": "YQ"}}]}, "must be UTF-8"),
     ],
 )

@@ -113,7 +113,8 @@ def test_long_poll_ends_when_permission_is_revoked(site: Site) -> None:
         tag = http.put(url, b"1", writer).tag
         # A condition would reveal a key's revision, and whether it exists.
         for condition in ({"If-Match": tag}, {"If-Match": '"x"'}, {"If-None-Match": "*"}):
-            assert http.put(url, b"2", writer | condition).status == 403
+            status, text = http.put(url, b"2", writer | condition).error
+            assert (status, text.endswith("both read and write permission")) == (403, True)
         polling.send("GET", f"{url}?wait=10m", b"", reader | {"If-None-Match": tag})
         wait_for_polls(node, 1)
         files.write(path, {"writer": files.subject(files.GRANTS["writer"], "writer")})
@@ -150,3 +151,20 @@ def test_follower_has_same_tags_and_forwards_conditional_writes(site: Site) -> N
         assert at_edge.put(URL, b"3", {"If-Match": first}).status == 412
         assert at_edge.delete(URL, {"If-Match": second}).json["deleted"] == "1"
         assert at_hub.get(URL).status == 404
+
+
+@pytest.mark.parametrize("is_reset", [False, True])
+def test_long_poll_at_lagging_follower_never_goes_back(site: Site, is_reset: bool) -> None:
+    hub = site.node("hub")
+    site.start(hub, edge := site.node("edge", leaders=(hub,)))
+    with connected(hub) as at_hub, connected(edge) as at_edge:
+        at_edge.put(URL, b"old")
+        site.client(edge).hold("t")
+        if is_reset:
+            at_hub.post("/v1/maintenance/reset", table_text="t")
+        known = {"If-None-Match": at_hub.put(URL, b"new").tag}
+        status, text = at_edge.get(f"{URL}?wait=1ms", known).error
+        assert (status, "another node" in text) == (503, True)
+        site.client(edge).release("t")
+        wait_until(lambda: at_edge.get(URL).body == b"new")
+        assert at_edge.get(f"{URL}?wait=1ms", known).status == 304

@@ -7,6 +7,8 @@ cdef extern from "llhttp.h" nogil:
         HPE_PAUSED
         HTTP_REQUEST
         HTTP_CONNECT
+        HTTP_PUT
+        F_CONTENT_LENGTH
         F_TRANSFER_ENCODING
 
     ctypedef struct llhttp_t:

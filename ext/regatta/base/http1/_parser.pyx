@@ -174,6 +174,8 @@ cdef int on_headers_end(llhttp_t *http) noexcept nogil:
         return fail(parser, 400, "there must be exactly one Host header")
     if parser.is_old and http.flags & F_TRANSFER_ENCODING:      # RFC 9112, 6.1
         return fail(parser, 400, "Transfer-Encoding requires HTTP/1.1")
+    if parser.is_old and http.method == HTTP_PUT and not http.flags & F_CONTENT_LENGTH:
+        return fail(parser, 400, "a PUT over HTTP/1.0 needs Content-Length")    # RFC 1945, 7.2.2
     if http.content_length > body_bytes_max:
         return fail(parser, 413, NULL)
     parser.stream.announced_bytes = http.content_length

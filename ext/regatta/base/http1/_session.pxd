@@ -50,7 +50,6 @@ cdef class Http1Session(Responder):
     cdef readonly size_t held_bytes
     cdef size_t budgeted_received, budgeted_unsent      # as counted in the process's budget
     cdef double body_begun_s            # when the sweeper first saw the current body, or 0.0
-    cdef size_t drained_bytes           # size of that body at the last end_drain
 
     # Process received bytes, which may cause output.
     cdef int feed(self, const uint8_t *data, size_t size) except -1

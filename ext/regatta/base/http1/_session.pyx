@@ -225,10 +225,7 @@ cdef class Http1Session(Responder):
         return True
 
     def end_drain(self):
-        cdef Stream *stream = self.parser.stream
-        if self.is_receiving() and stream.body.size >= self.drained_bytes + progress_bytes_min:
-            self.drained_bytes = stream.body.size
-        elif not self.is_busy:
+        if not self.is_busy and not (self.is_receiving() and self.parser.has_headers):
             self.is_closed = True
             self.drop_request()
             self.wake()
@@ -275,14 +272,16 @@ cdef class Http1Session(Responder):
         try:
             while rest.size and self.may_parse():
                 parsed = parser_run(&self.parser, rest)
+                if parsed == PARSED_FAULT:
+                    self.refuse(self.parser.fault_status)
+                    break
+                # Also for a complete request: Java's clients wait for this even without a body.
+                if self.parser.awaits_continue and self.parser.has_headers:
+                    self.parser.awaits_continue = False
+                    self.is_broken = append_text(&self.unsent, "HTTP/1.1 100 Continue\r\n\r\n") < 0
                 if parsed == PARSED_REQUEST:
                     self.requests_left -= 1
                     self.serve()
-                elif parsed == PARSED_FAULT:
-                    self.refuse(self.parser.fault_status)
-                elif self.parser.awaits_continue and self.parser.has_headers and self.is_receiving():
-                    self.parser.awaits_continue = False
-                    self.is_broken = append_text(&self.unsent, "HTTP/1.1 100 Continue\r\n\r\n") < 0
         finally:
             self.is_running = False
             if self.handler_asked:
@@ -365,7 +364,7 @@ cdef class Http1Session(Responder):
     cdef void drop_request(self) noexcept:
         if self.parser.stream != NULL and self.parser.stream.slot != NULL:
             self.parser.stream.slot[0] = NULL
-        self.body_begun_s, self.drained_bytes = 0.0, 0
+        self.body_begun_s = 0.0
         parser_drop(&self.parser)
 
     cdef int cancel_call(self) except -1:
@@ -415,7 +414,7 @@ cdef class Http1Session(Responder):
         code, text = FAULTS[status]
         if status == 400 and self.parser.fault != NULL:
             text = f"{text}: {self.parser.fault.decode()}"
-            if "in url" in text:
+            if "in url" in text or "Expected HTTP/," in text:
                 text += "; percent-encode spaces, control characters and non-ASCII characters"
         cdef bytes body = as_json(code, text)
         add_pairs(&pairs, [(b":status", b"%d" % status), (b"content-type", b"application/json")])

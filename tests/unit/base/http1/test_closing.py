@@ -111,21 +111,19 @@ def test_drain_waits_for_pending_write(native, writes):
     assert (native.session.finished, len(writes.log.proposed)) == (True, 1)
 
 
-@pytest.mark.parametrize("data", [b"", b"GET / HT", HEAD + b"part"])
-def test_end_of_drain_closes_connection_without_complete_request(peer, data):
+@pytest.mark.parametrize("data", [b"", b"GET / HT", HEAD[:-1]])
+def test_end_of_drain_closes_connection_without_complete_headers(peer, data):
     peer.ask(data)
     peer.session.start_drain()
     peer.session.end_drain()
     assert (peer.is_notified, peer.session.finished, peer.ask(request())) == (True, True, [])
 
 
-def test_drain_waits_while_body_arrives(peer):
-    peer.ask(HEAD)
+def test_drain_waits_for_body_that_pauses(peer):
+    peer.ask(request(b"PUT", body=b"body")[:-2])
     peer.session.start_drain()
-    for piece in (PROGRESS, PROGRESS, PROGRESS[1:]):
-        assert not peer.session.finished
-        peer.ask(piece)
-        peer.session.end_drain()
+    peer.session.end_drain()
+    assert [(one.status, one.closes) for one in peer.ask(b"dy")] == [(200, True)]
     assert peer.session.finished
 
 

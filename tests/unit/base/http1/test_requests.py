@@ -133,6 +133,7 @@ MALFORMED = {
     },
     "length in trailer": CHUNKED + b"0\r\n" + LENGTH + b"\r\n\r\n",
     "request in trailer": CHUNKED + b"0\r\n",
+    "HTTP/1.0 PUT without length": b"PUT / HTTP/1.0\r\n\r\nvalue",
     "no host": b"GET / HTTP/1.1\r\n\r\n",
     "no host with absolute URL": b"GET http://localhost/ HTTP/1.1\r\n\r\n",
     "two hosts": with_headers(b"Host: localhost"),
@@ -220,9 +221,10 @@ def test_100_continue_is_sent_once_after_the_headers(peer, framing, body):
         assert [one.body for one in peer.ask(body[2:])] == [b"POST / hello"]
 
 
-def test_100_continue_is_not_sent_for_a_complete_request(peer):
+def test_100_continue_is_also_sent_for_a_complete_request(peer):
     data = request(b"POST", b"/", EXPECT, body=b"body") + request(b"GET", b"/", EXPECT)
-    assert [one.status for one in peer.ask(data + with_headers(LENGTH, body=b""))] == [200, 200]
+    found = peer.ask(data + with_headers(LENGTH, body=b""))
+    assert [one.status for one in found] == [100, 200, 100, 200]
 
 
 def test_100_continue_waits_for_earlier_responses(waiting):
