@@ -10,7 +10,8 @@ import resource
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -111,15 +112,21 @@ def measure(target: Target, load: Load, shape: str, limit: str, cpus: str) -> Re
     own_s = children_cpu_s() - own_s
     if process is not None and server_s is not None:
         server_s = processes.tree_cpu_s(process) - server_s
+    report = checked(text, target, load, connections * streams)
+    return result_of(report, report.took_s, own_s, server_s, process)
+
+
+def checked(text: str, target: Target, load: Load, in_flight: int) -> Report:
+    """Parse h2load's output. Raises ProgramError if the responses are not as expected."""
     report = Report.read(text)
-    if not report.answered or not report.is_right(load.response_bytes, connections * streams):
+    if not report.answered or not report.is_right(load.response_bytes, in_flight):
         raise ProgramError(
             f"{target.name}: expected responses of {load.response_bytes} bytes:\n{text}"
         )
     for expected in load.expected_output:
         if expected not in text:
             raise ProgramError(f"{target.name}: expected {expected!r} from h2load:\n{text}")
-    return result_of(report, report.took_s, own_s, server_s, process)
+    return report
 
 
 def request_for(family: Family) -> bytes:
@@ -128,17 +135,25 @@ def request_for(family: Family) -> bytes:
     return frame(RangeRequest(table=pairs.TABLE, key=family.key(number)).SerializeToString())
 
 
-def run(target: Target, load: Load, connections: int, streams: int, limit: str, cpus: str) -> str:
-    """Run h2load and return its output."""
+@contextmanager
+def command_for(
+    target: Target, load: Load, connections: int, streams: int, limit: str, cpus: str
+) -> Iterator[list[str]]:
+    """Yield h2load's command line, while the file with the body exists."""
     with tempfile.NamedTemporaryFile() as body:
         Path(body.name).write_bytes(load.body or b"")
-        command = [
+        yield [
             *("taskset", "--cpu-list", cpus, "h2load", limit),
             *(f"--clients={connections}", f"--max-concurrent-streams={streams}"),
             *load.options,
             *(() if load.body is None else (f"--data={body.name}",)),
             target.url + load.path,
         ]
+
+
+def run(target: Target, load: Load, connections: int, streams: int, limit: str, cpus: str) -> str:
+    """Run h2load and return its output."""
+    with command_for(target, load, connections, streams, limit, cpus) as command:
         done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S)
     if done.returncode != 0:
         raise ProgramError(f"{target.name}: h2load: {done.stdout[-300:]}{done.stderr[-300:]}")

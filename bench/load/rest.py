@@ -3,13 +3,12 @@
     python -m bench.load.rest [--rounds=5] [--seconds=2] [--only=NAME,NAME] [--before=DIRECTORY]
         [--etcd=PROGRAM] [--checkout=DIRECTORY]
 
-All servers run on one core, and h2load on another. Each round measures all rows in random order, so
+All servers run on one core, and h2load on another. In each round, the rows take turns of 0.1 s, so
 that a slow period of the machine affects all of them. bench/README.md describes the method.
 """
 
 import argparse
 import os
-import random
 import subprocess
 import sys
 import tempfile
@@ -21,7 +20,7 @@ from statistics import median
 
 import grpc
 
-from bench.load import h2load, rest_requests, rest_servers
+from bench.load import h2load, rest_requests, rest_servers, turns
 from bench.load.drive import Result
 from bench.load.rest_requests import CIPHER, HTTP1, HTTP2, VALUE, Request
 from bench.load.servers import Target
@@ -187,6 +186,18 @@ def measure(row: Row, target: Target, count: int) -> Result:
         raise ProgramError(f"{row.request.title} over {row.protocol}: {error}") from None
 
 
+def measure_in_turns(counts: dict[Row, int], targets: dict[str, Target]) -> dict[Row, Result]:
+    """Send the given number of requests of each row; raise ProgramError for a wrong response."""
+    with ExitStack() as stack:
+        senders = {}
+        for row, count in counts.items():
+            target = targets[row.server]
+            load = row.request.load(target, row.protocol, count)
+            senders[row] = turns.Sender(stack, target, load, CONNECTIONS, count)
+        turns.run(list(senders.values()), str(LOAD_CPU))
+        return {row: sender.result() for row, sender in senders.items()}
+
+
 def warm_up(row: Row, target: Target, seconds: float) -> int:
     """Warm up with growing runs, and return how many requests take about *seconds*."""
     count = 10 * CONNECTIONS
@@ -224,8 +235,11 @@ def run(given: argparse.Namespace, directory: Path) -> None:
         results: Results = {row: [] for row in rows}
         for number in range(1, given.rounds + 1):
             print(f"round {number} of {given.rounds}", file=sys.stderr)
-            for row in random.sample(rows, len(rows)):
-                results[row].append(measure(row, targets[row.server], counts[row]))
+            # Writes leave work for later, which must not count towards reads.
+            for are_writes in (False, True):
+                chosen = {row: counts[row] for row in rows if ("put" in row.name) == are_writes}
+                for row, result in measure_in_turns(chosen, targets).items():
+                    results[row].append(result)
     print(
         f"medians of {given.rounds} rounds of about {given.seconds:g} s, "
         f"{CONNECTIONS} connections, values of {len(VALUE)} bytes, TLS 1.3 with {CIPHER}"

@@ -180,7 +180,7 @@ cdef bint decode_escape(Slice *rest, Buffer *message) noexcept nogil:
     cdef const char *characters = '"\\/\b\f\n\r\t'
     cdef int i, digit, point = 0
     if text_take(rest, "u"):
-        for i in range(4):
+        for _ in range(4):
             digit = hex_digit(rest.data[0]) if rest.size else -1
             if digit < 0:
                 return False
