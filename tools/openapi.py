@@ -338,6 +338,21 @@ def rules_of(message: Descriptor) -> Iterator[Json]:
             yield {"not": all_set(*names)}
     if "add_ttl_ms" in message.fields_by_name:
         yield {"oneOf": [all_set("ttl_ms"), all_set("add_ttl_ms")]}
+    if message.name == "RequestOp":
+        yield {"anyOf": [{"required": [field.name]} for field in message.fields]}
+    if message.name == "Compare":
+        yield from target_rules(message)
+
+
+def target_rules(compare: Descriptor) -> Iterator[Json]:
+    """Yield the conditions that a comparison's target names the field that is set."""
+    for field in compare.oneofs_by_name["target_union"].fields:
+        target = compare.enum_values_by_name[field.name.upper()]
+        matches: Json = {"properties": {"target": {"enum": [target.name, target.number]}}}
+        if target.number:  # not the default
+            matches["required"] = ["target"]
+        for name in spellings(field):
+            yield {"anyOf": [{"not": {"required": [name]}}, matches]}
 
 
 def required_in(message: Descriptor) -> list[str]:
