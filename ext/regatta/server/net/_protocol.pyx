@@ -397,8 +397,9 @@ cdef class Connection(Swept):
             # Only watched connections can be evicted, and waiting requests hold memory, too.
             if self.http1.is_receiving() or self.http1.held_bytes:
                 self.sweeper.watch(self)
-            is_broken, is_finished = self.http1.is_broken, self.http1.is_finished()
-            is_paused = self.http1.is_reading_paused()
+            is_broken, is_paused = self.http1.is_broken, self.http1.is_reading_paused()
+            # Closing has a short time limit, so a slow client first gets the last response.
+            is_finished = self.http1.is_finished() and not self.writing_paused
         if budget_is_spent(budget):
             self.sweeper.evict_soon()
         if is_broken:           # abuse, or an invalid request

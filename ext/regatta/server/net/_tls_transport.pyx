@@ -32,7 +32,8 @@ cdef enum State:
     CLOSED
 
 cdef double ALERT_TIMEOUT_S = 2.0   # for a peer to read why its handshake has failed
-cdef double CLOSE_TIMEOUT_S = 10.0  # for a peer to read the last bytes, and close its side
+cdef double CLOSE_TIMEOUT_S = 10.0  # for a peer to close its side
+cdef double FLUSH_TIMEOUT_S = 60.0  # the same, if it has yet to read some bytes
 
 cdef object WantRead = ssl.SSLWantReadError
 
@@ -163,7 +164,7 @@ cdef class TlsTransport:
                 self.tls.unwrap()           # this writes close_notify
             except ssl.SSLError:
                 pass                        # the peer's close_notify is missing
-            self.finish(CLOSE_TIMEOUT_S)
+            self.finish(FLUSH_TIMEOUT_S if self.plain.get_write_buffer_size() else CLOSE_TIMEOUT_S)
 
     def abort(self):
         self.state = CLOSED

@@ -2,6 +2,7 @@
 
 import asyncio
 import http.client
+import socket
 import ssl
 from contextlib import closing
 from pathlib import Path
@@ -158,6 +159,31 @@ def test_client_that_does_not_read_is_not_read_from() -> None:
             writer.write(request(b"GET", b"/", b"Connection: close"))
             assert len(parse_responses(await reader.read())) == count + 1
             writer.close()
+
+    run_on_virtual_time(scenario())
+
+
+def test_slow_client_gets_last_response_before_close(certificate: tuple[Path, Path]) -> None:
+    def respond(call: Call) -> None:
+        call.respond(200, [], bytes(int(call.path[1:])))
+
+    async def scenario() -> None:
+        # For some of these sizes, the end of the response is in the transport when it is closed.
+        sizes, readers = range(128 * KIB, 2 * MIB, 48 * KIB), []
+        async with node(tls_context(*certificate), on_call=respond) as n:
+            for size in sizes:
+                plain = socket.socket()
+                plain.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 * KIB)
+                plain.connect(("127.0.0.1", n.port))
+                reader, writer = await asyncio.open_connection(
+                    sock=plain, ssl=ssl._create_unverified_context(), server_hostname="localhost"
+                )
+                writer.write(request(b"GET", b"/%d" % size, b"Connection: close"))
+                readers.append((reader, writer))
+            await asyncio.sleep(limits.answer_idle_s_max / 2)
+            for size, (reader, writer) in zip(sizes, readers, strict=True):
+                assert len((await reader.read()).partition(b"\r\n\r\n")[2]) == size
+                writer.close()
 
     run_on_virtual_time(scenario())
 
