@@ -149,13 +149,19 @@ def ways(nodes: list[Node]) -> dict[str, Way]:
     return found
 
 
+def is_valid_over_rest(path: str, request: object) -> bool:
+    """REST rejects an empty operation while it decodes a transaction."""
+    operations = [*getattr(request, "success", ()), *getattr(request, "failure", ())]
+    return path in REST_PATHS and all(one.WhichOneof("request") for one in operations)
+
+
 def test_each_subject_has_exactly_its_granted_permissions(ways: dict[str, Way]) -> None:
     wrong = []
     for path, request, allowed in ROWS:
         for who in ("", "stranger", *EVERYBODY):
             expected = "allowed" if who in allowed else "denied" if who in EVERYBODY else "unknown"
             for way, ask in ways.items():
-                if path not in REST_PATHS and not way.startswith("gRPC"):
+                if not way.startswith("gRPC") and not is_valid_over_rest(path, request):
                     continue
                 seen = ask(path, request, bearer(who))
                 if seen[0] != expected:
