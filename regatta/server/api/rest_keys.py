@@ -36,6 +36,7 @@ RANGE, PUT, DELETE, TXN = (
     f"/regatta.v1.KV/{name}" for name in ("Range", "Put", "DeleteRange", "Txn")
 )
 WATCH = "/regatta.v1.Watch/Watch"
+NOT_WRITTEN = ": nothing was written"
 # Returns the revision and the incarnation of a table on this node, or 0 and b"".
 RevisionOf = Callable[[bytes], tuple[int, bytes]]
 
@@ -196,7 +197,6 @@ class KeyRoutes:
         operation: RequestOp,
         conditions: Preconditions,
     ) -> TxnResponse:
-        failure = conditions.failure(": nothing was written")
         incarnation = b""
         if conditions.needs_table:
             message = RangeRequest(table=table, key=key, keys_only=True, linearizable=True)
@@ -204,7 +204,7 @@ class KeyRoutes:
                 incarnation = (await self._read(message, request)).incarnation
             except NotFound:
                 if conditions.match is not None:
-                    raise failure from None
+                    raise conditions.failure(NOT_WRITTEN) from None
         for compare in conditions.alternatives(key, incarnation):
             txn = TxnRequest(table=table, compare=compare, success=[operation])
             decoded = self._caller.methods[TXN].decode(txn.SerializeToString())
@@ -212,7 +212,7 @@ class KeyRoutes:
             response = TxnResponse.FromString(encoded)
             if response.succeeded:
                 return response
-        raise failure
+        raise conditions.failure(NOT_WRITTEN)
 
 
 def ttl_ms(parameters: Parameters) -> int:

@@ -111,6 +111,10 @@ cdef class TlsTransport:
         cdef object protocol = self.protocol, error = self.error or exc
         self.state = CLOSED
         self.protocol = self.on_data = self.make_protocol = self.error = None
+        # Free OpenSSL's buffers now: the traceback of an error may keep this object in a cycle.
+        self.tls = self.decrypt = self.encrypt = None
+        self.incoming = self.write_incoming = self.read_outgoing = None
+        self.rest = b""
         if self.timer is not None:
             self.timer.cancel()
         if protocol is not None:
@@ -173,7 +177,7 @@ cdef class TlsTransport:
 
     def get_extra_info(self, str name, object default=None):
         if name == "peercert":
-            return self.tls.getpeercert()
+            return None if self.tls is None else self.tls.getpeercert()
         if name == "ssl_object":
             return self.tls
         return self.context if name == "sslcontext" else self.plain.get_extra_info(name, default)

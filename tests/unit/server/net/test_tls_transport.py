@@ -5,6 +5,7 @@ import ctypes
 import ctypes.util
 import random
 import ssl
+import weakref
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -215,8 +216,10 @@ def test_failed_handshake_sends_alert_and_creates_no_protocol(certificate: Files
     link = Link(certificate)
     link.deliver(b"\x16\x03\x01\x00\x05\x01\x00\x00\x01x")
     assert (link.plain.sent.read()[0], link.plain.ends) == (21, ["eof"])
+    state = weakref.ref(link.tls.get_extra_info("ssl_object"))
     link.tls.connection_lost(None)
     assert isinstance(link.tls.opened.result(), ssl.SSLError)
+    assert state() is None
     assert link.protocol.ends == []
 
 
