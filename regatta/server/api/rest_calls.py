@@ -23,6 +23,9 @@ Response = tuple[int, Headers, bytes | AsyncGenerator[bytes]]  # status, headers
 Reserve = Callable[[int, int], AbstractAsyncContextManager[None]]
 Result = TypeVar("Result")
 
+RANGE, ITERATE, PUT, DELETE, TXN = (
+    f"/regatta.v1.KV/{name}" for name in ("Range", "IterateRange", "Put", "DeleteRange", "Txn")
+)
 JSON = ("Content-Type", "application/json")
 TIMEOUT = re.compile(r"([0-9]{1,8})([HMSmun])")
 UNIT_S = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}

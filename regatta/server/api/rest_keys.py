@@ -21,7 +21,11 @@ from regatta.pb.regatta_pb2 import (
 )
 from regatta.server.api import json_codec
 from regatta.server.api.rest_calls import (
+    DELETE,
     JSON,
+    PUT,
+    RANGE,
+    TXN,
     Headers,
     MethodCaller,
     Response,
@@ -32,9 +36,6 @@ from regatta.server.api.rest_conditions import EntityTag, Preconditions
 from regatta.server.api.rest_routes import KEY_NOT_FOUND
 from regatta.server.api.rest_urls import Parameters
 
-RANGE, PUT, DELETE, TXN = (
-    f"/regatta.v1.KV/{name}" for name in ("Range", "Put", "DeleteRange", "Txn")
-)
 WATCH = "/regatta.v1.Watch/Watch"
 NOT_WRITTEN = ": nothing was written"
 # Returns the revision and the incarnation of a table on this node, or 0 and b"".
@@ -184,35 +185,35 @@ class KeyRoutes:
         incarnation was read, since its new keys have higher revisions.
         """
         try:
-            return await self._try_each(request, table, key, operation, conditions)
+            incarnation = await self._incarnation(request, table, key, conditions)
+            for compare in conditions.alternatives(key, incarnation):
+                txn = TxnRequest(table=table, compare=compare, success=[operation])
+                decoded = self._caller.methods[TXN].decode(txn.SerializeToString())
+                encoded, _ = await self._caller.call(TXN, decoded, request)
+                response = TxnResponse.FromString(encoded)
+                if response.succeeded:
+                    return response
         except PermissionDenied as error:
             text = f"{error}; a conditional write needs both read and write permission"
             raise PermissionDenied(text) from None
-
-    async def _try_each(
-        self,
-        request: RestRequest,
-        table: bytes,
-        key: bytes,
-        operation: RequestOp,
-        conditions: Preconditions,
-    ) -> TxnResponse:
-        incarnation = b""
-        if conditions.needs_table:
-            message = RangeRequest(table=table, key=key, keys_only=True, linearizable=True)
-            try:
-                incarnation = (await self._read(message, request)).incarnation
-            except NotFound:
-                if conditions.match is not None:
-                    raise conditions.failure(NOT_WRITTEN) from None
-        for compare in conditions.alternatives(key, incarnation):
-            txn = TxnRequest(table=table, compare=compare, success=[operation])
-            decoded = self._caller.methods[TXN].decode(txn.SerializeToString())
-            encoded, _ = await self._caller.call(TXN, decoded, request)
-            response = TxnResponse.FromString(encoded)
-            if response.succeeded:
-                return response
         raise conditions.failure(NOT_WRITTEN)
+
+    async def _incarnation(
+        self, request: RestRequest, table: bytes, key: bytes, conditions: Preconditions
+    ) -> bytes:
+        """Return the table's incarnation, or b"" if it is not needed or the table is missing.
+
+        If-Match fails with 412 for a missing table, so that the write does not create it.
+        """
+        if not conditions.needs_table:
+            return b""
+        message = RangeRequest(table=table, key=key, keys_only=True, linearizable=True)
+        try:
+            return (await self._read(message, request)).incarnation
+        except NotFound:
+            if conditions.match is not None:
+                raise conditions.failure(NOT_WRITTEN) from None
+            return b""
 
 
 def ttl_ms(parameters: Parameters) -> int:

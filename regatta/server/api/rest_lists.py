@@ -1,9 +1,10 @@
 """The resource route of a table's keys: pages of a range, JSON Lines, and multi-key reads."""
 
 import re
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing, suppress
 from functools import partial
+from typing import Any
 
 from regatta.base import limits
 from regatta.base.errors import InvalidArgument
@@ -14,10 +15,18 @@ from regatta.pb.regatta_pb2 import RangeRequest, RangeResponse, TxnRequest, TxnR
 from regatta.server.api import json_codec
 from regatta.server.api.event_stream import end_of_prefix
 from regatta.server.api.json_codec import Form
-from regatta.server.api.rest_calls import JSON, MethodCaller, Response, RestRequest, reserved
+from regatta.server.api.rest_calls import (
+    ITERATE,
+    JSON,
+    RANGE,
+    TXN,
+    MethodCaller,
+    Response,
+    RestRequest,
+    reserved,
+)
 from regatta.server.api.rest_urls import Parameters
 
-RANGE, ITERATE, TXN = (f"/regatta.v1.KV/{name}" for name in ("Range", "IterateRange", "Txn"))
 PARAMETERS = (
     *("prefix", "start", "end", "key", "limit", "page_token", "keys_only", "count_only"),
     *("linearizable", "format", "text", "defaults"),
@@ -51,28 +60,30 @@ class ListRoute:
             body = await self._some_keys(request, table, parameters, form, bool(lines_type))
             return 200, headers, body
         message = range_request(table, parameters, is_paged=not lines_type)
-        if not lines_type or message.count_only:
-            return 200, headers, await self._page(request, message, form, bool(lines_type))
+        if message.count_only:
+            body = await self._read(RANGE, message, request, count_json)
+            return 200, headers, body + (b"\n" if lines_type else b"")
+        if not lines_type:
+            body = await self._read(RANGE, message, request, partial(page_json, form=form))
+            return 200, headers, body
         lines = self._lines(request, message, form)
         await anext(lines)  # so that an error before the first key is an HTTP status
         if request.method == "HEAD":
             await lines.aclose()
         return 200, headers, lines
 
-    async def _page(
-        self, request: RestRequest, message: RangeRequest, form: Form, as_line: bool
+    async def _read(
+        self, path: str, message: Any, request: RestRequest, to_json: Callable[[bytes], bytes]
     ) -> bytes:
-        method = self._caller.methods[RANGE]
+        """Call a method, and convert its response while the memory for it is reserved."""
+        method = self._caller.methods[path]
         async with (
             self._caller.timed(method, request) as context,
             reserved(method, message, request),
         ):
             encoded = await method.handler(message, context)
-            if message.count_only:
-                count = RangeResponse.FromString(encoded).count
-                return b'{"count":"%d"}' % count + (b"\n" if as_line else b"")
             is_large = len(encoded) > limits.slice_bytes_max
-            return await self._caller.convert(partial(page_json, encoded, form), is_large=is_large)
+            return await self._caller.convert(partial(to_json, encoded), is_large=is_large)
 
     async def _some_keys(
         self, request: RestRequest, table: bytes, parameters: Parameters, form: Form, as_lines: bool
@@ -82,17 +93,9 @@ class ListRoute:
         txn = TxnRequest(table=table, serializable=not parameters.flag("linearizable"))
         for key in dict.fromkeys(parameters.all("key")):
             txn.success.add(request_range=RequestOp.Range(key=key, keys_only=keys_only))
-        method = self._caller.methods[TXN]
-        message = method.decode(txn.SerializeToString())
-        async with (
-            self._caller.timed(method, request) as context,
-            reserved(method, message, request),
-        ):
-            encoded = await method.handler(message, context)
-            convert = partial(found_keys_json, encoded, form, as_lines)
-            return await self._caller.convert(
-                convert, is_large=len(encoded) > limits.slice_bytes_max
-            )
+        message = self._caller.methods[TXN].decode(txn.SerializeToString())
+        to_json = partial(found_keys_json, form=form, as_lines=as_lines)
+        return await self._read(TXN, message, request, to_json)
 
     async def _lines(
         self, request: RestRequest, message: RangeRequest, form: Form
@@ -187,6 +190,11 @@ def last_key_in(token: bytes, prefix: bytes) -> bytes:
     raise InvalidArgument(
         "page_token must be the next_page_token of an earlier response with the same prefix"
     )
+
+
+def count_json(encoded: bytes) -> bytes:
+    """Return the JSON of the count in a RangeResponse."""
+    return b'{"count":"%d"}' % RangeResponse.FromString(encoded).count
 
 
 def page_json(encoded: bytes, form: Form) -> bytes:

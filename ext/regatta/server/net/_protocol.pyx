@@ -345,7 +345,7 @@ cdef class Connection(Swept):
             self.http1.accepts_host = guard.accepts_host
 
     cdef tuple admit_peer(self):
-        """Return the native handler, the handler of Python's calls, and that one without the guard."""
+        """Return the native handler, and the Python handler with and without the guard's checks."""
         cdef object guard = self.listener.guard
         cdef str problem = ""
         if guard is not None:
