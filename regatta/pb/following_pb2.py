@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from regatta.pb import regatta_pb2 as regatta_dot_pb_dot_regatta__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1aregatta/pb/following.proto\x12\x14regatta.following.v1\x1a\x18regatta/pb/regatta.proto\"W\n\rTablePosition\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x13\n\x0bincarnation\x18\x02 \x01(\x0c\x12\x10\n\x08revision\x18\x03 \x01(\x04\x12\x10\n\x08\x63hecksum\x18\x04 \x01(\r\"\x82\x01\n\rFollowRequest\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\x12\x36\n\tpositions\x18\x02 \x03(\x0b\x32#.regatta.following.v1.TablePosition\x12\x0e\n\x06origin\x18\x03 \x01(\x0c\x12\x18\n\x10knows_added_ttls\x18\x04 \x01(\x08\"\xe6\x03\n\x0e\x46ollowResponse\x12\x0c\n\x04path\x18\x01 \x03(\x0c\x12:\n\x06tables\x18\x02 \x03(\x0b\x32*.regatta.following.v1.FollowResponse.Table\x12\x15\n\x08\x61s_of_ms\x18\x03 \x01(\x12H\x00\x88\x01\x01\x12;\n\x07\x62\x61tches\x18\x04 \x03(\x0b\x32*.regatta.following.v1.FollowResponse.Batch\x12\x36\n\x04\x65nds\x18\x05 \x03(\x0b\x32(.regatta.following.v1.FollowResponse.End\x1aV\n\x05Table\x12\x0c\n\x04name\x18\x01 \x01(\x0c\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x12\n\nis_deleted\x18\x03 \x01(\x08\x12\x19\n\x11promoted_revision\x18\x04 \x01(\x04\x1a]\n\x05\x42\x61tch\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x10\n\x08previous\x18\x02 \x01(\x04\x12\x10\n\x08revision\x18\x03 \x01(\x04\x12\x10\n\x08\x63hecksum\x18\x04 \x01(\r\x12\x0f\n\x07\x65ntries\x18\x05 \x01(\x0c\x1a:\n\x03\x45nd\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x14\n\x0chas_diverged\x18\x02 \x01(\x08\x12\x0e\n\x06reason\x18\x03 \x01(\tB\x0b\n\t_as_of_ms\"\xb4\x01\n\x0b\x43opyRequest\x12\x35\n\x08position\x18\x01 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x10\n\x08last_key\x18\x02 \x01(\x0c\x12\x0e\n\x06origin\x18\x03 \x01(\x0c\x12\x32\n\x05known\x18\x04 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x18\n\x10knows_added_ttls\x18\x05 \x01(\x08\"\xcb\x01\n\x0c\x43opyResponse\x12\x35\n\x08position\x18\x01 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x0f\n\x07\x65ntries\x18\x02 \x01(\x0c\x12\r\n\x05pairs\x18\x03 \x01(\x0c\x12\x10\n\x08last_key\x18\x04 \x01(\x0c\x12\x0f\n\x07is_last\x18\x05 \x01(\x08\x12\x11\n\tkey_count\x18\x06 \x01(\x04\x12\x16\n\x0eknown_revision\x18\x07 \x01(\x04\x12\x16\n\x0eknown_checksum\x18\x08 \x01(\r\"Y\n\x0e\x44igestsRequest\x12\x35\n\x08position\x18\x01 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x10\n\x08last_key\x18\x02 \x01(\x0c\"F\n\x0f\x44igestsResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x0f\n\x07\x64igests\x18\x02 \x03(\x06\x12\x10\n\x08last_key\x18\x03 \x01(\x0c\"\x99\x01\n\rReportRequest\x12\x0c\n\x04node\x18\x01 \x01(\x04\x12;\n\x03own\x18\x02 \x01(\x0b\x32..regatta.v1.ReplicationStatusResponse.Follower\x12=\n\x05\x62\x65low\x18\x03 \x03(\x0b\x32..regatta.v1.ReplicationStatusResponse.Follower\"\x10\n\x0eReportResponse2\xdd\x02\n\x06Leader\x12U\n\x06\x46ollow\x12#.regatta.following.v1.FollowRequest\x1a$.regatta.following.v1.FollowResponse0\x01\x12O\n\x04\x43opy\x12!.regatta.following.v1.CopyRequest\x1a\".regatta.following.v1.CopyResponse0\x01\x12V\n\x07\x44igests\x12$.regatta.following.v1.DigestsRequest\x1a%.regatta.following.v1.DigestsResponse\x12S\n\x06Report\x12#.regatta.following.v1.ReportRequest\x1a$.regatta.following.v1.ReportResponseB\x0cZ\nregatta/pbb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1aregatta/pb/following.proto\x12\x14regatta.following.v1\x1a\x18regatta/pb/regatta.proto\"W\n\rTablePosition\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x13\n\x0bincarnation\x18\x02 \x01(\x0c\x12\x10\n\x08revision\x18\x03 \x01(\x04\x12\x10\n\x08\x63hecksum\x18\x04 \x01(\r\"\x82\x01\n\rFollowRequest\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\x12\x36\n\tpositions\x18\x02 \x03(\x0b\x32#.regatta.following.v1.TablePosition\x12\x0e\n\x06origin\x18\x03 \x01(\x0c\x12\x18\n\x10knows_added_ttls\x18\x04 \x01(\x08\"\xa3\x04\n\x0e\x46ollowResponse\x12\x0c\n\x04path\x18\x01 \x03(\x0c\x12:\n\x06tables\x18\x02 \x03(\x0b\x32*.regatta.following.v1.FollowResponse.Table\x12\x15\n\x08\x61s_of_ms\x18\x03 \x01(\x12H\x00\x88\x01\x01\x12;\n\x07\x62\x61tches\x18\x04 \x03(\x0b\x32*.regatta.following.v1.FollowResponse.Batch\x12\x36\n\x04\x65nds\x18\x05 \x03(\x0b\x32(.regatta.following.v1.FollowResponse.End\x1a\x92\x01\n\x05Table\x12\x0c\n\x04name\x18\x01 \x01(\x0c\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x12\n\nis_deleted\x18\x03 \x01(\x08\x12\x19\n\x11promoted_revision\x18\x04 \x01(\x04\x12!\n\x14history_retention_ms\x18\x05 \x01(\x04H\x00\x88\x01\x01\x42\x17\n\x15_history_retention_ms\x1a]\n\x05\x42\x61tch\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x10\n\x08previous\x18\x02 \x01(\x04\x12\x10\n\x08revision\x18\x03 \x01(\x04\x12\x10\n\x08\x63hecksum\x18\x04 \x01(\r\x12\x0f\n\x07\x65ntries\x18\x05 \x01(\x0c\x1a:\n\x03\x45nd\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x14\n\x0chas_diverged\x18\x02 \x01(\x08\x12\x0e\n\x06reason\x18\x03 \x01(\tB\x0b\n\t_as_of_ms\"\xb4\x01\n\x0b\x43opyRequest\x12\x35\n\x08position\x18\x01 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x10\n\x08last_key\x18\x02 \x01(\x0c\x12\x0e\n\x06origin\x18\x03 \x01(\x0c\x12\x32\n\x05known\x18\x04 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x18\n\x10knows_added_ttls\x18\x05 \x01(\x08\"\xcb\x01\n\x0c\x43opyResponse\x12\x35\n\x08position\x18\x01 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x0f\n\x07\x65ntries\x18\x02 \x01(\x0c\x12\r\n\x05pairs\x18\x03 \x01(\x0c\x12\x10\n\x08last_key\x18\x04 \x01(\x0c\x12\x0f\n\x07is_last\x18\x05 \x01(\x08\x12\x11\n\tkey_count\x18\x06 \x01(\x04\x12\x16\n\x0eknown_revision\x18\x07 \x01(\x04\x12\x16\n\x0eknown_checksum\x18\x08 \x01(\r\"Y\n\x0e\x44igestsRequest\x12\x35\n\x08position\x18\x01 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x10\n\x08last_key\x18\x02 \x01(\x0c\"F\n\x0f\x44igestsResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x0f\n\x07\x64igests\x18\x02 \x03(\x06\x12\x10\n\x08last_key\x18\x03 \x01(\x0c\"\x99\x01\n\rReportRequest\x12\x0c\n\x04node\x18\x01 \x01(\x04\x12;\n\x03own\x18\x02 \x01(\x0b\x32..regatta.v1.ReplicationStatusResponse.Follower\x12=\n\x05\x62\x65low\x18\x03 \x03(\x0b\x32..regatta.v1.ReplicationStatusResponse.Follower\"\x10\n\x0eReportResponse2\xdd\x02\n\x06Leader\x12U\n\x06\x46ollow\x12#.regatta.following.v1.FollowRequest\x1a$.regatta.following.v1.FollowResponse0\x01\x12O\n\x04\x43opy\x12!.regatta.following.v1.CopyRequest\x1a\".regatta.following.v1.CopyResponse0\x01\x12V\n\x07\x44igests\x12$.regatta.following.v1.DigestsRequest\x1a%.regatta.following.v1.DigestsResponse\x12S\n\x06Report\x12#.regatta.following.v1.ReportRequest\x1a$.regatta.following.v1.ReportResponseB\x0cZ\nregatta/pbb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -38,25 +38,25 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_FOLLOWREQUEST']._serialized_start=168
   _globals['_FOLLOWREQUEST']._serialized_end=298
   _globals['_FOLLOWRESPONSE']._serialized_start=301
-  _globals['_FOLLOWRESPONSE']._serialized_end=787
-  _globals['_FOLLOWRESPONSE_TABLE']._serialized_start=533
-  _globals['_FOLLOWRESPONSE_TABLE']._serialized_end=619
-  _globals['_FOLLOWRESPONSE_BATCH']._serialized_start=621
-  _globals['_FOLLOWRESPONSE_BATCH']._serialized_end=714
-  _globals['_FOLLOWRESPONSE_END']._serialized_start=716
-  _globals['_FOLLOWRESPONSE_END']._serialized_end=774
-  _globals['_COPYREQUEST']._serialized_start=790
-  _globals['_COPYREQUEST']._serialized_end=970
-  _globals['_COPYRESPONSE']._serialized_start=973
-  _globals['_COPYRESPONSE']._serialized_end=1176
-  _globals['_DIGESTSREQUEST']._serialized_start=1178
-  _globals['_DIGESTSREQUEST']._serialized_end=1267
-  _globals['_DIGESTSRESPONSE']._serialized_start=1269
-  _globals['_DIGESTSRESPONSE']._serialized_end=1339
-  _globals['_REPORTREQUEST']._serialized_start=1342
-  _globals['_REPORTREQUEST']._serialized_end=1495
-  _globals['_REPORTRESPONSE']._serialized_start=1497
-  _globals['_REPORTRESPONSE']._serialized_end=1513
-  _globals['_LEADER']._serialized_start=1516
-  _globals['_LEADER']._serialized_end=1865
+  _globals['_FOLLOWRESPONSE']._serialized_end=848
+  _globals['_FOLLOWRESPONSE_TABLE']._serialized_start=534
+  _globals['_FOLLOWRESPONSE_TABLE']._serialized_end=680
+  _globals['_FOLLOWRESPONSE_BATCH']._serialized_start=682
+  _globals['_FOLLOWRESPONSE_BATCH']._serialized_end=775
+  _globals['_FOLLOWRESPONSE_END']._serialized_start=777
+  _globals['_FOLLOWRESPONSE_END']._serialized_end=835
+  _globals['_COPYREQUEST']._serialized_start=851
+  _globals['_COPYREQUEST']._serialized_end=1031
+  _globals['_COPYRESPONSE']._serialized_start=1034
+  _globals['_COPYRESPONSE']._serialized_end=1237
+  _globals['_DIGESTSREQUEST']._serialized_start=1239
+  _globals['_DIGESTSREQUEST']._serialized_end=1328
+  _globals['_DIGESTSRESPONSE']._serialized_start=1330
+  _globals['_DIGESTSRESPONSE']._serialized_end=1400
+  _globals['_REPORTREQUEST']._serialized_start=1403
+  _globals['_REPORTREQUEST']._serialized_end=1556
+  _globals['_REPORTRESPONSE']._serialized_start=1558
+  _globals['_REPORTRESPONSE']._serialized_end=1574
+  _globals['_LEADER']._serialized_start=1577
+  _globals['_LEADER']._serialized_end=1926
 # @@protoc_insertion_point(module_scope)

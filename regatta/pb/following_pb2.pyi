@@ -34,16 +34,18 @@ class FollowRequest(_message.Message):
 class FollowResponse(_message.Message):
     __slots__ = ("path", "tables", "as_of_ms", "batches", "ends")
     class Table(_message.Message):
-        __slots__ = ("name", "revision", "is_deleted", "promoted_revision")
+        __slots__ = ("name", "revision", "is_deleted", "promoted_revision", "history_retention_ms")
         NAME_FIELD_NUMBER: _ClassVar[int]
         REVISION_FIELD_NUMBER: _ClassVar[int]
         IS_DELETED_FIELD_NUMBER: _ClassVar[int]
         PROMOTED_REVISION_FIELD_NUMBER: _ClassVar[int]
+        HISTORY_RETENTION_MS_FIELD_NUMBER: _ClassVar[int]
         name: bytes
         revision: int
         is_deleted: bool
         promoted_revision: int
-        def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., is_deleted: _Optional[bool] = ..., promoted_revision: _Optional[int] = ...) -> None: ...
+        history_retention_ms: int
+        def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., is_deleted: _Optional[bool] = ..., promoted_revision: _Optional[int] = ..., history_retention_ms: _Optional[int] = ...) -> None: ...
     class Batch(_message.Message):
         __slots__ = ("table", "previous", "revision", "checksum", "entries")
         TABLE_FIELD_NUMBER: _ClassVar[int]

@@ -18,6 +18,7 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     TABLE_META: _ClassVar[Feature]
     ADDED_TTLS: _ClassVar[Feature]
     REVISION_FLOORS: _ClassVar[Feature]
+    HISTORY: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -27,6 +28,7 @@ FOLLOWING: Feature
 TABLE_META: Feature
 ADDED_TTLS: Feature
 REVISION_FLOORS: Feature
+HISTORY: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained")

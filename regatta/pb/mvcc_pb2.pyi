@@ -75,7 +75,7 @@ class TableMeta(_message.Message):
     def __init__(self, role: _Optional[_Union[TableMeta.Role, str]] = ..., upstream: _Optional[_Union[TableMeta.Upstream, _Mapping]] = ..., promotion: _Optional[_Union[TableMeta.Promotion, _Mapping]] = ..., revision_offset: _Optional[int] = ..., options: _Optional[_Union[TableMeta.Options, _Mapping]] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("table", "type", "kv", "leader_index", "batch", "txn", "range_end", "prev_kvs", "sequence", "count", "source", "pairs_max", "closes_table", "waiter", "restore", "answer_bytes_max", "comparison", "time_ms", "by", "marks", "deleted_keys", "checksum", "meta", "previous_revision", "revision_floor", "positions")
+    __slots__ = ("table", "type", "kv", "leader_index", "batch", "txn", "range_end", "prev_kvs", "sequence", "count", "source", "pairs_max", "closes_table", "waiter", "restore", "answer_bytes_max", "comparison", "time_ms", "by", "marks", "deleted_keys", "checksum", "meta", "previous_revision", "revision_floor", "positions", "author", "written_ms", "compact_revision")
     class CommandType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         PUT: _ClassVar[Command.CommandType]
@@ -103,6 +103,8 @@ class Command(_message.Message):
         CREATE_TABLE: _ClassVar[Command.CommandType]
         INCREMENT_WITH_TTL: _ClassVar[Command.CommandType]
         ADD_TTL: _ClassVar[Command.CommandType]
+        COMPACT_HISTORY: _ClassVar[Command.CommandType]
+        STAGE_KEYS: _ClassVar[Command.CommandType]
     PUT: Command.CommandType
     DELETE: Command.CommandType
     DUMMY: Command.CommandType
@@ -128,6 +130,8 @@ class Command(_message.Message):
     CREATE_TABLE: Command.CommandType
     INCREMENT_WITH_TTL: Command.CommandType
     ADD_TTL: Command.CommandType
+    COMPACT_HISTORY: Command.CommandType
+    STAGE_KEYS: Command.CommandType
     class Source(_message.Message):
         __slots__ = ("topic", "partition", "previous", "next", "skipped", "topic_id", "leader_epoch", "complete_ms", "ttl_ms", "applied")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -203,6 +207,9 @@ class Command(_message.Message):
     PREVIOUS_REVISION_FIELD_NUMBER: _ClassVar[int]
     REVISION_FLOOR_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    AUTHOR_FIELD_NUMBER: _ClassVar[int]
+    WRITTEN_MS_FIELD_NUMBER: _ClassVar[int]
+    COMPACT_REVISION_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     type: Command.CommandType
     kv: KeyValue
@@ -229,7 +236,10 @@ class Command(_message.Message):
     previous_revision: int
     revision_floor: int
     positions: _containers.RepeatedCompositeFieldContainer[Command.Source]
-    def __init__(self, table: _Optional[bytes] = ..., type: _Optional[_Union[Command.CommandType, str]] = ..., kv: _Optional[_Union[KeyValue, _Mapping]] = ..., leader_index: _Optional[int] = ..., batch: _Optional[_Iterable[_Union[KeyValue, _Mapping]]] = ..., txn: _Optional[_Union[Txn, _Mapping]] = ..., range_end: _Optional[bytes] = ..., prev_kvs: _Optional[bool] = ..., sequence: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., count: _Optional[bool] = ..., source: _Optional[_Union[Command.Source, _Mapping]] = ..., pairs_max: _Optional[int] = ..., closes_table: _Optional[bool] = ..., waiter: _Optional[bytes] = ..., restore: _Optional[_Union[Command.Restore, _Mapping]] = ..., answer_bytes_max: _Optional[int] = ..., comparison: _Optional[_Union[Command.Comparison, _Mapping]] = ..., time_ms: _Optional[int] = ..., by: _Optional[int] = ..., marks: _Optional[bytes] = ..., deleted_keys: _Optional[bytes] = ..., checksum: _Optional[int] = ..., meta: _Optional[_Union[TableMeta, _Mapping]] = ..., previous_revision: _Optional[int] = ..., revision_floor: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[Command.Source, _Mapping]]] = ...) -> None: ...
+    author: bytes
+    written_ms: int
+    compact_revision: int
+    def __init__(self, table: _Optional[bytes] = ..., type: _Optional[_Union[Command.CommandType, str]] = ..., kv: _Optional[_Union[KeyValue, _Mapping]] = ..., leader_index: _Optional[int] = ..., batch: _Optional[_Iterable[_Union[KeyValue, _Mapping]]] = ..., txn: _Optional[_Union[Txn, _Mapping]] = ..., range_end: _Optional[bytes] = ..., prev_kvs: _Optional[bool] = ..., sequence: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., count: _Optional[bool] = ..., source: _Optional[_Union[Command.Source, _Mapping]] = ..., pairs_max: _Optional[int] = ..., closes_table: _Optional[bool] = ..., waiter: _Optional[bytes] = ..., restore: _Optional[_Union[Command.Restore, _Mapping]] = ..., answer_bytes_max: _Optional[int] = ..., comparison: _Optional[_Union[Command.Comparison, _Mapping]] = ..., time_ms: _Optional[int] = ..., by: _Optional[int] = ..., marks: _Optional[bytes] = ..., deleted_keys: _Optional[bytes] = ..., checksum: _Optional[int] = ..., meta: _Optional[_Union[TableMeta, _Mapping]] = ..., previous_revision: _Optional[int] = ..., revision_floor: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[Command.Source, _Mapping]]] = ..., author: _Optional[bytes] = ..., written_ms: _Optional[int] = ..., compact_revision: _Optional[int] = ...) -> None: ...
 
 class CommandResult(_message.Message):
     __slots__ = ("responses", "revision", "more", "number", "rest")

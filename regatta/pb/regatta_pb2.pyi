@@ -24,7 +24,7 @@ class ResponseHeader(_message.Message):
     def __init__(self, shard_id: _Optional[int] = ..., replica_id: _Optional[int] = ..., revision: _Optional[int] = ..., raft_term: _Optional[int] = ..., raft_leader_id: _Optional[int] = ...) -> None: ...
 
 class RangeRequest(_message.Message):
-    __slots__ = ("table", "key", "range_end", "limit", "linearizable", "keys_only", "count_only", "min_mod_revision", "max_mod_revision", "min_create_revision", "max_create_revision")
+    __slots__ = ("table", "key", "range_end", "limit", "linearizable", "keys_only", "count_only", "min_mod_revision", "max_mod_revision", "min_create_revision", "max_create_revision", "revision", "time_ms", "hold")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
@@ -36,6 +36,9 @@ class RangeRequest(_message.Message):
     MAX_MOD_REVISION_FIELD_NUMBER: _ClassVar[int]
     MIN_CREATE_REVISION_FIELD_NUMBER: _ClassVar[int]
     MAX_CREATE_REVISION_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    HOLD_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     key: bytes
     range_end: bytes
@@ -47,35 +50,44 @@ class RangeRequest(_message.Message):
     max_mod_revision: int
     min_create_revision: int
     max_create_revision: int
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., limit: _Optional[int] = ..., linearizable: _Optional[bool] = ..., keys_only: _Optional[bool] = ..., count_only: _Optional[bool] = ..., min_mod_revision: _Optional[int] = ..., max_mod_revision: _Optional[int] = ..., min_create_revision: _Optional[int] = ..., max_create_revision: _Optional[int] = ...) -> None: ...
+    revision: int
+    time_ms: int
+    hold: bool
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., limit: _Optional[int] = ..., linearizable: _Optional[bool] = ..., keys_only: _Optional[bool] = ..., count_only: _Optional[bool] = ..., min_mod_revision: _Optional[int] = ..., max_mod_revision: _Optional[int] = ..., min_create_revision: _Optional[int] = ..., max_create_revision: _Optional[int] = ..., revision: _Optional[int] = ..., time_ms: _Optional[int] = ..., hold: _Optional[bool] = ...) -> None: ...
 
 class RangeResponse(_message.Message):
-    __slots__ = ("header", "kvs", "more", "count")
+    __slots__ = ("header", "kvs", "more", "count", "revision")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     KVS_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
     header: ResponseHeader
     kvs: _containers.RepeatedCompositeFieldContainer[_mvcc_pb2.KeyValue]
     more: bool
     count: int
-    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., kvs: _Optional[_Iterable[_Union[_mvcc_pb2.KeyValue, _Mapping]]] = ..., more: _Optional[bool] = ..., count: _Optional[int] = ...) -> None: ...
+    revision: int
+    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., kvs: _Optional[_Iterable[_Union[_mvcc_pb2.KeyValue, _Mapping]]] = ..., more: _Optional[bool] = ..., count: _Optional[int] = ..., revision: _Optional[int] = ...) -> None: ...
 
 class PutRequest(_message.Message):
-    __slots__ = ("table", "key", "value", "prev_kv", "ttl_ms", "keep_ttl")
+    __slots__ = ("table", "key", "value", "prev_kv", "ttl_ms", "keep_ttl", "forwarded_for", "forwarded_by")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     VALUE_FIELD_NUMBER: _ClassVar[int]
     PREV_KV_FIELD_NUMBER: _ClassVar[int]
     TTL_MS_FIELD_NUMBER: _ClassVar[int]
     KEEP_TTL_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     key: bytes
     value: bytes
     prev_kv: bool
     ttl_ms: int
     keep_ttl: bool
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., prev_kv: _Optional[bool] = ..., ttl_ms: _Optional[int] = ..., keep_ttl: _Optional[bool] = ...) -> None: ...
+    forwarded_for: bytes
+    forwarded_by: bytes
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., prev_kv: _Optional[bool] = ..., ttl_ms: _Optional[int] = ..., keep_ttl: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
 
 class PutResponse(_message.Message):
     __slots__ = ("header", "prev_kv")
@@ -86,18 +98,22 @@ class PutResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., prev_kv: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ...) -> None: ...
 
 class DeleteRangeRequest(_message.Message):
-    __slots__ = ("table", "key", "range_end", "prev_kv", "count")
+    __slots__ = ("table", "key", "range_end", "prev_kv", "count", "forwarded_for", "forwarded_by")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
     PREV_KV_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     key: bytes
     range_end: bytes
     prev_kv: bool
     count: bool
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., prev_kv: _Optional[bool] = ..., count: _Optional[bool] = ...) -> None: ...
+    forwarded_for: bytes
+    forwarded_by: bytes
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., prev_kv: _Optional[bool] = ..., count: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
 
 class DeleteRangeResponse(_message.Message):
     __slots__ = ("header", "deleted", "prev_kvs")
@@ -110,28 +126,38 @@ class DeleteRangeResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., deleted: _Optional[int] = ..., prev_kvs: _Optional[_Iterable[_Union[_mvcc_pb2.KeyValue, _Mapping]]] = ...) -> None: ...
 
 class TxnRequest(_message.Message):
-    __slots__ = ("table", "compare", "success", "failure", "serializable")
+    __slots__ = ("table", "compare", "success", "failure", "serializable", "revision", "time_ms", "forwarded_for", "forwarded_by")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     COMPARE_FIELD_NUMBER: _ClassVar[int]
     SUCCESS_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
     SERIALIZABLE_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     compare: _containers.RepeatedCompositeFieldContainer[_mvcc_pb2.Compare]
     success: _containers.RepeatedCompositeFieldContainer[_mvcc_pb2.RequestOp]
     failure: _containers.RepeatedCompositeFieldContainer[_mvcc_pb2.RequestOp]
     serializable: bool
-    def __init__(self, table: _Optional[bytes] = ..., compare: _Optional[_Iterable[_Union[_mvcc_pb2.Compare, _Mapping]]] = ..., success: _Optional[_Iterable[_Union[_mvcc_pb2.RequestOp, _Mapping]]] = ..., failure: _Optional[_Iterable[_Union[_mvcc_pb2.RequestOp, _Mapping]]] = ..., serializable: _Optional[bool] = ...) -> None: ...
+    revision: int
+    time_ms: int
+    forwarded_for: bytes
+    forwarded_by: bytes
+    def __init__(self, table: _Optional[bytes] = ..., compare: _Optional[_Iterable[_Union[_mvcc_pb2.Compare, _Mapping]]] = ..., success: _Optional[_Iterable[_Union[_mvcc_pb2.RequestOp, _Mapping]]] = ..., failure: _Optional[_Iterable[_Union[_mvcc_pb2.RequestOp, _Mapping]]] = ..., serializable: _Optional[bool] = ..., revision: _Optional[int] = ..., time_ms: _Optional[int] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
 
 class TxnResponse(_message.Message):
-    __slots__ = ("header", "succeeded", "responses")
+    __slots__ = ("header", "succeeded", "responses", "revision")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     SUCCEEDED_FIELD_NUMBER: _ClassVar[int]
     RESPONSES_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
     header: ResponseHeader
     succeeded: bool
     responses: _containers.RepeatedCompositeFieldContainer[_mvcc_pb2.ResponseOp]
-    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., succeeded: _Optional[bool] = ..., responses: _Optional[_Iterable[_Union[_mvcc_pb2.ResponseOp, _Mapping]]] = ...) -> None: ...
+    revision: int
+    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., succeeded: _Optional[bool] = ..., responses: _Optional[_Iterable[_Union[_mvcc_pb2.ResponseOp, _Mapping]]] = ..., revision: _Optional[int] = ...) -> None: ...
 
 class TouchRequest(_message.Message):
     __slots__ = ("table", "key", "range_end", "ttl_ms", "create_revision", "add_ttl_ms")
@@ -158,16 +184,20 @@ class TouchResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., touched: _Optional[int] = ...) -> None: ...
 
 class IncrementRequest(_message.Message):
-    __slots__ = ("table", "key", "by", "ttl_ms")
+    __slots__ = ("table", "key", "by", "ttl_ms", "forwarded_for", "forwarded_by")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     BY_FIELD_NUMBER: _ClassVar[int]
     TTL_MS_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     key: bytes
     by: int
     ttl_ms: int
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., by: _Optional[int] = ..., ttl_ms: _Optional[int] = ...) -> None: ...
+    forwarded_for: bytes
+    forwarded_by: bytes
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., by: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
 
 class IncrementResponse(_message.Message):
     __slots__ = ("header", "value")
@@ -178,7 +208,7 @@ class IncrementResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., value: _Optional[int] = ...) -> None: ...
 
 class WatchRequest(_message.Message):
-    __slots__ = ("table", "key", "range_end", "linearizable", "keys_only", "since_revision", "incarnation", "state", "newest_only", "progress_interval_ms", "resume_token")
+    __slots__ = ("table", "key", "range_end", "linearizable", "keys_only", "since_revision", "incarnation", "state", "newest_only", "progress_interval_ms", "resume_token", "prev_kv", "every_key")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
@@ -190,6 +220,8 @@ class WatchRequest(_message.Message):
     NEWEST_ONLY_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_INTERVAL_MS_FIELD_NUMBER: _ClassVar[int]
     RESUME_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    PREV_KV_FIELD_NUMBER: _ClassVar[int]
+    EVERY_KEY_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     key: bytes
     range_end: bytes
@@ -201,10 +233,12 @@ class WatchRequest(_message.Message):
     newest_only: bool
     progress_interval_ms: int
     resume_token: str
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., linearizable: _Optional[bool] = ..., keys_only: _Optional[bool] = ..., since_revision: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., state: _Optional[bool] = ..., newest_only: _Optional[bool] = ..., progress_interval_ms: _Optional[int] = ..., resume_token: _Optional[str] = ...) -> None: ...
+    prev_kv: bool
+    every_key: bool
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., linearizable: _Optional[bool] = ..., keys_only: _Optional[bool] = ..., since_revision: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., state: _Optional[bool] = ..., newest_only: _Optional[bool] = ..., progress_interval_ms: _Optional[int] = ..., resume_token: _Optional[str] = ..., prev_kv: _Optional[bool] = ..., every_key: _Optional[bool] = ...) -> None: ...
 
 class WatchResponse(_message.Message):
-    __slots__ = ("revision", "changes", "more", "state_begin", "state_end", "pairs", "incarnation", "lag_ms", "resume_token", "clock_ms")
+    __slots__ = ("revision", "changes", "more", "state_begin", "state_end", "pairs", "incarnation", "lag_ms", "resume_token", "clock_ms", "uses_history")
     REVISION_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
@@ -215,6 +249,7 @@ class WatchResponse(_message.Message):
     LAG_MS_FIELD_NUMBER: _ClassVar[int]
     RESUME_TOKEN_FIELD_NUMBER: _ClassVar[int]
     CLOCK_MS_FIELD_NUMBER: _ClassVar[int]
+    USES_HISTORY_FIELD_NUMBER: _ClassVar[int]
     revision: int
     changes: _containers.RepeatedCompositeFieldContainer[Change]
     more: bool
@@ -225,21 +260,226 @@ class WatchResponse(_message.Message):
     lag_ms: int
     resume_token: str
     clock_ms: int
-    def __init__(self, revision: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., more: _Optional[bool] = ..., state_begin: _Optional[bool] = ..., state_end: _Optional[bool] = ..., pairs: _Optional[_Iterable[_Union[_mvcc_pb2.KeyValue, _Mapping]]] = ..., incarnation: _Optional[bytes] = ..., lag_ms: _Optional[int] = ..., resume_token: _Optional[str] = ..., clock_ms: _Optional[int] = ...) -> None: ...
+    uses_history: bool
+    def __init__(self, revision: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., more: _Optional[bool] = ..., state_begin: _Optional[bool] = ..., state_end: _Optional[bool] = ..., pairs: _Optional[_Iterable[_Union[_mvcc_pb2.KeyValue, _Mapping]]] = ..., incarnation: _Optional[bytes] = ..., lag_ms: _Optional[int] = ..., resume_token: _Optional[str] = ..., clock_ms: _Optional[int] = ..., uses_history: _Optional[bool] = ...) -> None: ...
 
 class Change(_message.Message):
-    __slots__ = ("put", "deleted", "range_end", "revision", "expired")
+    __slots__ = ("put", "deleted", "range_end", "revision", "expired", "prev_kv")
     PUT_FIELD_NUMBER: _ClassVar[int]
     DELETED_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     EXPIRED_FIELD_NUMBER: _ClassVar[int]
+    PREV_KV_FIELD_NUMBER: _ClassVar[int]
     put: _mvcc_pb2.KeyValue
     deleted: bytes
     range_end: bytes
     revision: int
     expired: bool
-    def __init__(self, put: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ..., deleted: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., revision: _Optional[int] = ..., expired: _Optional[bool] = ...) -> None: ...
+    prev_kv: _mvcc_pb2.KeyValue
+    def __init__(self, put: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ..., deleted: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., revision: _Optional[int] = ..., expired: _Optional[bool] = ..., prev_kv: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ...) -> None: ...
+
+class ChangesRequest(_message.Message):
+    __slots__ = ("table", "key", "range_end", "limit", "keys_only", "from_revision", "from_time_ms", "to_revision", "to_time_ms", "page_token")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    RANGE_END_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    KEYS_ONLY_FIELD_NUMBER: _ClassVar[int]
+    FROM_REVISION_FIELD_NUMBER: _ClassVar[int]
+    FROM_TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    TO_REVISION_FIELD_NUMBER: _ClassVar[int]
+    TO_TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    table: bytes
+    key: bytes
+    range_end: bytes
+    limit: int
+    keys_only: bool
+    from_revision: int
+    from_time_ms: int
+    to_revision: int
+    to_time_ms: int
+    page_token: str
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., limit: _Optional[int] = ..., keys_only: _Optional[bool] = ..., from_revision: _Optional[int] = ..., from_time_ms: _Optional[int] = ..., to_revision: _Optional[int] = ..., to_time_ms: _Optional[int] = ..., page_token: _Optional[str] = ...) -> None: ...
+
+class ChangesResponse(_message.Message):
+    __slots__ = ("header", "changes", "next_page_token", "revision", "oldest_revision")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    CHANGES_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    OLDEST_REVISION_FIELD_NUMBER: _ClassVar[int]
+    header: ResponseHeader
+    changes: _containers.RepeatedCompositeFieldContainer[HistoryChange]
+    next_page_token: str
+    revision: int
+    oldest_revision: int
+    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., changes: _Optional[_Iterable[_Union[HistoryChange, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., revision: _Optional[int] = ..., oldest_revision: _Optional[int] = ...) -> None: ...
+
+class HistoryChange(_message.Message):
+    __slots__ = ("revision", "time_ms", "author", "kind", "key", "before", "after")
+    class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        PUT: _ClassVar[HistoryChange.Kind]
+        DELETE: _ClassVar[HistoryChange.Kind]
+        EXPIRE: _ClassVar[HistoryChange.Kind]
+        TABLE_EMPTIED: _ClassVar[HistoryChange.Kind]
+        TABLE_RESTORED: _ClassVar[HistoryChange.Kind]
+        TABLE_ROLLED_BACK: _ClassVar[HistoryChange.Kind]
+        TABLE_DELETED: _ClassVar[HistoryChange.Kind]
+        TABLE_COPIED: _ClassVar[HistoryChange.Kind]
+    PUT: HistoryChange.Kind
+    DELETE: HistoryChange.Kind
+    EXPIRE: HistoryChange.Kind
+    TABLE_EMPTIED: HistoryChange.Kind
+    TABLE_RESTORED: HistoryChange.Kind
+    TABLE_ROLLED_BACK: HistoryChange.Kind
+    TABLE_DELETED: HistoryChange.Kind
+    TABLE_COPIED: HistoryChange.Kind
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    AUTHOR_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    revision: int
+    time_ms: int
+    author: str
+    kind: HistoryChange.Kind
+    key: bytes
+    before: _mvcc_pb2.KeyValue
+    after: _mvcc_pb2.KeyValue
+    def __init__(self, revision: _Optional[int] = ..., time_ms: _Optional[int] = ..., author: _Optional[str] = ..., kind: _Optional[_Union[HistoryChange.Kind, str]] = ..., key: _Optional[bytes] = ..., before: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ..., after: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ...) -> None: ...
+
+class DiffRequest(_message.Message):
+    __slots__ = ("table", "key", "range_end", "limit", "keys_only", "from_revision", "from_time_ms", "to_revision", "to_time_ms", "page_token")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    RANGE_END_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    KEYS_ONLY_FIELD_NUMBER: _ClassVar[int]
+    FROM_REVISION_FIELD_NUMBER: _ClassVar[int]
+    FROM_TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    TO_REVISION_FIELD_NUMBER: _ClassVar[int]
+    TO_TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    table: bytes
+    key: bytes
+    range_end: bytes
+    limit: int
+    keys_only: bool
+    from_revision: int
+    from_time_ms: int
+    to_revision: int
+    to_time_ms: int
+    page_token: str
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., limit: _Optional[int] = ..., keys_only: _Optional[bool] = ..., from_revision: _Optional[int] = ..., from_time_ms: _Optional[int] = ..., to_revision: _Optional[int] = ..., to_time_ms: _Optional[int] = ..., page_token: _Optional[str] = ...) -> None: ...
+
+class DiffResponse(_message.Message):
+    __slots__ = ("header", "differences", "next_page_token", "from_revision", "to_revision")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    DIFFERENCES_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    FROM_REVISION_FIELD_NUMBER: _ClassVar[int]
+    TO_REVISION_FIELD_NUMBER: _ClassVar[int]
+    header: ResponseHeader
+    differences: _containers.RepeatedCompositeFieldContainer[Difference]
+    next_page_token: str
+    from_revision: int
+    to_revision: int
+    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., differences: _Optional[_Iterable[_Union[Difference, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., from_revision: _Optional[int] = ..., to_revision: _Optional[int] = ...) -> None: ...
+
+class Difference(_message.Message):
+    __slots__ = ("key", "before", "after")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    key: bytes
+    before: _mvcc_pb2.KeyValue
+    after: _mvcc_pb2.KeyValue
+    def __init__(self, key: _Optional[bytes] = ..., before: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ..., after: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ...) -> None: ...
+
+class RollbackRequest(_message.Message):
+    __slots__ = ("table", "key", "range_end", "to_revision", "to_time_ms", "dry_run", "unchanged_since", "forwarded_for", "forwarded_by")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    RANGE_END_FIELD_NUMBER: _ClassVar[int]
+    TO_REVISION_FIELD_NUMBER: _ClassVar[int]
+    TO_TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    UNCHANGED_SINCE_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
+    table: bytes
+    key: bytes
+    range_end: bytes
+    to_revision: int
+    to_time_ms: int
+    dry_run: bool
+    unchanged_since: int
+    forwarded_for: bytes
+    forwarded_by: bytes
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., to_revision: _Optional[int] = ..., to_time_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ..., unchanged_since: _Optional[int] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+
+class RollbackResponse(_message.Message):
+    __slots__ = ("header", "to_revision", "revision", "created", "changed", "deleted", "expired", "differences", "is_staged")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    TO_REVISION_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    CREATED_FIELD_NUMBER: _ClassVar[int]
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    DELETED_FIELD_NUMBER: _ClassVar[int]
+    EXPIRED_FIELD_NUMBER: _ClassVar[int]
+    DIFFERENCES_FIELD_NUMBER: _ClassVar[int]
+    IS_STAGED_FIELD_NUMBER: _ClassVar[int]
+    header: ResponseHeader
+    to_revision: int
+    revision: int
+    created: int
+    changed: int
+    deleted: int
+    expired: int
+    differences: _containers.RepeatedCompositeFieldContainer[Difference]
+    is_staged: bool
+    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., to_revision: _Optional[int] = ..., revision: _Optional[int] = ..., created: _Optional[int] = ..., changed: _Optional[int] = ..., deleted: _Optional[int] = ..., expired: _Optional[int] = ..., differences: _Optional[_Iterable[_Union[Difference, _Mapping]]] = ..., is_staged: _Optional[bool] = ...) -> None: ...
+
+class HistoryStatusRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class HistoryStatusResponse(_message.Message):
+    __slots__ = ("tables", "bytes", "bytes_max")
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
+    tables: _containers.RepeatedCompositeFieldContainer[TableHistory]
+    bytes: int
+    bytes_max: int
+    def __init__(self, tables: _Optional[_Iterable[_Union[TableHistory, _Mapping]]] = ..., bytes: _Optional[int] = ..., bytes_max: _Optional[int] = ...) -> None: ...
+
+class TableHistory(_message.Message):
+    __slots__ = ("name", "retention_ms", "is_default", "oldest_revision", "oldest_time_ms", "revision", "bytes", "deleted_time_ms")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    RETENTION_MS_FIELD_NUMBER: _ClassVar[int]
+    IS_DEFAULT_FIELD_NUMBER: _ClassVar[int]
+    OLDEST_REVISION_FIELD_NUMBER: _ClassVar[int]
+    OLDEST_TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    DELETED_TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    retention_ms: int
+    is_default: bool
+    oldest_revision: int
+    oldest_time_ms: int
+    revision: int
+    bytes: int
+    deleted_time_ms: int
+    def __init__(self, name: _Optional[str] = ..., retention_ms: _Optional[int] = ..., is_default: _Optional[bool] = ..., oldest_revision: _Optional[int] = ..., oldest_time_ms: _Optional[int] = ..., revision: _Optional[int] = ..., bytes: _Optional[int] = ..., deleted_time_ms: _Optional[int] = ...) -> None: ...
 
 class ReplicationStatusRequest(_message.Message):
     __slots__ = ()
@@ -328,6 +568,52 @@ class RaiseRevisionResponse(_message.Message):
     REVISION_FIELD_NUMBER: _ClassVar[int]
     revision: int
     def __init__(self, revision: _Optional[int] = ...) -> None: ...
+
+class SetRetentionRequest(_message.Message):
+    __slots__ = ("name", "retention_ms", "off", "use_default")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    RETENTION_MS_FIELD_NUMBER: _ClassVar[int]
+    OFF_FIELD_NUMBER: _ClassVar[int]
+    USE_DEFAULT_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    retention_ms: int
+    off: bool
+    use_default: bool
+    def __init__(self, name: _Optional[str] = ..., retention_ms: _Optional[int] = ..., off: _Optional[bool] = ..., use_default: _Optional[bool] = ...) -> None: ...
+
+class SetRetentionResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class CompactRequest(_message.Message):
+    __slots__ = ("name", "revision", "time_ms")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    revision: int
+    time_ms: int
+    def __init__(self, name: _Optional[str] = ..., revision: _Optional[int] = ..., time_ms: _Optional[int] = ...) -> None: ...
+
+class CompactResponse(_message.Message):
+    __slots__ = ("oldest_revision",)
+    OLDEST_REVISION_FIELD_NUMBER: _ClassVar[int]
+    oldest_revision: int
+    def __init__(self, oldest_revision: _Optional[int] = ...) -> None: ...
+
+class UndeleteTableRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class UndeleteTableResponse(_message.Message):
+    __slots__ = ("revision", "key_count")
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    KEY_COUNT_FIELD_NUMBER: _ClassVar[int]
+    revision: int
+    key_count: int
+    def __init__(self, revision: _Optional[int] = ..., key_count: _Optional[int] = ...) -> None: ...
 
 class ListTablesRequest(_message.Message):
     __slots__ = ()
