@@ -25,6 +25,7 @@ cdef enum:                      # field numbers
     DELETE_COUNT = 5
     RANGE_KVS = 3               # of responses
     TXN_RESPONSES = 3
+    READ_REVISION = 100
     OP_KVS = 1
     CREATE_REVISION = 2         # of KeyValue
     MOD_REVISION = 3
@@ -77,6 +78,15 @@ def encode_writes(bytes table not None, writes):
 
 def decode_pair(bytes answer not None):
     return first_pair(slice_of(answer), RANGE_KVS)
+
+
+def decode_revision(bytes answer not None):
+    cdef Slice rest = slice_of(answer)
+    cdef Field field
+    while next_field(&rest, &field):
+        if field.number == READ_REVISION and field.kind == KIND_VARINT:
+            return field.value
+    return 0
 
 
 def decode_pairs(bytes answer not None):

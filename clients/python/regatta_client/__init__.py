@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from regatta_client.errors import (
         Aborted as Aborted,
         Cancelled as Cancelled,
+        Compacted as Compacted,
         DataLoss as DataLoss,
         DeadlineExceeded as DeadlineExceeded,
         FailedPrecondition as FailedPrecondition,
@@ -50,6 +51,14 @@ if TYPE_CHECKING:
         Unauthenticated as Unauthenticated,
         Unavailable as Unavailable,
         Unimplemented as Unimplemented,
+    )
+    from regatta_client.history import (
+        Difference as Difference,
+        HistoryChange as HistoryChange,
+        HistoryStatus as HistoryStatus,
+        Rollback as Rollback,
+        TableHistory as TableHistory,
+        Undeleted as Undeleted,
     )
     from regatta_client.listener import (
         BackupListener as BackupListener,
@@ -67,6 +76,7 @@ if TYPE_CHECKING:
         Scan as Scan,
         TxnResult as TxnResult,
     )
+    from regatta_client.snapshot import Snapshot as Snapshot
     from regatta_client.values import Pair as Pair, Written as Written
 
 __version__ = "0.8.0"
@@ -102,6 +112,7 @@ _PLACES = {
     "TableStatus": "cluster",
     "Aborted": "errors",
     "Cancelled": "errors",
+    "Compacted": "errors",
     "DataLoss": "errors",
     "DeadlineExceeded": "errors",
     "FailedPrecondition": "errors",
@@ -117,6 +128,12 @@ _PLACES = {
     "Unauthenticated": "errors",
     "Unavailable": "errors",
     "Unimplemented": "errors",
+    "Difference": "history",
+    "HistoryChange": "history",
+    "HistoryStatus": "history",
+    "Rollback": "history",
+    "TableHistory": "history",
+    "Undeleted": "history",
     "BackupListener": "listener",
     "CopiedTable": "listener",
     "Watcher": "listener",
@@ -129,6 +146,7 @@ _PLACES = {
     "Result": "operations",
     "Scan": "operations",
     "TxnResult": "operations",
+    "Snapshot": "snapshot",
     "Pair": "values",
     "Written": "values",
 }

@@ -14,5 +14,8 @@ def encode_writes(table: bytes, writes: Iterable[Write]) -> bytes:
 def decode_pair(answer: bytes) -> Pair | None:
     """Return the first pair of a RangeResponse. Raises Internal."""
 
+def decode_revision(answer: bytes) -> int:
+    """Return the revision that a RangeResponse or TxnResponse has read, or 0. Raises Internal."""
+
 def decode_pairs(answer: bytes) -> list[Pair | None]:
     """Return the first pair of each read of a TxnResponse. Raises Internal."""

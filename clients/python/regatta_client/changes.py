@@ -23,13 +23,13 @@ class Position(NamedTuple):
         return f"{self.revision}-{self.incarnation.hex()}" if self.incarnation else f"{self[0]}"
 
 
-class Change(NamedTuple):
-    """A put of a key, or a deletion of a key or of a range of keys."""
+class ChangeFields(NamedTuple):
+    """The tuple fields of a Change."""
 
     key: bytes
     value: bytes | None  # None: deleted
     revision: int
-    # None for a delete. Its create_revision is 0 if the key was deleted since.
+    # None for a delete. Nodes without history send create_revision 0 if the key was deleted since.
     pair: Pair | None
     # If a range was deleted as a whole: the first key after it, or b"\0" if it has no end.
     range_end: bytes | None
@@ -37,6 +37,13 @@ class Change(NamedTuple):
     # last of its revision, all changes of that revision are delivered again.
     position: Position
     expired: bool = False  # the key was deleted because its TTL ran out
+
+
+class Change(ChangeFields):
+    """A put of a key, or a deletion of a key or of a range of keys."""
+
+    # If the watch asked for it: the key before this revision. None if it did not exist.
+    previous: Pair | None = None
 
     def concerns(self, key: bytes) -> bool:
         """Return whether this change affects *key*."""
@@ -98,7 +105,8 @@ class Reader:
             changes += [to_put(pair, before) for pair in response.pairs]
             if changes:
                 if response.state_end:
-                    changes[-1] = changes[-1]._replace(position=after)
+                    last, changes[-1] = changes[-1], changes[-1]._replace(position=after)
+                    changes[-1].previous = last.previous
                 yield Update("state", before, tuple(changes))
             if response.state_end:
                 yield Update("state-end", after)
@@ -141,11 +149,15 @@ def revision_of(message: Any) -> int:
 def to_change(message: Any, position: Position) -> Change:
     """Convert a Change message."""
     if message.HasField("put"):
-        return to_put(message.put, position)
-    range_end = message.range_end or None
-    return Change(
-        message.deleted, None, message.revision, None, range_end, position, message.expired
-    )
+        change = to_put(message.put, position)
+    else:
+        range_end = message.range_end or None
+        change = Change(
+            message.deleted, None, message.revision, None, range_end, position, message.expired
+        )
+    if message.HasField("prev_kv"):
+        change.previous = to_pair(message.prev_kv)
+    return change
 
 
 def to_put(message: Any, position: Position) -> Change:

@@ -9,6 +9,7 @@ if TYPE_CHECKING:
     from regatta_client._calls import Call
 
 OLDEST = re.compile("no longer known, the oldest is ([0-9]+)")  # matches the node's message
+COMPACTED = re.compile("has been compacted: the oldest available revision is ([0-9]+)")
 
 
 class RegattaError(Exception):
@@ -82,7 +83,7 @@ class Aborted(RegattaError):
 
 
 class OutOfRange(RegattaError):
-    """The changes at which a watch should start are no longer known, or the table was replaced.
+    """A revision is in the future or is no longer known, or a watch's table was replaced.
 
     With `state=True` a watch continues with the table's current keys instead.
     """
@@ -92,8 +93,17 @@ class OutOfRange(RegattaError):
     @property
     def oldest(self) -> int | None:
         """The oldest revision that a watch can start from; None if the table was replaced."""
-        found = OLDEST.search(self.text)
+        found = OLDEST.search(self.text) or COMPACTED.search(self.text)
         return int(found[1]) if found else None
+
+
+class Compacted(OutOfRange):
+    """No node that responded has the requested revision or time in its history any more."""
+
+    @property
+    def oldest_revision(self) -> int:
+        """The oldest revision that one of these nodes can read."""
+        return self.oldest or 0
 
 
 class Unimplemented(RegattaError):
@@ -332,6 +342,8 @@ def error_for(code: str, text: str | None, address: str, proxy: str = "") -> Reg
     text = text or "no reason was given"
     if error := transport_error(code, text, address):
         return error
+    if code == "OUT_OF_RANGE" and COMPACTED.search(text):
+        return Compacted(text, address)
     if code != "UNAVAILABLE":
         return BY_CODE.get(code, RegattaError)(text, address)
     if text.startswith(HAS_REVISION):

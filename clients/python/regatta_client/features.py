@@ -24,11 +24,15 @@ class Feature(NamedTuple):
     name: str  # for error messages
     supported_s: float = 0.0  # how long a successful probe of a node is cached
     missing_s: float = 0.0  # how long a probe that found an old node is cached
-    version: str = "0.7"  # the first version that supports it
+    version: str = "0.7"  # the first version that supports it, if its number tells
     refusal: str = UNKNOWN_TARGET  # part of the error with which an older node rejects it
+    is_probed: bool = True  # if not, the response shows whether the node supports it
 
     def missing_at(self, address: str) -> Unimplemented:
         """Return the error for a node that does not support the feature."""
+        if not self.version:
+            remedy = "Upgrade all nodes of the cluster."
+            return Unimplemented(f"the node does not support {self.name}", address, remedy)
         return Unimplemented(
             f"the node does not support {self.name}; nothing was written",
             address,
@@ -44,6 +48,10 @@ MAX_AGE_READS = Feature("a maximum age of reads (regatta-max-age)", supported_s=
 # Older nodes reject these on their own: they lack the method, or find no TTL in the request.
 COUNTER_TTL = Feature("a TTL for a counter (ttl_ms)", 60.0, version="0.8", refusal="unknown method")
 ADDED_TTL = Feature("adding a TTL (add_ttl_ms)", 60.0, version="0.8", refusal="ttl_ms must be set")
+HISTORY = Feature("history", version="", refusal="unknown method", is_probed=False)
+# Older nodes ignore these fields, which their responses show.
+READS_AT = HISTORY._replace(name="reads at a revision or time (at)")
+WATCH_HISTORY = HISTORY._replace(name="history in a watch (previous, every_key)")
 
 
 def guarded(feature: Feature) -> Feature:

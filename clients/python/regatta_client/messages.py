@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from google.protobuf.message import DecodeError, Message
 
@@ -46,6 +46,15 @@ def decode_pair(answer: bytes) -> Pair | None:
     """Return the first pair of a RangeResponse. Raises Internal."""
     pairs = decode(answer, pb.RangeResponse).kvs
     return to_pair(pairs[0]) if pairs else None
+
+
+def decode_revision(answer: bytes) -> int:
+    """Return the revision that a RangeResponse or TxnResponse has read, or 0. Raises Internal."""
+    from google.protobuf.empty_pb2 import Empty  # slow to load
+    from google.protobuf.unknown_fields import UnknownFieldSet
+
+    fields: Any = UnknownFieldSet(decode(answer, Empty))  # both messages have the same field
+    return next((one.data for one in fields if (one.field_number, one.wire_type) == (100, 0)), 0)
 
 
 def decode_pairs(answer: bytes) -> list[Pair | None]:

@@ -5,7 +5,7 @@ import random
 from collections.abc import Sequence
 
 from regatta_client import clock
-from regatta_client.errors import RegattaError, ResourceExhausted, Unimplemented
+from regatta_client.errors import Compacted, RegattaError, ResourceExhausted, Unimplemented
 from regatta_client.tries import PASSING, Node, avoid_s, first_wait_s
 
 longest_wait_s = 5.0  # between two attempts
@@ -23,7 +23,7 @@ class Reconnects:
         self._tried = 0
         self._failed = 0  # failures since the last long-lived attempt
         self._has_begun = False
-        self._lacking_count = 0  # consecutive attempts at nodes without the method
+        self._lacking_count = 0  # consecutive attempts at nodes without the method or the revision
 
     @property
     def node(self) -> Node:
@@ -48,7 +48,8 @@ class Reconnects:
     def note_failure(self, error: RegattaError) -> bool:
         """Move to the next node. Return whether a retry is likely to help."""
         now_s = clock.monotonic()
-        self._lacking_count = self._lacking_count + 1 if isinstance(error, Unimplemented) else 0
+        is_lacking = isinstance(error, Unimplemented | Compacted)
+        self._lacking_count = self._lacking_count + 1 if is_lacking else 0
         is_transient = (
             isinstance(error, PASSING)
             or (self._has_begun and isinstance(error, ResourceExhausted))

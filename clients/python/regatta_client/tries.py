@@ -9,6 +9,7 @@ from regatta_client.address import Address
 from regatta_client.connection import Connection
 from regatta_client.errors import (
     Cancelled,
+    Compacted,
     DeadlineExceeded,
     NoConnection,
     NotAccepted,
@@ -45,11 +46,17 @@ class Node:
         self.probed_s = -math.inf
 
 
+class Affinity:
+    """Sends the pages of one read to the same node while it responds: it holds their revision."""
+
+    node: Node | None = None
+
+
 class Tries:
     """The attempts of one call. Only reads and renewals may be sent twice.
 
-    Any call is retried at the next node after UNIMPLEMENTED, since nothing was done. A call that a
-    server did not accept is sent again as often as its timeout allows.
+    Any call is retried at the next node after UNIMPLEMENTED or a compacted revision, since nothing
+    was done. A call that a server did not accept is sent again as often as its timeout allows.
     """
 
     _failed = 0
@@ -58,8 +65,9 @@ class Tries:
     _is_resent = False  # the current round is a quick round
     _missing: RevisionMissing | None = None  # the last such error from a node
     _reason: Unavailable | None = None  # the last failure that was not a timeout
-    _lacking: frozenset[Node] = frozenset()  # nodes without the method, which are not tried again
+    _lacking: frozenset[Node] = frozenset()  # nodes without the method or the revision
     _error: RegattaError | None = None  # the last error of any other node
+    _compacted: Compacted | None = None  # from the node with the longest history
 
     def __init__(
         self, nodes: Sequence[Node], timeout_s: float, is_read: bool, is_renewal: bool = False
@@ -97,12 +105,15 @@ class Tries:
             raise (error if self._may_repeat else with_outcome(error)) from None
 
     def _schedule(self, error: RegattaError) -> float:
-        is_unsent = isinstance(error, NoConnection | Unimplemented)
+        is_unsent = isinstance(error, NoConnection | Unimplemented | Compacted)
         error = self._note(error)
         rounds_before = self._rounds
         wait_s = self._advance()
         if self._missing and self._rounds:  # it has waited long enough
             raise self._missing
+        is_over = self._rounds or wait_s >= self.left_s()
+        if self._compacted and is_over and (self._may_repeat or is_unsent):
+            raise self._compacted  # a node that is down must not hide it
         # A write that had no effect may go to nodes that have not been tried yet.
         if not (self._may_repeat or (is_unsent and self._rounds == rounds_before)):
             raise error
@@ -123,10 +134,12 @@ class Tries:
             else:
                 self.node.avoided_until_s = clock.monotonic() + avoid_s
                 self._is_resent |= error._is_by_proxy and self._resends < proxy_rounds_max
-        elif isinstance(error, Unimplemented):
+        elif isinstance(error, Unimplemented | Compacted):
+            if isinstance(error, Compacted):
+                self._compacted = longer_history(self._compacted, error)
             self._lacking |= {self.node}
             if len(self._lacking) == len(self._nodes):
-                raise error
+                raise self._compacted or error
             error = self._error or error  # a node that has failed may have the method
         else:
             raise error
@@ -152,6 +165,11 @@ class Tries:
             return min(resend_wait_s * (self._resends - 1), resend_wait_s_max)
         self._rounds += 1
         return jitter(first_wait_s * 2 ** (self._rounds - 1))
+
+
+def longer_history(known: Compacted | None, error: Compacted) -> Compacted:
+    """Return the error of the node whose history reaches further back."""
+    return known if known and known.oldest_revision <= error.oldest_revision else error
 
 
 def error_at(node: Node, failure: Any) -> RegattaError:

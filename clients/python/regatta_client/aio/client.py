@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Literal, Self
 
-from regatta_client import credentials, pb
+from regatta_client import credentials, features, pb
+from regatta_client.aio.history import STATUS
 from regatta_client.aio.holders import new_holders
 from regatta_client.aio.lock import AsyncElection, AsyncLock
 from regatta_client.aio.membership import AsyncMembership
@@ -24,6 +26,7 @@ from regatta_client.cluster import (
     to_replication,
     to_status,
 )
+from regatta_client.history import HistoryStatus, Undeleted, to_history_status
 from regatta_client.revisions import Revisions
 from regatta_client.settings import Settings, parse_addresses
 
@@ -138,6 +141,32 @@ class AsyncClient:
             is_read=True,
         )
         return to_replication(answer)
+
+    async def history_status(self) -> HistoryStatus:
+        """Return the history on one node: that of each table, also of deleted ones."""
+        answer = await self._nodes.call(
+            *(STATUS, pb.HistoryStatusRequest(), pb.HistoryStatusResponse),
+            is_read=True,
+            feature=features.HISTORY,
+        )
+        return to_history_status(answer)
+
+    async def undelete_table(self, name: Text, *, timeout_s: float = math.inf) -> Undeleted:
+        """Create a deleted table again, with the keys that it had.
+
+        Raises NotFound if its history is gone, and FailedPrecondition if the name is in use again.
+        """
+        table = to_bytes(name, "name")
+        known = self._revisions.newest(table)
+        answer = await self._nodes.call(
+            "/regatta.v1.Tables/Undelete",
+            pb.UndeleteTableRequest(name=table.decode()),
+            pb.UndeleteTableResponse,
+            feature=features.HISTORY,
+            timeout_s=timeout_s,
+        )
+        self._revisions.note(table, answer.revision, known)
+        return Undeleted(answer.revision, answer.key_count)
 
     async def hold(self, *tables: Text) -> int:
         """Pause replication of tables in a follower cluster, by default all; return the count."""

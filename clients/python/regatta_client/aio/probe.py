@@ -32,6 +32,8 @@ class AsyncSend(Protocol):
 
 async def require(feature: Feature, tries: Tries, send: AsyncSend) -> None:
     """Raise Unimplemented unless the current node of *tries* supports *feature*."""
+    if not feature.is_probed:
+        return
     node, now_s = tries.node, clock.monotonic()
     is_supported = node.is_current
     if now_s - node.probed_s >= (feature.supported_s if is_supported else feature.missing_s):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import AsyncIterator, Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar, overload
@@ -10,7 +11,9 @@ from google.protobuf.message import Message
 
 from regatta_client import clock, compiled, features, pb
 from regatta_client.aio.batch import AsyncBatch
+from regatta_client.aio.history import AsyncPast
 from regatta_client.aio.nodes import AsyncNodes
+from regatta_client.aio.scanning import AsyncScanning
 from regatta_client.arguments import (
     Text,
     check_count,
@@ -23,6 +26,7 @@ from regatta_client.arguments import (
 from regatta_client.blocking_only import blocking_only
 from regatta_client.errors import (
     Aborted,
+    Compacted,
     DeadlineExceeded,
     KeyNotFound,
     PermissionDenied,
@@ -47,6 +51,8 @@ from regatta_client.operations import (
 )
 from regatta_client.revisions import Revisions
 from regatta_client.settings import Metadata, Settings, answer_bytes_max
+from regatta_client.snapshot import At, Snapshot, to_snapshot
+from regatta_client.tries import Affinity
 from regatta_client.values import (
     ZERO,
     Pair,
@@ -73,10 +79,11 @@ Answer = TypeVar(
 )
 Default = TypeVar("Default")
 
-READ, SCAN, TXN = "/regatta.v1.KV/Range", "/regatta.v1.KV/IterateRange", "/regatta.v1.KV/Txn"
+READ, TXN = "/regatta.v1.KV/Range", "/regatta.v1.KV/Txn"
 MIN_REVISION, MAX_AGE = "regatta-min-revision", "regatta-max-age"
 # Appended to an encoded request, these make it linearizable, since a field's last value wins.
 LINEARIZABLE = {READ: b"\x28\x01", TXN: b"\xa0\x06\x00"}
+REVISION_FIELD = {READ: 100, TXN: 101}
 PUT = "/regatta.v1.KV/Put"
 # Tells nodes that a transaction that writes may return more than gRPC's default of 4 MiB.
 LARGE_RESPONSES = (("regatta-max-response-bytes", str(answer_bytes_max)),)
@@ -84,13 +91,13 @@ MISSING = object()  # no default
 page_pairs = 4096
 # Shares of a read's timeout: to wait for a revision, and to check whether it still exists.
 waiting_share, looking_share = 0.7, 0.15
-scan_timeout_s = 600.0
+mirror_timeout_s = 600.0  # for the initial contents
 delete_timeout_s = 60.0  # for delete_range()
 unguarded_s = 600.0  # until a guard is tried again on a table where it was denied
 progress_s = 10.0  # between the progress reports of a watch
 
 
-class AsyncTable:
+class AsyncTable(AsyncPast):
     """A handle for a table. The first put creates the table if it does not exist."""
 
     _write_timeout_s: float | None = None  # overrides the client's timeout
@@ -109,7 +116,8 @@ class AsyncTable:
         return self._revisions.newest(self.name)
 
     # Reads. *linearizable* defaults to the client's setting. With *max_age_s* it defaults to false,
-    # and the read may miss writes of the last *max_age_s* seconds, but no older ones.
+    # and the read may miss writes of the last *max_age_s* seconds, but no older ones. *at* is a
+    # revision, a datetime or a Snapshot: the read sees the table as it was then.
 
     @overload
     async def get(
@@ -117,6 +125,7 @@ class AsyncTable:
         key: Text,
         default: None = None,
         *,
+        at: At | None = None,
         linearizable: bool | None = None,
         max_age_s: float | None = None,
     ) -> Pair | None: ...
@@ -127,6 +136,7 @@ class AsyncTable:
         key: Text,
         default: Default,
         *,
+        at: At | None = None,
         linearizable: bool | None = None,
         max_age_s: float | None = None,
     ) -> Pair | Default: ...
@@ -136,6 +146,7 @@ class AsyncTable:
         key: Text,
         default: object = None,
         *,
+        at: At | None = None,
         linearizable: bool | None = None,
         max_age_s: float | None = None,
     ) -> object:
@@ -143,8 +154,8 @@ class AsyncTable:
         key, codec = to_bytes(key, "key"), compiled.codec
         linearizable, needs = self._recency(linearizable, max_age_s)
         request = codec.encode_get(self.name, key, linearizable)
-        if needs:
-            answer = await self._read(READ, request, key, needs)
+        if needs or at is not None:
+            answer = await self._read(READ, request, key, needs, at)
         else:  # fast path for the most frequent request
             answer = await self._nodes.exchange(READ, request, is_read=True)
         return codec.decode_pair(answer) or default
@@ -153,6 +164,7 @@ class AsyncTable:
         self,
         keys: Iterable[Text],
         *,
+        at: At | None = None,
         linearizable: bool | None = None,
         max_age_s: float | None = None,
     ) -> list[Pair | None]:
@@ -165,7 +177,7 @@ class AsyncTable:
         if not listed:
             return []
         request = codec.encode_gets(self.name, listed, linearizable)
-        return codec.decode_pairs(await self._read(TXN, request, listed[0], needs))
+        return codec.decode_pairs(await self._read(TXN, request, listed[0], needs, at))
 
     async def __getitem__(self, key: Text) -> bytes:
         """Return the value of a key. Raises KeyNotFound, which is a KeyError."""
@@ -174,9 +186,9 @@ class AsyncTable:
             raise not_found(key)
         return pair.value
 
-    async def exists(self, key: Text) -> bool:
+    async def exists(self, key: Text, *, at: At | None = None) -> bool:
         """Return whether a key exists."""
-        answer = await self._range(pb.RangeRequest(key=to_bytes(key, "key"), count_only=True))
+        answer = await self._range(pb.RangeRequest(key=to_bytes(key, "key"), count_only=True), at)
         return answer.count > 0
 
     async def count(
@@ -185,13 +197,14 @@ class AsyncTable:
         prefix: Text | None = None,
         start: Text | None = None,
         end: Text | None = None,
+        at: At | None = None,
         linearizable: bool | None = None,
         max_age_s: float | None = None,
     ) -> int:
         """Count the keys with *prefix*, or from *start* up to *end*; by default all keys."""
         key, range_end = key_range(prefix, start, end)
         request = pb.RangeRequest(key=key, range_end=range_end, count_only=True)
-        return (await self._range(request, linearizable, max_age_s)).count
+        return (await self._range(request, at, linearizable, max_age_s)).count
 
     async def scan(
         self,
@@ -201,24 +214,27 @@ class AsyncTable:
         end: Text | None = None,
         limit: int = 0,
         keys_only: bool = False,
+        at: At | None = None,
         linearizable: bool | None = None,
         max_age_s: float | None = None,
-        timeout_s: float = scan_timeout_s,
+        timeout_s: float = math.inf,
     ) -> AsyncIterator[Pair]:
         """Yield key-value pairs in key order, all from one snapshot.
 
         Select keys by *prefix*, or from *start* up to but not including *end*; the default is all
-        keys. A *limit* of 0 means no limit.
+        keys. A *limit* of 0 means no limit. If its node fails, the scan resumes at another.
         """
         check_count("limit", limit)
+        check_seconds("timeout_s", timeout_s)
+        snapshot = None if at is None else to_snapshot(at, self.name)
         key, range_end = key_range(prefix, start, end)
         request = pb.RangeRequest(
             table=self.name, key=key, range_end=range_end, limit=limit, keys_only=keys_only
         )
         request.linearizable, needs = self._recency(linearizable, max_age_s)
-        stream = partial(self._nodes.stream, SCAN, request, pb.RangeResponse, timeout_s=timeout_s)
+        scanning = AsyncScanning(self._nodes, request, snapshot, timeout_s)
         try:
-            async for page in stream(needs=needs, feature=feature_of(needs)):
+            async for page in scanning.pages(needs, feature_of(needs)):
                 for pair in page.kvs:
                     yield to_pair(pair)
             return
@@ -228,7 +244,7 @@ class AsyncTable:
             if feature_of(needs) is None:
                 raise
         request.linearizable = True
-        async for page in stream():
+        async for page in scanning.pages():
             for pair in page.kvs:
                 yield to_pair(pair)
 
@@ -243,6 +259,8 @@ class AsyncTable:
         state: bool = False,
         newest_only: bool = False,
         keys_only: bool = False,
+        previous: bool = False,
+        every_key: bool = False,
         linearizable: bool | None = None,
         progress_s: float = progress_s,
     ) -> AsyncWatch:
@@ -253,6 +271,9 @@ class AsyncTable:
         changes after *since* are no longer known, which otherwise raises OutOfRange. *newest_only*
         omits changes that were overwritten before they could be sent. While nothing changes,
         updates() reports progress every *progress_s* seconds.
+
+        With *previous*, a change has the key's previous Pair. With *every_key*, a large range
+        delete is reported key by key. Both need the table's history.
         """
         from regatta_client.aio.watch import AsyncWatch  # it loads protobuf
         from regatta_client.changes import to_position
@@ -274,6 +295,8 @@ class AsyncTable:
             incarnation=position.incarnation,
             state=state,
             newest_only=newest_only,
+            prev_kv=previous,
+            every_key=every_key,
             progress_interval_ms=to_milliseconds("progress_s", progress_s),
         )
         return AsyncWatch(self._nodes, request, settings.timeout_s)
@@ -286,7 +309,7 @@ class AsyncTable:
         end: Text | None = None,
         on_change: Listener | None = None,
         required: bool = True,
-        timeout_s: float = scan_timeout_s,
+        timeout_s: float = mirror_timeout_s,
     ) -> AsyncMirror:
         """Return a continuously updated copy of the table, or of a range selected as in scan().
 
@@ -314,54 +337,100 @@ class AsyncTable:
         self._revisions.add_mirror(mirror)
         return mirror
 
-    async def keys(self) -> AsyncIterator[bytes]:
-        """Yield all keys in order.
+    async def keys(self, *, at: At | None = None) -> AsyncIterator[bytes]:
+        """Yield all keys in order, page by page, from one revision.
 
-        The keys are read page by page, each page from its own snapshot, so the caller may take any
-        amount of time and may write to the table meanwhile.
+        The caller may take any amount of time, and may write to the table meanwhile. If the
+        revision is compacted before the last page, the rest comes from a newer one; with *at*,
+        Compacted is raised instead.
         """
-        async for pair in self._pages(keys_only=True):
+        async for pair in self._pages(at, keys_only=True):
             yield pair.key
 
-    async def values(self) -> AsyncIterator[bytes]:
+    async def values(self, *, at: At | None = None) -> AsyncIterator[bytes]:
         """Yield all values, as keys() does."""
-        async for pair in self._pages():
+        async for pair in self._pages(at):
             yield pair.value
 
-    async def items(self) -> AsyncIterator[tuple[bytes, bytes]]:
+    async def items(self, *, at: At | None = None) -> AsyncIterator[tuple[bytes, bytes]]:
         """Yield all keys with their values, as keys() does."""
-        async for pair in self._pages():
+        async for pair in self._pages(at):
             yield pair.key, pair.value
 
-    async def _pages(self, *, keys_only: bool = False) -> AsyncIterator[Pair]:
-        start = ZERO
+    async def _pages(self, at: At | None, *, keys_only: bool = False) -> AsyncIterator[Pair]:
+        request = pb.RangeRequest(
+            key=ZERO, range_end=ZERO, limit=page_pairs, keys_only=keys_only, hold=True
+        )
+        page_at, affinity = at, Affinity()
         while True:
-            answer = await self._range(
-                pb.RangeRequest(key=start, range_end=ZERO, limit=page_pairs, keys_only=keys_only)
-            )
+            try:
+                answer = await self._range(request, page_at, affinity=affinity)
+            except (Compacted, Unimplemented):
+                if at is not None or page_at is None:
+                    raise
+                page_at = None
+                continue
             for pair in answer.kvs:
                 yield to_pair(pair)
             if not answer.more or (start := behind(answer.kvs[-1].key)) == ZERO:
                 return
+            request.key, page_at = start, answer.revision or None  # old nodes report none
 
     async def _range(
         self,
         request: pb.RangeRequest,
+        at: At | None = None,
         linearizable: bool | None = None,
         max_age_s: float | None = None,
+        affinity: Affinity | None = None,
     ) -> pb.RangeResponse:
         request.table = self.name
         request.linearizable, needs = self._recency(linearizable, max_age_s)
-        return decode(
-            await self._read(READ, request.SerializeToString(), request.key, needs),
-            pb.RangeResponse,
+        answer = await self._read(
+            READ, request.SerializeToString(), request.key, needs, at, affinity
         )
+        return decode(answer, pb.RangeResponse)
 
-    async def _read(self, path: str, request: bytes, key: bytes, needs: Metadata) -> bytes:
+    async def _read(
+        self,
+        path: str,
+        request: bytes,
+        key: bytes,
+        needs: Metadata,
+        at: At | None,
+        affinity: Affinity | None = None,
+    ) -> bytes:
         """Return the response to a read that starts at *key*."""
+        if at is None:
+            return await self._read_fresh(path, request, key, needs, affinity, needs_revision=False)
+        snapshot = to_snapshot(at, self.name)
+        while True:
+            moment = snapshot._moment
+            dated = request + moment.encode(REVISION_FIELD[path])
+            answer = await self._read_fresh(path, dated, key, needs, affinity, needs_revision=True)
+            if snapshot._settle(moment.revision, compiled.codec.decode_revision(answer)):
+                return answer
+
+    async def _read_fresh(
+        self,
+        path: str,
+        request: bytes,
+        key: bytes,
+        needs: Metadata,
+        affinity: Affinity | None,
+        *,
+        needs_revision: bool,
+    ) -> bytes:
+        """Return the response of a node that meets the freshness requirements in *needs*."""
+        call = partial(
+            self._nodes.exchange,
+            path,
+            is_read=True,
+            needs_revision=needs_revision,
+            affinity=affinity,
+        )
         if not needs:
-            return await self._nodes.exchange(path, request, is_read=True)
-        call = partial(self._nodes.exchange, path, is_read=True)
+            return await call(request)
         feature, has_revision = feature_of(needs), needs[0][0] == MIN_REVISION
         timeout_s = self._settings.timeout_s
         until_s = clock.monotonic() + timeout_s
@@ -627,10 +696,12 @@ class AsyncTable:
         when: Condition | Iterable[Condition] = (),
         then: Operation | Iterable[Operation] = (),
         otherwise: Operation | Iterable[Operation] = (),
+        at: At | None = None,
     ) -> TxnResult:
         """Run the operations in *then* if all conditions are true, else those in *otherwise*.
 
-        The transaction is atomic: readers see the table either before or after it.
+        The transaction is atomic: readers see the table either before or after it. Only a
+        transaction without writes can run *at* a revision, a datetime or a Snapshot.
         """
         request = pb.TxnRequest(
             table=self.name,
@@ -640,9 +711,29 @@ class AsyncTable:
         )
         operations = [*request.success, *request.failure]
         is_read = all(one.HasField("request_range") for one in operations)
-        answer = await self._txn(request, is_read=is_read)
+        if at is None:
+            answer = await self._txn(request, is_read=is_read)
+        elif is_read:
+            answer = await self._txn_at(request, to_snapshot(at, self.name))
+        else:
+            raise ValueError("at: the transaction must have only Get and Scan operations")
         results = [to_result(response) for response in answer.responses]
         return TxnResult(answer.succeeded, results, answer.header.revision)
+
+    async def _txn_at(self, request: pb.TxnRequest, snapshot: Snapshot) -> pb.TxnResponse:
+        """Run a read-only transaction at a node that reads the snapshot's revision."""
+        is_guarded = features.compares_revisions(request)
+        while True:
+            request.revision, request.time_ms = snapshot._moment
+            answer = await self._nodes.call(
+                *(TXN, request, pb.TxnResponse),
+                is_read=True,
+                needs=LARGE_RESPONSES,
+                feature=features.guarded(features.REVISIONS) if is_guarded else None,
+                needs_revision=True,
+            )
+            if snapshot._settle(request.revision, answer.revision):
+                return answer
 
     async def _txn(self, request: pb.TxnRequest, *, is_read: bool) -> pb.TxnResponse:
         """Run a transaction at a node that supports all its fields."""

@@ -9,6 +9,7 @@ from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.async_streams import AsyncStream
 from regatta_client.delays import Delays
 from regatta_client.errors import Cancelled, DeadlineExceeded, RegattaError, Unavailable
+from regatta_client.features import WATCH_HISTORY
 from regatta_client.messages import decode
 from regatta_client.pb.regatta_pb2 import WatchRequest, WatchResponse
 from regatta_client.reconnects import Reconnects
@@ -41,6 +42,8 @@ class AsyncWatchCall:
         self._due_s = math.inf  # when the node counts as silent
         self._failure: RegattaError | None = None  # for the next read
         self._is_reading = False
+        self._is_first = True  # the stream has had no response yet
+        self._needs_history = request.prev_kv or request.every_key
 
     def __del__(self) -> None:
         self.suspend()
@@ -132,7 +135,7 @@ class AsyncWatchCall:
 
     async def _open(self, reconnects: Reconnects, until_s: float) -> AsyncStream | None:
         """Start the call. Return None if the connection is not ready at *until_s*."""
-        self._delays = Delays(clock.monotonic())
+        self._delays, self._is_first = Delays(clock.monotonic()), True
         request = self.request.SerializeToString()
         try:
             self._stream = await self._nodes.listen(reconnects.node, WATCH, request, until_s)
@@ -145,6 +148,9 @@ class AsyncWatchCall:
     ) -> WatchResponse | None:
         """Return the response for the caller, or None if the call has to be restarted."""
         self._due_s = math.inf
+        if self._is_first and self._needs_history and not response.uses_history:
+            raise WATCH_HISTORY.missing_at(reconnects.node.address.url)
+        self._is_first = False
         reconnects.note_response()
         if self.request.newest_only and not response.resume_token:
             # Nodes before 0.8 skip changes beyond the revision that they report.

@@ -12,8 +12,14 @@ from regatta_client import clock
 from regatta_client.address import Address
 from regatta_client.blocking.probe import require
 from regatta_client.connection import Connection
-from regatta_client.errors import DeadlineExceeded, NoConnection, RegattaError, error_of
-from regatta_client.features import Feature
+from regatta_client.errors import (
+    DeadlineExceeded,
+    NoConnection,
+    RegattaError,
+    Unavailable,
+    error_of,
+)
+from regatta_client.features import READS_AT, Feature
 from regatta_client.green import (
     GRPC_OPTION,
     adapt_grpc,
@@ -25,10 +31,10 @@ from regatta_client.green import (
 )
 from regatta_client.messages import Answer
 from regatta_client.proxies import proxy_variable
-from regatta_client.settings import Metadata, Settings
+from regatta_client.settings import Metadata, Settings, endless_s
 from regatta_client.streams import GrpcStream
 from regatta_client.time_limit import time_limit
-from regatta_client.tries import Node, Tries, error_at
+from regatta_client.tries import Node, Tries, avoid_s, error_at
 from regatta_client.trust import system_roots
 
 os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would also print the errors that it raises
@@ -70,6 +76,9 @@ class Channels:
         answer: type[Answer],
         needs: Metadata,
         feature: Feature | None,
+        *,
+        needs_revision: bool,
+        is_endless: bool,
     ) -> Iterator[Answer]:
         """Yield the responses to a streaming read. It is retried only before the first response."""
         metadata = [*self._metadata, *needs]
@@ -78,24 +87,32 @@ class Channels:
             self._find_node(tries, feature)
             connection = self._connection(tries.node)
             method = connection.method("unary_stream", path, answer)
-            call = method(request, timeout=tries.left_s(), metadata=metadata)
-            responses, first_s = call.__iter__(), tries.first_response_s(self._settings.timeout_s)
+            timeout_s, first_s = tries.left_s(), tries.first_response_s(self._settings.timeout_s)
+            if is_endless:
+                timeout_s, first_s = endless_s, min(first_s, timeout_s)
+            call = method(request, timeout=timeout_s, metadata=metadata)
+            responses = call.__iter__()
             try:
                 with connection.waiting():
                     with time_limit(call, first_s):
                         found = next(responses, None)
-                    has_begun = True
-                    while found is not None:
+                    has_begun = not needs_revision or getattr(found, "revision", 0) > 0
+                    while has_begun and found is not None:
                         connection.note_answer()
                         yield found
                         found = next(responses, None)
-                return
+                if has_begun:
+                    return
+                wait_s = tries.wait_s(READS_AT.missing_at(tries.node.address.url))
             except TimeoutError:
                 text = f"no response within {first_s:g} s"
                 wait_s = tries.wait_s(DeadlineExceeded(text, tries.node.address.url))
             except grpc.RpcError as error:
                 if has_begun:
-                    raise error_of(error, tries.node.address.url) from None
+                    failure = error_of(error, tries.node.address.url)
+                    if isinstance(failure, Unavailable):
+                        tries.node.avoided_until_s = clock.monotonic() + avoid_s
+                    raise failure from None
                 wait_s = tries.wait_s(error)
             finally:
                 call.cancel()  # the caller may not want the rest

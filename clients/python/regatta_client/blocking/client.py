@@ -3,13 +3,15 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Literal, Self
 
-from regatta_client import credentials, pb
+from regatta_client import credentials, features, pb
 from regatta_client.arguments import Text, check_seconds, to_bytes, wrong_type
+from regatta_client.blocking.history import STATUS
 from regatta_client.blocking.holders import new_holders
 from regatta_client.blocking.lock import Election, Lock
 from regatta_client.blocking.membership import Membership
@@ -25,6 +27,7 @@ from regatta_client.cluster import (
     to_replication,
     to_status,
 )
+from regatta_client.history import HistoryStatus, Undeleted, to_history_status
 from regatta_client.revisions import Revisions
 from regatta_client.settings import Settings, parse_addresses
 
@@ -139,6 +142,32 @@ class Client:
             is_read=True,
         )
         return to_replication(answer)
+
+    def history_status(self) -> HistoryStatus:
+        """Return the history on one node: that of each table, also of deleted ones."""
+        answer = self._nodes.call(
+            *(STATUS, pb.HistoryStatusRequest(), pb.HistoryStatusResponse),
+            is_read=True,
+            feature=features.HISTORY,
+        )
+        return to_history_status(answer)
+
+    def undelete_table(self, name: Text, *, timeout_s: float = math.inf) -> Undeleted:
+        """Create a deleted table again, with the keys that it had.
+
+        Raises NotFound if its history is gone, and FailedPrecondition if the name is in use again.
+        """
+        table = to_bytes(name, "name")
+        known = self._revisions.newest(table)
+        answer = self._nodes.call(
+            "/regatta.v1.Tables/Undelete",
+            pb.UndeleteTableRequest(name=table.decode()),
+            pb.UndeleteTableResponse,
+            feature=features.HISTORY,
+            timeout_s=timeout_s,
+        )
+        self._revisions.note(table, answer.revision, known)
+        return Undeleted(answer.revision, answer.key_count)
 
     def hold(self, *tables: Text) -> int:
         """Pause replication of tables in a follower cluster, by default all; return the count."""

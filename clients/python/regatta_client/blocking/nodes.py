@@ -14,11 +14,11 @@ from regatta_client.address import Address
 from regatta_client.arguments import check_seconds
 from regatta_client.blocking.probe import require
 from regatta_client.errors import RegattaError
-from regatta_client.features import Feature, explained
+from regatta_client.features import READS_AT, Feature, explained
 from regatta_client.messages import Answer, decode
 from regatta_client.proxies import proxy_variable
 from regatta_client.settings import Metadata, Settings
-from regatta_client.tries import Node, Tries
+from regatta_client.tries import Affinity, Node, Tries
 
 if TYPE_CHECKING:
     from regatta_client.blocking.channels import Channels
@@ -76,11 +76,14 @@ class Nodes:
         is_renewal: bool = False,
         needs: Metadata = (),
         feature: Feature | None = None,
+        needs_revision: bool = False,
+        affinity: Affinity | None = None,
         timeout_s: float | None = None,
     ) -> Answer:
         """Return a node's response. Raises RegattaError.
 
         *needs* is the call's metadata. The request goes only to a node that supports *feature*.
+        With *needs_revision*, only a node that reports the revision of the read is believed.
         """
         found = self.exchange(
             path,
@@ -89,6 +92,8 @@ class Nodes:
             is_renewal=is_renewal,
             needs=needs,
             feature=feature,
+            needs_revision=needs_revision,
+            affinity=affinity,
             timeout_s=timeout_s,
         )
         return decode(found, answer)
@@ -102,13 +107,16 @@ class Nodes:
         is_renewal: bool = False,
         needs: Metadata = (),
         feature: Feature | None = None,
+        needs_revision: bool = False,
+        affinity: Affinity | None = None,
         timeout_s: float | None = None,
     ) -> bytes:
         """Like call(), but with encoded messages."""
         if timeout_s is None and len(self._nodes) == 1:  # _tries() inlined, to save two calls
             tries = Tries(self._nodes, self._settings.timeout_s, is_read, is_renewal)
         else:
-            tries = self._tries(timeout_s, is_read=is_read, is_renewal=is_renewal)
+            first = None if affinity is None else affinity.node
+            tries = self._tries(timeout_s, is_read=is_read, is_renewal=is_renewal, first=first)
         while True:
             node = tries.node
             try:
@@ -120,6 +128,10 @@ class Nodes:
                     found = direct.call(path, request, tries.until_s, needs)
                 if found is None:
                     found = self._grpc().call(node, path, request, tries.until_s, needs)
+                if needs_revision and not compiled.codec.decode_revision(found):
+                    raise READS_AT.missing_at(node.address.url)
+                if affinity is not None:
+                    affinity.node = node
                 return found
             except RegattaError as error:
                 wait_s = tries.wait_s(explained(error, feature))
@@ -143,12 +155,26 @@ class Nodes:
         *,
         needs: Metadata = (),
         feature: Feature | None = None,
+        needs_revision: bool = False,
         timeout_s: float,
+        is_endless: bool = False,
     ) -> Iterator[Answer]:
-        """Yield the responses to a streaming read. It is retried only before the first response."""
+        """Yield the responses to a streaming read. It is retried only before the first response.
+
+        If it *is_endless*, the timeout applies only to the first response.
+        """
         channels = self._grpc()
         tries = self._tries(timeout_s, is_read=True)
-        return channels.stream(tries, path, request, answer, needs, feature)
+        return channels.stream(
+            tries,
+            path,
+            request,
+            answer,
+            needs,
+            feature,
+            needs_revision=needs_revision,
+            is_endless=is_endless,
+        )
 
     def listeners(self) -> list[Node]:
         """Return the nodes in the order in which a new watch should try them."""
@@ -200,12 +226,22 @@ class Nodes:
             self._channels = self._channels or Channels(self._settings)
         return self._channels
 
-    def _tries(self, timeout_s: float | None, *, is_read: bool, is_renewal: bool = False) -> Tries:
+    def _tries(
+        self,
+        timeout_s: float | None,
+        *,
+        is_read: bool,
+        is_renewal: bool = False,
+        first: Node | None = None,
+    ) -> Tries:
         if timeout_s is None:
             timeout_s = self._settings.timeout_s
         else:
             check_seconds("timeout_s", timeout_s)
-        return Tries(self._in_turn(self._nodes), timeout_s, is_read, is_renewal)
+        nodes = self._in_turn(self._nodes)
+        if first is not None:
+            nodes.sort(key=lambda node: node is not first)
+        return Tries(nodes, timeout_s, is_read, is_renewal)
 
     def _in_turn(self, nodes: list[Node]) -> list[Node]:
         """Return all nodes in round-robin order, with those that failed recently at the end."""

@@ -33,6 +33,8 @@ class Send(Protocol):
 
 def require(feature: Feature, tries: Tries, send: Send) -> None:
     """Raise Unimplemented unless the current node of *tries* supports *feature*."""
+    if not feature.is_probed:
+        return
     node, now_s = tries.node, clock.monotonic()
     is_supported = node.is_current
     if now_s - node.probed_s >= (feature.supported_s if is_supported else feature.missing_s):

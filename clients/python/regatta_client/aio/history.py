@@ -1,0 +1,217 @@
+"""Lists, compares, rolls back and limits the history of one table."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import AsyncIterator
+
+from google.protobuf.message import Message
+
+from regatta_client import features, pb
+from regatta_client.aio.nodes import AsyncNodes
+from regatta_client.arguments import Text, check_count, check_seconds, to_milliseconds
+from regatta_client.errors import NotFound
+from regatta_client.history import (
+    Difference,
+    HistoryChange,
+    Rollback,
+    TableHistory,
+    to_difference,
+    to_history_change,
+    to_history_status,
+    to_rollback,
+)
+from regatta_client.messages import Answer
+from regatta_client.revisions import Revisions
+from regatta_client.settings import Settings
+from regatta_client.snapshot import At, Snapshot, to_snapshot
+from regatta_client.tries import Affinity
+from regatta_client.values import watched_range
+
+STATUS = "/regatta.v1.History/Status"
+page_changes = 1000
+compact_timeout_s = 60.0
+
+
+class AsyncPast:
+    """The methods of a table that concern its history.
+
+    A point in the history is a revision, a datetime or a Snapshot. Select one *key*, or a range as
+    in scan(); the default is all keys. If no node has a point any more, Compacted is raised.
+    """
+
+    _nodes: AsyncNodes
+    _settings: Settings
+    _revisions: Revisions
+    name: bytes
+
+    async def history(
+        self,
+        key: Text | None = None,
+        *,
+        prefix: Text | None = None,
+        start: Text | None = None,
+        end: Text | None = None,
+        since: At | None = None,
+        until: At | None = None,
+        limit: int = 0,
+        keys_only: bool = False,
+    ) -> AsyncIterator[HistoryChange]:
+        """Yield the changes after *since* and up to *until*, newest first.
+
+        The default is all changes that the node has. A *limit* of 0 means no limit.
+        """
+        check_count("limit", limit)
+        if limit and limit < 0:
+            raise ValueError("limit: must not be negative")
+        request = pb.ChangesRequest(table=self.name, keys_only=keys_only)
+        request.key, request.range_end = watched_range(key, prefix, start, end)
+        if since not in (None, 0):
+            request.from_revision, request.from_time_ms = self._past(since, "since")._moment
+        request.to_revision, request.to_time_ms = to_snapshot(until, self.name, "until")._moment
+        # The pages of one request must have the same limit.
+        request.limit = min(limit or page_changes, page_changes)
+        affinity, count = Affinity(), 0
+        while True:
+            page = await self._page("Changes", request, pb.ChangesResponse, affinity)
+            for change in page.changes:
+                yield to_history_change(change)
+                if (count := count + 1) == limit:
+                    return
+            if not page.next_page_token:
+                return
+            request.page_token = page.next_page_token
+
+    async def diff(
+        self,
+        since: At,
+        until: At | None = None,
+        *,
+        key: Text | None = None,
+        prefix: Text | None = None,
+        start: Text | None = None,
+        end: Text | None = None,
+        keys_only: bool = False,
+    ) -> AsyncIterator[Difference]:
+        """Yield the keys that differ between *since* and *until*, or the present, in key order.
+
+        A Snapshot that is passed as either of them learns the revision that was compared.
+        """
+        older, newer = self._past(since, "since"), to_snapshot(until, self.name, "until")
+        request = pb.DiffRequest(table=self.name, keys_only=keys_only)
+        request.key, request.range_end = watched_range(key, prefix, start, end)
+        affinity = Affinity()
+        while True:
+            request.from_revision, request.from_time_ms = older._moment
+            request.to_revision, request.to_time_ms = newer._moment
+            page = await self._page("Diff", request, pb.DiffResponse, affinity)
+            is_settled = older._settle(request.from_revision, page.from_revision)
+            if is_settled and newer._settle(request.to_revision, page.to_revision):
+                break
+        while True:
+            for difference in page.differences:
+                yield to_difference(difference)
+            if not page.next_page_token:
+                return
+            request.page_token = page.next_page_token
+            page = await self._page("Diff", request, pb.DiffResponse, affinity)
+
+    async def rollback(
+        self,
+        to: At,
+        *,
+        key: Text | None = None,
+        prefix: Text | None = None,
+        start: Text | None = None,
+        end: Text | None = None,
+        dry_run: bool = False,
+        unchanged_since: int = 0,
+        timeout_s: float = math.inf,
+    ) -> Rollback:
+        """Return keys to their values at *to*, in one step and as a new revision.
+
+        A *dry_run* only reports what would change. Raises Aborted if a selected key has changed
+        after *unchanged_since*, the `revision` of a dry run. It is never sent twice if it may have
+        taken effect.
+        """
+        check_count("unchanged_since", unchanged_since)
+        request = pb.RollbackRequest(
+            table=self.name, dry_run=dry_run, unchanged_since=unchanged_since
+        )
+        request.key, request.range_end = chosen = watched_range(key, prefix, start, end)
+        request.to_revision, request.to_time_ms = self._past(to, "to")._moment
+        known = self._revisions.newest(self.name)
+        answer = await self._nodes.call(
+            *("/regatta.v1.History/Rollback", request, pb.RollbackResponse),
+            is_read=dry_run,
+            feature=features.HISTORY,
+            timeout_s=timeout_s,
+        )
+        revision = answer.header.revision
+        self._revisions.note(self.name, revision, known)
+        if self._settings.read_your_writes and revision:
+            for mirror in self._revisions.mirrors(self.name):
+                await mirror.wait_for_write([chosen], revision)
+        return to_rollback(answer)
+
+    async def set_retention(self, retention_s: float | None) -> None:
+        """Keep the history for that many seconds; 0 switches it off, and None is the default."""
+        request = pb.SetRetentionRequest(name=self.name.decode())
+        if retention_s is None:
+            request.use_default = True
+        else:
+            check_seconds("retention_s", retention_s)
+            if not 0 <= retention_s * 1000 < 1 << 63:
+                raise ValueError("retention_s: must be a finite number of seconds, 0 or more")
+            request.off = not retention_s
+            request.retention_ms = to_milliseconds("retention_s", retention_s) if retention_s else 0
+        await self._nodes.call(
+            *("/regatta.v1.Tables/SetRetention", request, pb.SetRetentionResponse),
+            feature=features.HISTORY,
+        )
+
+    async def compact(
+        self, before: At | None = None, *, timeout_s: float = compact_timeout_s
+    ) -> int:
+        """Drop the history before a point, by default all of it, on all nodes.
+
+        Return the oldest revision that can still be read, or 0 for a deleted table.
+        """
+        request = pb.CompactRequest(name=self.name.decode())
+        if before is not None:
+            request.revision, request.time_ms = self._past(before, "before")._moment
+        answer = await self._nodes.call(
+            *("/regatta.v1.Tables/Compact", request, pb.CompactResponse),
+            feature=features.HISTORY,
+            timeout_s=timeout_s,
+        )
+        return answer.oldest_revision
+
+    async def history_status(self) -> TableHistory:
+        """Return the retention, extent and size of the history on one node."""
+        answer = await self._nodes.call(
+            *(STATUS, pb.HistoryStatusRequest(name=self.name.decode()), pb.HistoryStatusResponse),
+            is_read=True,
+            feature=features.HISTORY,
+        )
+        for table in to_history_status(answer).tables:
+            if table.name.encode() == self.name:
+                return table
+        raise NotFound("table not found")
+
+    def _past(self, at: At | None, name: str) -> Snapshot:
+        """Convert an argument that cannot stand for the present."""
+        snapshot = to_snapshot(at, self.name, name)
+        if not any(snapshot._moment):
+            raise ValueError(f"{name}: must be a revision, a datetime, or a snapshot that was read")
+        return snapshot
+
+    async def _page(
+        self, method: str, request: Message, answer: type[Answer], affinity: Affinity
+    ) -> Answer:
+        return await self._nodes.call(
+            *(f"/regatta.v1.History/{method}", request, answer),
+            is_read=True,
+            feature=features.HISTORY,
+            affinity=affinity,
+        )
