@@ -10,6 +10,7 @@ import hashlib
 import json
 import os
 import re
+import sys
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -35,6 +36,17 @@ class File:
 
 
 @dataclass(frozen=True, slots=True)
+class FileEnd:
+    """The state of a table at the end of one of its files."""
+
+    file_name: str
+    revision: int  # 0 if an older node wrote the file
+    taken_ms: int
+    key_count: int | None
+    has_markers: bool = False  # a marker precedes the records of each revision in the file
+
+
+@dataclass(frozen=True, slots=True)
 class SavedTable:
     """The manifest entry of a table."""
 
@@ -48,6 +60,10 @@ class SavedTable:
     taken_ms: int = 0  # when the backup was taken, in Unix milliseconds
     # The incremental files, oldest first.
     changes: list[File] = field(default_factory=list)
+    # Not part of `changes`, where older versions reject unknown fields. They drop this field when
+    # they write the manifest, so only the newest files may have an end.
+    ends: list[FileEnd] = field(default_factory=list)
+    is_followed: bool = False  # the backup was taken at a follower cluster
 
     @property
     def files(self) -> list[File]:
@@ -114,21 +130,31 @@ def read_manifest(directory: Path) -> dict[str, SavedTable]:
 
 def to_table(found: dict[str, Any]) -> SavedTable:
     """Parse the manifest entry of a table. Raises ValueError, KeyError or TypeError."""
-    known = {name: found[name] for name in SavedTable.__slots__ if name in found}
+    known = known_fields(found, SavedTable.__slots__)
     changes = [File(**one) for one in known.pop("changes", [])]
-    table = SavedTable(**known, changes=changes)
+    ends = [FileEnd(**known_fields(one, FileEnd.__slots__)) for one in known.pop("ends", [])]
+    table = SavedTable(**known, changes=changes, ends=ends)
     texts = [
         table.name,
         table.incarnation,
         *(text for file in table.files for text in astuple(file)),
+        *(end.file_name for end in ends),
     ]
     numbers = [table.index, table.key_count or 0, table.taken_ms]
+    numbers += [
+        number for end in ends for number in (end.revision, end.taken_ms, end.key_count or 0)
+    ]
     if {*map(type, texts)} != {str} or {*map(type, numbers)} != {int}:
         raise TypeError(f"in table {table.name!r}: a field has the wrong type")
     for file in table.files:
         if Path(file.file_name).name != file.file_name:
             raise ValueError(f"the file {file.file_name!r} is outside the backup directory")
     return table
+
+
+def known_fields(found: dict[str, Any], names: Iterable[str]) -> dict[str, Any]:
+    """Return the named fields of an object. Other tools and later versions may write more."""
+    return {name: found[name] for name in names if name in found}
 
 
 def write_manifest(directory: Path, started: str, tables: Iterable[SavedTable]) -> None:
@@ -182,13 +208,22 @@ def free_name(table: str, kind: str, taken: set[str]) -> str:
     return name
 
 
-def check_files(directory: Path, table: SavedTable) -> None:
+def check_files(directory: Path, table: str, files: Iterable[File]) -> None:
     """Verify the checksums of a table's files. Raises ValueError on a mismatch, or OSError."""
-    for file in table.files:
+    for file in files:
         if md5_of(directory / file.file_name) != file.md5:
             raise ValueError(
-                f"table '{table.name}' file '{file.file_name}' corrupted (checksum mismatch)"
+                f"table '{table}' file '{file.file_name}' corrupted (checksum mismatch)"
             )
+
+
+def check_restorable(directory: Path, table: str, files: Iterable[File]) -> None:
+    """Verify the checksums like check_files(), with advice for a restore in the error."""
+    try:
+        check_files(directory, table, files)
+    except ValueError as error:
+        remedy = "use another copy of the backup; the table was not changed"
+        raise ValueError(f"{error}: {remedy}") from None
 
 
 def md5(data: bytes = b"") -> Any:
@@ -202,9 +237,9 @@ def md5_of(path: Path) -> str:
         return hashlib.file_digest(file, md5).hexdigest()
 
 
-def pieces(path: Path, begin: int = 0) -> Iterator[bytes]:
-    """Yield a file's contents in chunks, starting at offset *begin*. Raises OSError."""
+def pieces(path: Path, begin: int = 0, end: int = sys.maxsize) -> Iterator[bytes]:
+    """Yield a file's contents in chunks, from offset *begin* up to *end*. Raises OSError."""
     with path.open("rb") as file:
         file.seek(begin)
-        while piece := file.read(piece_bytes):
+        while piece := file.read(max(min(piece_bytes, end - file.tell()), 0)):
             yield piece

@@ -48,7 +48,7 @@ MAX_AGE_READS = Feature("a maximum age of reads (regatta-max-age)", supported_s=
 # Older nodes reject these on their own: they lack the method, or find no TTL in the request.
 COUNTER_TTL = Feature("a TTL for a counter (ttl_ms)", 60.0, version="0.8", refusal="unknown method")
 ADDED_TTL = Feature("adding a TTL (add_ttl_ms)", 60.0, version="0.8", refusal="ttl_ms must be set")
-HISTORY = Feature("history", version="", refusal="unknown method", is_probed=False)
+HISTORY = Feature("history", version="", refusal="unknown ", is_probed=False)
 # Older nodes ignore these fields, which their responses show.
 READS_AT = HISTORY._replace(name="reads at a revision or time (at)")
 WATCH_HISTORY = HISTORY._replace(name="history in a watch (previous, every_key)")

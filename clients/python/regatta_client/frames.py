@@ -1,6 +1,7 @@
-"""Locates data in backup files, which use Snappy's framing format with up to 64 KiB per frame."""
+"""Finds and writes the frames of backup files: Snappy's format, with up to 64 KiB per frame."""
 
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import BinaryIO
 
@@ -20,6 +21,12 @@ def place_of(files: list[Path], position: int) -> tuple[int, int, int]:
                     return number, begin, reached
                 reached += size
     return len(files), 0, reached
+
+
+def records_size(path: Path) -> int:
+    """Return the uncompressed size of a file."""
+    with path.open("rb") as file:
+        return sum(size for _, size in frames_in(file))
 
 
 def frames_in(file: BinaryIO) -> Iterator[tuple[int, int]]:
@@ -44,3 +51,27 @@ def unpacked_size(kind: int, size: int, content: bytes) -> int:
         if byte < 0x80:
             break
     return found
+
+
+def frame_of(content: bytes) -> bytes:
+    """Return an uncompressed frame."""
+    checksum = crc32c(content)
+    masked = ((checksum >> 15 | checksum << 17) + 0xA282EAD8) & 0xFFFFFFFF
+    body = masked.to_bytes(4, "little") + content
+    return bytes([UNCOMPRESSED]) + len(body).to_bytes(3, "little") + body
+
+
+def crc32c(content: bytes) -> int:
+    """Return the CRC-32C of *content*, which the standard library lacks."""
+    checksum = 0xFFFFFFFF
+    for byte in content:
+        checksum = crc32c_remainder((checksum ^ byte) & 0xFF) ^ checksum >> 8
+    return checksum ^ 0xFFFFFFFF
+
+
+@cache
+def crc32c_remainder(byte: int) -> int:
+    """Return the remainder of one byte, divided by the reflected Castagnoli polynomial."""
+    for _ in range(8):
+        byte = byte >> 1 ^ (0x82F63B78 if byte & 1 else 0)
+    return byte

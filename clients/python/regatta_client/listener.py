@@ -20,6 +20,9 @@ class BackupListener:
     def note(self, text: str) -> None:
         """Called with one line about a problem that does not stop the backup or restore."""
 
+    def stops_at(self, table: str, revision: int) -> None:
+        """Called before a table is restored to a revision or a time, with the revision chosen."""
+
     def finished(self, table: CopiedTable) -> None:
         """Called when a table is complete."""
 

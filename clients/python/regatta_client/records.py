@@ -1,7 +1,10 @@
-"""Reads the records of a backup, to find out whether an old node can restore it."""
+"""Reads the records of a backup, to find its revisions, or keys that an old node cannot restore."""
 
 from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import chain
 from pathlib import Path
+from typing import NamedTuple
 
 from google.protobuf.message import DecodeError
 
@@ -10,23 +13,51 @@ from regatta_client.pb.mvcc_pb2 import Command
 
 size_bytes = 8  # before each record
 DEADLINE_TAG = b"\xa0\x06"  # of KeyValue.deadline_ms
+DUMMY_START = b"\x10\x02"  # of a command without a table, and with the type DUMMY
+
+
+class Marker(NamedTuple):
+    """The record that precedes the changes of one revision in an incremental file."""
+
+    offset: int  # in the file's uncompressed records
+    revision: int
+    written_ms: int  # 0 if an older node accepted the write
 
 
 def has_ttls(files: list[Path]) -> bool:
     """Return whether the files of a table have a key with a TTL. Raises ValueError or OSError."""
-    try:
+    with damage_explained(files[0]):
         return any(
             DEADLINE_TAG in record and Command.FromString(record).kv.deadline_ms
             for record in records_in(files)
         )
+
+
+def markers_in(path: Path) -> Iterator[Marker]:
+    """Yield the markers of an incremental file. Raises ValueError or OSError."""
+    offset = 0
+    with damage_explained(path):
+        for record in records_in([path]):
+            if record.startswith(DUMMY_START):
+                command = Command.FromString(record)
+                if command.leader_index:
+                    yield Marker(offset, command.leader_index, command.written_ms)
+            offset += size_bytes + len(record)
+
+
+@contextmanager
+def damage_explained(path: Path) -> Iterator[None]:
+    """Convert the errors of decoding a file to a ValueError that names it."""
+    try:
+        yield
     except (DecodeError, IndexError, ValueError):
-        raise ValueError(f"{files[0]} is damaged: restore another copy of the backup") from None
+        raise ValueError(f"{path} is damaged: restore another copy of the backup") from None
 
 
 def records_in(files: list[Path]) -> Iterator[bytes]:
     """Yield the encoded commands in the files of a table."""
     pending = bytearray()
-    for block in blocks_in(files):
+    for block in chain.from_iterable(map(blocks_in, files)):
         pending += block
         while len(pending) >= size_bytes:
             end = size_bytes + int.from_bytes(pending[:size_bytes], "little")
@@ -36,16 +67,16 @@ def records_in(files: list[Path]) -> Iterator[bytes]:
             del pending[:end]
 
 
-def blocks_in(files: list[Path]) -> Iterator[bytes]:
-    """Yield the uncompressed content of each frame."""
-    for path in files:
-        with path.open("rb") as file:
-            while head := file.read(4):
-                content = file.read(int.from_bytes(head[1:], "little"))[4:]  # after the checksum
-                if head[0] == COMPRESSED:
-                    yield decompress(content)
-                elif head[0] == UNCOMPRESSED:
-                    yield content
+def blocks_in(path: Path, begin: int = 0) -> Iterator[bytes]:
+    """Yield the uncompressed content of each frame, from the one at offset *begin* on."""
+    with path.open("rb") as file:
+        file.seek(begin)
+        while head := file.read(4):
+            content = file.read(int.from_bytes(head[1:], "little"))[4:]  # after the checksum
+            if head[0] == COMPRESSED:
+                yield decompress(content)
+            elif head[0] == UNCOMPRESSED:
+                yield content
 
 
 def decompress(block: bytes) -> bytes:

@@ -21,11 +21,13 @@ class OldNode(grpc.GenericRpcHandler):
         self.paths: list[str] = []
         # As behind a proxy that sends probes to a new node, and all other calls to this one.
         self.passes_probes = False
+        self.has_watches = False  # as in version 0.7, which has no history
 
     def service(self, details: Any) -> Any:
         self.paths.append(details.method)
         unary, stream = grpc.unary_unary_rpc_method_handler, grpc.unary_stream_rpc_method_handler
         return {
+            "/regatta.v1.Watch/Watch": stream(self._watch) if self.has_watches else None,
             "/grpc.health.v1.Health/Check": unary(self._check),
             "/regatta.v1.KV/Put": unary(self._put),
             "/regatta.v1.KV/Txn": unary(self._txn),
@@ -59,6 +61,9 @@ class OldNode(grpc.GenericRpcHandler):
         is_fresh = pb.RangeRequest.FromString(request).linearizable
         response.kvs.add(key=b"a", value=b"fresh" if is_fresh else b"stale")
         return response.SerializeToString()
+
+    def _watch(self, request: bytes, context: Any) -> Iterator[bytes]:
+        yield pb.WatchResponse(revision=1, changes=[{"deleted": b"a"}]).SerializeToString()
 
     def _restore(self, requests: Iterator[bytes], context: Any) -> bytes:
         messages = map(RestoreMessage.FromString, requests)

@@ -177,7 +177,7 @@ def test_compiled_encoder_matches_protobuf(table: bytes, writes: list, lineariza
 
 @pytest.mark.parametrize("codec", [_messages, messages])
 def test_undecodable_response_raises_internal(codec) -> None:
-    for decode in codec.decode_pair, codec.decode_pairs:
+    for decode in codec.decode_pair, codec.decode_pairs, codec.decode_revision:
         with pytest.raises(Internal, match="cannot decode the response"):
             decode(b"\x1a\x05ab")
 

@@ -2,7 +2,7 @@
 
 import asyncio
 import math
-from collections.abc import Iterator
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 
@@ -11,11 +11,11 @@ from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.backup_files import SavedTable, name_of
 from regatta_client.errors import DeadlineExceeded, Unavailable, Unimplemented, about
 from regatta_client.features import RESTORED_TTLS
-from regatta_client.frames import place_of
 from regatta_client.listener import BackupListener, CopiedTable
 from regatta_client.pb.maintenance_pb2 import RestoreInfo, RestoreMessage, RestoreResponse
-from regatta_client.pb.replication_pb2 import SnapshotChunk
 from regatta_client.records import has_ttls
+from regatta_client.restore_points import RestorePoint, points_for
+from regatta_client.restore_stream import id_of, messages
 from regatta_client.settings import endless_s
 
 METHOD = "/maintenance.v1.Maintenance/Restore"
@@ -33,55 +33,91 @@ class AsyncRestore:
         self._listener = listener
 
     async def run(self, table: SavedTable) -> CopiedTable:
-        """Restore one table. Raises ValueError if its files are damaged."""
-        try:
-            await asyncio.to_thread(backup_files.check_files, self._directory, table)
-        except ValueError as error:
-            remedy = "use another copy of the backup; the table was not changed"
-            raise ValueError(f"{error}: {remedy}") from None
-        with about(table.name):
-            answer = await self._insist(table)
+        """Restore one whole table."""
+        return (await self.run_all([table], None, None))[0]
+
+    async def run_all(
+        self, tables: list[SavedTable], to: int | datetime | None, as_name: str | None
+    ) -> list[CopiedTable]:
+        """Restore *tables*, as they were at *to* if it is given. Raises ValueError or OSError.
+
+        No table is changed unless the backup has that point for all of them.
+        """
+        names = restored_names(tables, as_name)
+        points = await asyncio.to_thread(points_for, self._directory, tables, to)
+        done = []
+        for name, point in zip(names, points, strict=True):
+            if to is not None:
+                self._announce(name, point)
+            done.append(await self._restore(name, point))
+        return done
+
+    def _announce(self, name: str, point: RestorePoint) -> None:
+        self._listener.stops_at(name, point.revision)
+        if point.may_lag:
+            self._listener.note(
+                f"{name}: the backup was taken at a follower cluster, and has no change after "
+                f"revision {point.revision}: if that cluster was lagging, later changes are missing"
+            )
+
+    async def _restore(self, name: str, point: RestorePoint) -> CopiedTable:
+        await asyncio.to_thread(
+            backup_files.check_restorable, self._directory, point.table, point.files
+        )
+        with about(name):
+            answer = await self._insist(name, point)
         if answer.index < raised_revision_min:
             self._listener.note(
-                f"{table.name}: revisions and lock tokens may be lower than before the backup, "
+                f"{name}: revisions and lock tokens may be lower than before the backup, "
                 "since a node is older than version 0.8: upgrade all nodes, and restore it again"
             )
-        done = CopiedTable(table.name, answer.key_count, answer.index)
+        done = CopiedTable(name, answer.key_count, answer.index)
         self._listener.finished(done)
         return done
 
-    async def _insist(self, table: SavedTable) -> RestoreResponse:
+    async def _insist(self, name: str, point: RestorePoint) -> RestoreResponse:
         """Upload a table, retrying until it is complete or makes no progress for a while."""
         position, until_s = -1, math.inf  # give up at until_s
         while True:
             try:
-                info = RestoreInfo(table=name_of(table.name), id=id_of(table), asks=True)
+                info = RestoreInfo(table=name_of(name), id=id_of(point), asks=True)
                 reached = await say(self._nodes, info)
                 if reached.position > max(position, 0):
-                    self._listener.note(f"{table.name}: resuming after {reached.position:,} bytes")
+                    self._listener.note(f"{name}: resuming after {reached.position:,} bytes")
                 if reached.position != position:
                     position, until_s = reached.position, math.inf
-                return await self._send(table, position)
+                return await self._send(name, point, position)
             except (Unavailable, DeadlineExceeded) as error:
                 now_s = clock.monotonic()
                 until_s = min(until_s, now_s + patience_s)
                 if now_s >= until_s:
                     error.remedy = error.remedy or "Run the restore again to resume it."
                     raise
-                self._listener.note(f"{table.name}: {error.text}; retrying")
+                self._listener.note(f"{name}: {error.text}; retrying")
                 await asyncio.sleep(retry_s)
 
-    async def _send(self, table: SavedTable, position: int) -> RestoreResponse:
-        requests = partial(messages, self._directory, table, position, self._listener)
+    async def _send(self, name: str, point: RestorePoint, position: int) -> RestoreResponse:
+        requests = partial(messages, self._directory, name, point, position, self._listener)
         upload = partial(self._nodes.upload, METHOD, requests, RestoreResponse, timeout_s=endless_s)
         try:
             return await upload(feature=RESTORED_TTLS)
         except Unimplemented:
             # Old nodes would drop TTLs. Reading the backup is slow, so it is done only for them.
-            files = [self._directory / file.file_name for file in table.files]
+            files = [self._directory / file.file_name for file in point.files]
             if await asyncio.to_thread(has_ttls, files):
                 raise
         return await upload()
+
+
+def restored_names(tables: list[SavedTable], as_name: str | None) -> list[str]:
+    """Return the names under which *tables* are restored. Raises ValueError."""
+    if as_name is None:
+        return [table.name for table in tables]
+    if not as_name:
+        raise ValueError("as_name must not be empty")
+    if len(tables) != 1:
+        raise ValueError(f"as_name applies to one table, not {len(tables)}: select it with tables")
+    return [as_name]
 
 
 async def give_up(nodes: AsyncNodes, table: str) -> None:
@@ -94,33 +130,3 @@ async def say(nodes: AsyncNodes, info: RestoreInfo) -> RestoreResponse:
     """Send only *info*, without backup data, and return the response."""
     message = RestoreMessage(info=info)
     return await nodes.upload(METHOD, lambda: iter([message]), RestoreResponse, timeout_s=endless_s)
-
-
-def id_of(table: SavedTable) -> bytes:
-    """Return the ID by which nodes recognize a table's backup when a restore resumes."""
-    digest: bytes = backup_files.md5("".join(file.md5 for file in table.files).encode()).digest()
-    return digest
-
-
-def messages(
-    directory: Path, table: SavedTable, position: int, listener: BackupListener
-) -> Iterator[RestoreMessage]:
-    """Yield the messages that resume a restore at *position* in the record stream."""
-    files = [directory / file.file_name for file in table.files]
-    number, begin, reached = place_of(files, position)
-    info = RestoreInfo(
-        table=name_of(table.name),
-        id=id_of(table),
-        key_count=table.key_count,
-        position=reached,
-        taken_ms=table.taken_ms,
-    )
-    yield RestoreMessage(info=info)
-    sizes = [path.stat().st_size for path in files]
-    sent = sum(sizes[:number]) + begin
-    for path in files[number:]:
-        for piece in backup_files.pieces(path, begin):
-            yield RestoreMessage(chunk=SnapshotChunk(data=piece, len=len(piece)))
-            sent += len(piece)
-            listener.progress(table.name, sent, sum(sizes))
-        begin = 0

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from regatta_client import backup_files, clock
 from regatta_client.arguments import listed_names
-from regatta_client.backup_files import File, SavedTable, files_of
+from regatta_client.backup_files import File, FileEnd, SavedTable, files_of
 from regatta_client.blocking.nodes import Nodes
 from regatta_client.errors import (
     Aborted,
@@ -117,7 +117,7 @@ class Backup:
     def _is_whole(self, table: SavedTable) -> bool:
         """Return whether all files of a table exist and are intact."""
         try:
-            backup_files.check_files(self._directory, table)
+            asyncio.to_thread(backup_files.check_files, self._directory, table.name, table.files)
         except (ValueError, OSError) as error:
             self._listener.note(f"{error}: taking a full backup")
             return False
@@ -131,8 +131,10 @@ class Backup:
         self._new.add(part.name)
         last, md5 = self._write(request_for(name, before), name, part)
         taken_ms = last.taken_ms or backup_files.now_ms()
+        is_followed = last.is_followed or bool(before and before.is_followed)
+        ends = ends_before(before, last) if before else []
         if before and before.index == last.index:
-            return replace(before, taken_ms=taken_ms)
+            return replace(before, taken_ms=taken_ms, ends=ends, is_followed=is_followed)
         if self.rewrite is not None:
             self.rewrite(part)
             md5 = backup_files.md5_of(part)
@@ -140,11 +142,14 @@ class Backup:
         self._new.add(file_name)
         part.replace(self._directory / file_name)
         first = before or File(file_name, md5)
+        has_markers = bool(before and last.revision) and self.rewrite is None
         return SavedTable(
             *(name, first.file_name, first.md5, last.index, last.incarnation.hex()),
             key_count=last.key_count,
             taken_ms=taken_ms,
             changes=[*before.changes, File(file_name, md5)] if before else [],
+            ends=[*ends, FileEnd(file_name, last.revision, taken_ms, last.key_count, has_markers)],
+            is_followed=is_followed,
         )
 
     def _write(self, request: BackupRequest, name: str, path: Path) -> tuple[SnapshotChunk, str]:
@@ -166,6 +171,20 @@ class Backup:
 def to_copied(table: SavedTable) -> CopiedTable:
     """Return the public description of a table in a backup."""
     return CopiedTable(table.name, table.key_count or 0, table.index)
+
+
+def ends_before(before: SavedTable, last: SnapshotChunk) -> list[FileEnd]:
+    """Return the ends of a table's existing files, given the *last* chunk of its next backup."""
+    if not before.taken_ms:  # version 0.6 recorded no time
+        return []
+    unrecorded = FileEnd(before.files[-1].file_name, 0, before.taken_ms, before.key_count)
+    *earlier, end = before.ends or [unrecorded]
+    # An older version recorded only the index, which is the revision unless the table is followed.
+    if last.revision and not last.is_followed:
+        end = replace(end, revision=before.index)
+    elif last.revision and last.index == before.index:
+        end = replace(end, revision=last.revision)
+    return [*earlier, end]
 
 
 def request_for(name: str, before: SavedTable | None) -> BackupRequest:
