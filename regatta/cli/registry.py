@@ -17,7 +17,13 @@ GROUPS = {
         "lock": "run a command while holding a lock",
         "load": "import keys from a file, including exports of other stores",
         "dump": "export a table as JSON lines",
-        "tables": "list, create and delete tables",
+        "tables": "list, create, delete and undelete tables, and set their retention",
+    },
+    "History commands": {
+        "history": "show who changed which keys, and when",
+        "diff": "show the keys that differ between two revisions or times",
+        "rollback": "return keys to their values at an earlier revision or time",
+        "compact": "drop the history of a table now",
     },
     "Administration commands": {
         "status": "show the status of a node and its tables, once or continuously",

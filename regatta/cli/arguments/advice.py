@@ -23,7 +23,7 @@ PREFIX = (
 LOCK = "lock runs the command after -- while it holds a lock; --wait limits the wait for the lock."
 WATCH = (
     "watch prints the changes of a table, a key or a --prefix; --state begins with the current "
-    "keys, and --exec runs a command once for each batch of changes."
+    "keys, --since after a revision, and --exec runs a command once for each batch of changes."
 )
 LEASES = "There are no leases: put --ttl gives a key its own TTL, and touch renews it."
 OUTPUT = "-o chooses the output format; --help lists the formats of a command."
@@ -56,10 +56,12 @@ COMMAND_NOTES = by_word(
         ),
         "keys scan hscan hvals find select ls list": PREFIX,
         "flushdb flushall": "del --all empties one table, and tables delete removes it.",
-        "purge history revert": (
-            "Only the current value of a key can be read or deleted. watch --since replays "
-            "recent changes."
+        "history log blame": "history lists the changes of a table, a key or a --prefix.",
+        "revert undo undelete": (
+            "rollback --to returns keys to a revision that history shows; tables undelete brings "
+            "back a deleted table."
         ),
+        "purge": "del deletes a key, and compact drops the old values of all keys of a table.",
         "create add": "tables create creates a table; put --if-absent writes only a new key.",
         "publish pub subscribe sub psubscribe monitor": (
             "There are no channels: watch prints the changes of a table, a key or a --prefix."
@@ -84,7 +86,11 @@ COMMAND_NOTES = by_word(
         "make-mirror replicaof slaveof": (
             "A node follows another cluster if it is started with --replication.leader-address."
         ),
-        "compact compaction defrag alarm": "Nodes compact logs and reuse space automatically.",
+        "compact compaction": (
+            "Nodes drop old values when a table's retention has passed; compact drops those of one "
+            "table now, all or --before a revision."
+        ),
+        "defrag alarm": "Nodes compact logs and reuse space automatically.",
         "user role auth acl": "Permissions are in the ACL file set by --api.access-filename.",
         "start run serve server agent": "regatta with flags and no command starts a node.",
         "stop shutdown quit exit": "Ctrl-C or SIGTERM stops a node.",
@@ -101,12 +107,15 @@ FLAG_NOTES = by_word(
         "lease ignore-lease ignore-value": f"{LEASES} put --keep-ttl preserves the TTL.",
         "ex px expire ttl": "put --ttl sets the TTL of a key, such as 60s; tables have none.",
         "rev revision": (
-            "Old revisions cannot be read. watch --since starts after a revision, and "
-            "put --if-revision compares one."
+            "get, scan and dump read a past revision with --at. watch --since starts after a "
+            "revision, and put --if-revision compares one."
         ),
         "order sort-by reverse": "scan always prints keys in ascending order.",
         "type": WATCH,
-        "prev-kv": "Only put can print the previous value, with --show-previous.",
+        "prev-kv": (
+            "put --show-previous and watch --previous print the previous value; history shows "
+            "deleted values."
+        ),
         "base64 hex": "--in sets the input encoding of keys and values, and -o the output format.",
         "prefix recurse recursive r pattern match from-key start end stop keys-only keys": PREFIX,
         "count-only count n max limit": "scan --limit limits the keys; scan --count counts them.",

@@ -29,6 +29,7 @@ OPERANDS = {
     "put": ("TABLE", "KEY", "VALUE"),
     **dict.fromkeys(("get", "del", "incr", "touch"), ("TABLE", "KEY")),
     **dict.fromkeys(("scan", "watch", "txn", "load", "dump"), ("TABLE",)),
+    **dict.fromkeys(("history", "diff", "rollback", "compact"), ("TABLE",)),
 }
 INSTEAD_OF_KEYS = {"--prefix", "--from", "--to", "--all", "--keys-from"}
 GLUED = re.compile(r"([^=0-9]*[a-z]):?([0-9].*)")  # as in --limit5

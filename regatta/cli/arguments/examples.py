@@ -4,7 +4,7 @@
 EXAMPLES = {
     "get": (
         ("print a value", "regatta get users ada"),
-        ("save a value to a file, byte for byte", "regatta get users ada >ada.json"),
+        ("save an earlier value, byte for byte", "regatta get users ada --at '10m ago' >ada.json"),
         ("print several values with their revisions", "regatta get users ada bob -o table"),
     ),
     "put": (
@@ -72,9 +72,29 @@ EXAMPLES = {
         ("write a compressed dump", "regatta dump users | gzip >users.jsonl.gz"),
         ("compare two tables", "diff <(regatta dump users) <(regatta dump people)"),
     ),
+    "history": (
+        ("show who changed a key, and when", "regatta history users ada"),
+        ("find the revision that undoes a mistake", "regatta history users --prefix eu/"),
+        ("export the changes of the last hour", "regatta history users --from '1h ago' -o jsonl"),
+    ),
+    "diff": (
+        ("show what has changed in ten minutes", "regatta diff users --from '10m ago'"),
+        ("compare two revisions of a key", "regatta diff users ada --from 120 --to 135"),
+        ("list the keys changed since 14:02", "regatta diff users --from 14:02 --keys"),
+    ),
+    "rollback": (
+        ("bring back deleted keys", "regatta rollback users --prefix eu/ --to 1234"),
+        ("preview the rollback of a table", "regatta rollback users --to 14:02 --dry-run"),
+        ("roll back a key without confirmation", "regatta rollback users ada --to '5m ago' --yes"),
+    ),
+    "compact": (
+        ("drop all history of a table", "regatta compact users"),
+        ("keep only the last hour", "regatta compact users --before '1h ago'"),
+        ("drop history without confirmation", "regatta compact users --before 1234 --yes"),
+    ),
     "tables": (
-        ("list all tables", "regatta tables"),
         ("create an empty table", "regatta tables create users"),
+        ("keep a table's history for a week", "regatta tables set-retention users --to=7d"),
         ("delete a table and all its keys", "regatta tables delete users"),
     ),
     "status": (
@@ -112,7 +132,10 @@ EXAMPLES = {
     ),
     "restore": (
         ("restore all tables", "regatta restore --dir=backups"),
-        ("restore one table", "regatta restore --dir=backups --table=users"),
+        (
+            "restore one table as it was at 14:02, beside the original",
+            "regatta restore --dir=backups --table=users --to=14:02 --as=old-users",
+        ),
         ("cancel an unfinished restore", "regatta restore --dir=backups --give-up"),
     ),
     "check": (

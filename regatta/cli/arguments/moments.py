@@ -1,22 +1,39 @@
 """Parses and prints a point in a table's history: a revision or a time."""
 
 import re
-from argparse import ArgumentTypeError
+from argparse import ArgumentParser, ArgumentTypeError
 from datetime import UTC, datetime, time, timedelta
+from typing import Any
 
 from regatta.base import clock
-from regatta.cli.arguments.times import day_s
+from regatta.base.errors import StartError
+from regatta.cli.arguments.times import span_s
 
 Moment = int | datetime
 
 METAVAR = "REVISION|TIME"
 FORMS = "1234, 14:02, '10m ago', '2026-12-27 14:02' or 2026-12-27T14:02:30Z"
-REVISION = re.compile(r"[0-9]+")
-TIME_OF_DAY = re.compile(r"([0-9]{1,2})(:[0-9]{2}(?::[0-9]{2}(?:\.[0-9]+)?)?)")
-DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}(?:[T ].+)?")
-DAYS_AND_REST = re.compile(r"(?:([0-9]+(?:\.[0-9]+)?)d)?([0-9.].*)?")
+HELP = """\
+A revision is a number. A time is 14:02, 14:02:30, '10m ago' or '2026-12-27 14:02' in the local time
+zone, or ISO 8601 with a zone. A time of day that is still to come today means yesterday."""
+TIME_OF_DAY = r"([0-9]{1,2})(:[0-9]{2}(?::[0-9]{2}(?:\.[0-9]+)?)?)"
+DATE = r"[0-9]{4}-[0-9]{2}-[0-9]{2}(?:[Tt ].+)?"
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 revision_max = (1 << 63) - 1
+
+
+def add_flag(parser: ArgumentParser, name: str, text: str, **settings: Any) -> None:
+    """Add a flag that takes a revision or a time; *text* is its help."""
+    parser.add_argument(name, type=parse_moment, metavar=METAVAR, help=text, **settings)
+
+
+def check_order(since: Moment | None, until: Moment | None) -> None:
+    """Raise StartError if --from is after --to. Only a node can compare a revision with a time."""
+    if since is None or until is None or isinstance(since, int) != isinstance(until, int):
+        return
+    if since > until:  # type: ignore[operator]
+        problem = f"--from ({moment_text(since)}) is after --to ({moment_text(until)})"
+        raise StartError(problem, "Give the earlier one as --from.", usage=True)
 
 
 def parse_moment(text: str) -> Moment:
@@ -30,7 +47,7 @@ def parse_moment(text: str) -> Moment:
 def moment_at(text: str, now: datetime) -> Moment:
     """Parse like parse_moment(), with relative times counted from *now*."""
     word = text.strip()
-    if REVISION.fullmatch(word):
+    if word.isascii() and word.isdecimal():
         if len(word) > 20 or not 1 <= int(word) <= revision_max:
             raise ArgumentTypeError(f"{text!r} is not a revision from 1 to {revision_max:,}")
         return int(word)
@@ -47,12 +64,12 @@ def time_at(text: str, now: datetime) -> datetime:
     """Parse a time in any of its forms. Raises ValueError, OverflowError or OSError."""
     if text.endswith("ago"):
         return (now - timedelta(seconds=span_s(text.removesuffix("ago").rstrip()))).astimezone()
-    if match := TIME_OF_DAY.fullmatch(text):
+    if match := re.fullmatch(TIME_OF_DAY, text):
         return latest(time.fromisoformat(match[1].zfill(2) + match[2]), now)
-    if not DATE.fullmatch(text):
+    if not re.fullmatch(DATE, text):
         raise ValueError(text)
     found = datetime.fromisoformat(text.upper())
-    return found if found.tzinfo else found.astimezone()
+    return found.astimezone()
 
 
 def latest(time_of_day: time, now: datetime) -> datetime:
@@ -65,16 +82,6 @@ def latest(time_of_day: time, now: datetime) -> datetime:
         for fold in (0, 1)
     )
     return max(one for one in candidates if one <= now)
-
-
-def span_s(text: str) -> float:
-    """Parse a duration with units, such as 10m or 1d12h, and return seconds. Raises ValueError."""
-    from regatta.config.durations import parse_duration  # slow to import
-
-    match = DAYS_AND_REST.fullmatch(text)
-    if not text or match is None:
-        raise ValueError(text)
-    return float(match[1] or 0) * day_s + parse_duration(match[2] or "0")
 
 
 def advice(text: str) -> str:

@@ -27,6 +27,7 @@ FIELDS = {
     "negative": f"-({POSITIVE})",
     "integer": f"0|-?{POSITIVE}",
     "revision": f"0|{POSITIVE}",
+    "past": POSITIVE,  # a revision; etcd takes 0 for the newest
     "glob": r"([^*?\[\\]+)\*",
     "subject": "[^*>]+",
     "subjects": r"([^*>]+\.)>",
@@ -126,10 +127,12 @@ REDIS = Store(
 READ = {
     "--consistency=s": "--serializable",
     "--consistency=l": "",
+    "--rev={past}": "--at={past}",
     "-w=json": "-o=json",
     "--write-out=json": "-o=json",
 }
 SCAN = {**READ, "--keys-only": "--keys", "--limit={count}": "--limit={count}"}
+WATCH = {"--prev-kv": "--previous"}
 ETCD = Store(
     "etcdctl",
     (
@@ -148,10 +151,11 @@ ETCD = Store(
         Equivalent("del {key} --from-key", "del {table} --from={key}"),
         Equivalent("del {empty} --prefix", "del {table} --all"),
         Equivalent("del {empty} --from-key", "del {table} --all"),
-        Equivalent("watch {key}", "watch {table} {key}"),
-        Equivalent("watch {key} {end}", "watch {table} --from={key} --to={end}"),
-        Equivalent("watch {key} --prefix", "watch {table} --prefix={key}"),
-        Equivalent("watch {empty} --prefix", "watch {table}"),
+        Equivalent("watch {key}", "watch {table} {key}", WATCH),
+        Equivalent("watch {key} {end}", "watch {table} --from={key} --to={end}", WATCH),
+        Equivalent("watch {key} --prefix", "watch {table} --prefix={key}", WATCH),
+        Equivalent("watch {empty} --prefix", "watch {table}", WATCH),
+        Equivalent("compaction|compact {past}", "compact {table} --before={past}"),
         Equivalent("member list", "members list"),
         Equivalent("endpoint status", "status"),
         Equivalent("endpoint health --cluster", "status --all"),
@@ -200,6 +204,7 @@ NATS = Store(
         Equivalent("update {table} {key} {value} {revision}", PUT + " --if-revision={revision}"),
         Equivalent("del|rm {table} {key}", "del {table} {key}", FORCE),
         Equivalent("del|rm {table}", "tables delete {table}", FORCE),
+        Equivalent("history {table} {subject}", "history {table} {subject}"),
         Equivalent("add|new {table}", "tables create {table}"),
         Equivalent("ls|list", "tables"),
         Equivalent("ls|list {table}", "scan {table} --keys"),
@@ -221,6 +226,7 @@ GENERAL = Store(
         Equivalent("truncate {table}", "del {table} --all"),
         Equivalent("create table {table}", "tables create {table}"),
         Equivalent("drop table {table}", "tables delete {table}"),
+        Equivalent("undelete {table}", "tables undelete {table}"),
         Equivalent("members", "members list"),
         Equivalent("get {table} --prefix={key}", "scan {table} --prefix={key}"),
         Equivalent("scan {table} {glob}", "scan {table} --prefix={glob}"),

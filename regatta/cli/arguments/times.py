@@ -1,5 +1,8 @@
-"""Parses the durations in command-line flags."""
+"""Parses the durations in command-line flags, and formats durations in the same way."""
 
+import re
+
+DAYS_AND_REST = r"(?:([0-9]+(?:\.[0-9]+)?)d)?([0-9.].*)?"
 day_s = 86400.0
 ttl_s_max = 100 * 365 * day_s
 
@@ -32,3 +35,22 @@ def bounded(text: str, seconds_max: float) -> float:
     if not 0 < found <= seconds_max:
         raise ValueError(text)
     return found
+
+
+def span_s(text: str) -> float:
+    """Parse a duration with units, such as 10m or 1d12h, and return seconds. Raises ValueError."""
+    from regatta.config.durations import parse_duration  # slow to import
+
+    match = re.fullmatch(DAYS_AND_REST, text)
+    if not text or match is None:
+        raise ValueError(text)
+    return float(match[1] or 0) * day_s + parse_duration(match[2] or "0")
+
+
+def duration_text(duration_s: float) -> str:
+    """Format a positive duration in the largest unit that divides it, such as 7d or 90m."""
+    duration_ms = round(duration_s * 1000)
+    for unit, unit_ms in (("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000)):
+        if duration_ms % unit_ms == 0:
+            return f"{duration_ms // unit_ms}{unit}"
+    return f"{duration_ms}ms"

@@ -35,6 +35,11 @@ REMEDIES = {
     "PERMISSION_DENIED": "Ask an administrator for permission, or use another --token or --cert.",
     "UNIMPLEMENTED": "The node runs an older version, or was started without this service.",
 }
+# The client names its own arguments when a node is too old for them.
+FLAGS_OF = {
+    "time (at)": "time (--at, --revision-file)",
+    "watch (previous, every_key)": "watch (--previous, --every-key)",
+}
 
 
 @contextmanager
@@ -150,10 +155,19 @@ def explained(error: "RegattaError", table: str = "", found: Target | None = Non
     if error.text.endswith(TABLE_NOT_FOUND):  # multi-table commands prefix the table name
         return CommandError(error.text, exit_code=NOT_FOUND)
     if error.code == "OUT_OF_RANGE":
+        if re.search("has been compacted|is in the future", error.text):
+            remedy = "`regatta history TABLE` shows the revisions and times that can be read."
+            return CommandError(as_flags(error.text), remedy)
         problem, _, remedy = as_flags(error.text).rpartition(": ")
+        if not problem:
+            return CommandError(remedy)
         return CommandError(problem, f"{remedy.capitalize()}.")
     remedy = as_flags(error.remedy) or REMEDIES.get(error.code, "")
-    text = f"{error.text} (from {error.address})" if is_list and error.address else error.text
+    text = error.text
+    for names, flags in FLAGS_OF.items():
+        text = text.replace(names, flags)
+    if is_list and error.address:
+        text = f"{text} (from {error.address})"
     return CommandError(text, remedy, exit_code=EXIT_CODES.get(error.code, FAILED))
 
 
@@ -212,4 +226,5 @@ def refused_argument(error: Exception) -> CommandError | None:
 def as_flags(text: str) -> str:
     """Replace API argument names in an error message with the corresponding flags."""
     text = text.removeprefix("since_revision: ").replace("since_revision", "--since")
+    text = text.replace("unchanged_since: ", "")
     return re.sub(r"`(ca|cert|key|token)`", r"--\1", text.replace("state set", "--state"))

@@ -1,4 +1,4 @@
-"""Asks for confirmation before an irreversible action."""
+"""Asks for confirmation before a destructive action."""
 
 import sys
 

@@ -71,15 +71,10 @@ def as_stored(pairs: "Iterable[Pair]", what: str, end: bytes) -> Iterator[bytes]
 
 def as_json(pairs: "Iterable[Pair]", what: str) -> Iterator[bytes]:
     """Yield a JSON object for each key, one per line."""
-    from regatta.cli.formats.json_lines import field, to_json
+    from regatta.cli.formats.json_lines import field, to_json, version_fields
 
     for pair in pairs:
-        facts: dict[str, object] = {**field("key", pair.key)}
-        if what != KEYS:
-            facts |= field("value", pair.value)
-        facts |= {"create_revision": pair.create_revision, "mod_revision": pair.mod_revision}
-        if pair.deadline_ms:
-            facts["deadline_ms"] = pair.deadline_ms
+        facts = field("key", pair.key) | version_fields(pair, keys_only=what == KEYS)
         yield to_json(facts).encode() + b"\n"
 
 

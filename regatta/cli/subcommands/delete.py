@@ -22,7 +22,10 @@ if TYPE_CHECKING:
 USAGE = "TABLE KEY... | --prefix P | --from A [--to B] | --all  [--yes] [flags]"
 DESCRIPTION = """\
 Delete keys, and print how many existed. Deleting a range or all keys asks for confirmation; without
-a terminal, it requires --yes."""
+a terminal, it requires --yes.
+
+Deleted values stay readable while the table's history lasts. Until then, `regatta history` shows
+the revision to which `regatta rollback` must return to bring them back."""
 
 
 def run(arguments: Sequence[str]) -> int:

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from regatta.base import clock
+from regatta.cli.arguments import past_reads
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected
@@ -14,12 +15,12 @@ from regatta.cli.output import progress_bar
 from regatta.cli.output.text import write
 
 if TYPE_CHECKING:
-    from regatta_client import Table
+    from regatta_client import Snapshot, Table
 
 USAGE = "TABLE [flags]"
 DESCRIPTION = """\
-Print a consistent snapshot of a table as JSON lines, in key order. `regatta load` imports the
-output. To back up all tables of a node, use `regatta backup`.
+Print one revision of a table as JSON lines, in key order. `regatta load` imports the output.
+To back up all tables of a node, use `regatta backup`.
 
 Keys with a TTL have the field "ttl_ms", their remaining time in milliseconds. That time starts
 again when the key is loaded."""
@@ -28,15 +29,15 @@ again when the key is loaded."""
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
-    with connected(options) as client:
-        write(lines(client.table(os.fsencode(options.table))))
+    with connected(options) as client, past_reads.snapshot_of(options) as at:
+        write(lines(client.table(os.fsencode(options.table)), at))
     return SUCCESS
 
 
-def lines(table: "Table") -> Iterator[bytes]:
+def lines(table: "Table", at: "Snapshot | None") -> Iterator[bytes]:
     """Yield a JSON line for each key, showing progress."""
-    with progress_bar.shown("dumping", table.count(), prints=True) as advance:
-        for count, pair in enumerate(table.scan(), 1):
+    with progress_bar.shown("dumping", table.count(at=at), prints=True) as advance:
+        for count, pair in enumerate(table.scan(at=at), 1):
             facts: dict[str, object] = {**field("key", pair.key), **field("value", pair.value)}
             if pair.deadline_ms:
                 facts["ttl_ms"] = max(pair.deadline_ms - int(clock.unix_time() * 1000), 1)
@@ -48,5 +49,6 @@ def parser() -> Parser:
     """Build the argument parser."""
     found = Parser("regatta dump", USAGE, description=DESCRIPTION)
     found.add_argument("table", metavar="TABLE", help="table name")
+    past_reads.add_flags(found)
     target.add_flags(found, reads=True)
     return found

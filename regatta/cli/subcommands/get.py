@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, islice
 from typing import TYPE_CHECKING
 
+from regatta.cli.arguments import moments, past_reads
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected
@@ -13,12 +14,13 @@ from regatta.cli.formats import encoding
 from regatta.cli.output.pairs import PAIRS, VALUE, add_format_flag, print_pairs
 
 if TYPE_CHECKING:
-    from regatta_client import Pair, Table
+    from regatta_client import Pair, Snapshot, Table
 
 USAGE = "TABLE KEY... | TABLE --keys-from=FILE [flags]"
 DESCRIPTION = """\
 Print the value of a key. In a pipe, the output is exactly the stored bytes. For several keys, print
-one line per key with the key and its value. Up to 1,000 keys are read in one request."""
+one line per key with the key and its value. Up to 1,000 keys are read in one request. With --at or
+--revision-file, all requests read the same revision."""
 batch_keys_max = 1000  # keys per request
 shown_max = 10  # missing keys named in the error
 
@@ -26,8 +28,8 @@ shown_max = 10  # missing keys named in the error
 class Reader:
     """Reads keys in batches, and records the missing ones."""
 
-    def __init__(self, table: "Table", max_age_s: float | None) -> None:
-        self._table, self._max_age_s = table, max_age_s
+    def __init__(self, table: "Table", at: "Snapshot | None", max_age_s: float | None) -> None:
+        self._table, self._at, self._max_age_s = table, at, max_age_s
         self._batch_keys_max = batch_keys_max
         self.missing: list[str] = []  # at most `shown_max` of them
         self.missing_count = 0
@@ -51,9 +53,9 @@ class Reader:
         from regatta_client import InvalidArgument, PermissionDenied, ResourceExhausted
 
         if len(keys) == 1:
-            return [self._table.get(keys[0], max_age_s=self._max_age_s)]
+            return [self._table.get(keys[0], at=self._at, max_age_s=self._max_age_s)]
         try:
-            return self._table.get_many(keys, max_age_s=self._max_age_s)
+            return self._table.get_many(keys, at=self._at, max_age_s=self._max_age_s)
         except (InvalidArgument, PermissionDenied, ResourceExhausted):
             return None  # stay within transaction limits, and print the keys before a denied one
 
@@ -71,14 +73,16 @@ def run(arguments: Sequence[str]) -> int:
 
         keys = chain(keys, map(decode, words_in(options.keys_from)))
     is_one = len(options.keys) == 1 and options.keys_from is None
-    with connected(options, only_gets=True) as client:
-        reader = Reader(client.table(os.fsencode(options.table)), options.max_age)
+    with connected(options, only_gets=True) as client, past_reads.snapshot_of(options) as at:
+        reader = Reader(client.table(os.fsencode(options.table)), at, options.max_age)
         print_pairs(reader.pairs(keys), options.format, VALUE if is_one else PAIRS)
     if reader.missing:
         more = reader.missing_count - len(reader.missing)
         shown = ", ".join(reader.missing) + (f" and {more} more" if more else "")
         remedy = "--keys-from=- reads keys from standard input." if shown == "-" else ""
         problem = f"key {shown} not found in {options.table}"
+        if options.at is not None:
+            problem += f" at {moments.moment_text(options.at)}"
         raise CommandError(problem, remedy, exit_code=NOT_FOUND)
     return SUCCESS
 
@@ -91,6 +95,7 @@ def parser() -> Parser:
     found.add_argument(
         "--keys-from", metavar="FILE", help="read keys from FILE, one per line; - is standard input"
     )
+    past_reads.add_flags(found)
     target.add_max_age(found)
     add_format_flag(found)
     encoding.add_flag(found)

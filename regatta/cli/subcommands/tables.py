@@ -1,38 +1,66 @@
-"""`regatta tables`: lists, creates and deletes tables."""
+"""`regatta tables`: lists, creates, deletes and undeletes tables, and sets their options."""
 
-import re
+import argparse
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
 from regatta.base import limits
 from regatta.base.errors import StartError
 from regatta.cli.arguments.parser import Parser, number
-from regatta.cli.client import target
-from regatta.cli.client.connection import connected, table_exists
+from regatta.cli.arguments.times import span_s, ttl_s_max
+from regatta.cli.client import table_listing, target
+from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS
-from regatta.cli.formats.encoding import as_utf8
-from regatta.cli.formats.json_lines import field
+from regatta.cli.formats.encoding import as_utf8, from_text
 from regatta.cli.output.confirmation import is_confirmed
 from regatta.cli.output.facts import add_format_flag, print_facts
-from regatta.cli.output.text import is_terminal, write
 from regatta_client.errors import about
 
 if TYPE_CHECKING:
     from regatta_client import Client
 
-ESCAPED = re.compile(rb"\\x([89a-f][0-9a-f])")
-LIST, CREATE, DELETE, RAISE = "list", "create", "delete", "raise-revision"
+LIST, CREATE, DELETE, UNDELETE = "list", "create", "delete", "undelete"
+RETAIN, RAISE = "set-retention", "raise-revision"
+DEFAULT = "default"
 
-USAGE = "[list | create NAME... | delete NAME... | raise-revision NAME...] [flags]"
+USAGE = "[list [--deleted] | ACTION NAME...] [flags]"
 DESCRIPTION = """\
 List tables, create empty tables, or delete tables with all their keys.
+
+A table's old and deleted values stay readable for its retention time. set-retention changes that
+time to the value of --to; a shorter one drops the older history. While the history of a deleted
+table lasts, --deleted lists it, and undelete brings it back.
+
 raise-revision makes the revisions of tables continue above the number given by --above."""
 
 
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
+    check(options)
+    with connected(options) as client:
+        if options.deleted:
+            table_listing.show_deleted(client, options.format)
+        elif options.action == LIST:
+            table_listing.show(client, options.format)
+        elif options.action == CREATE:
+            change(options.names, client.tables.create)
+        elif options.action == UNDELETE:
+            undelete(client, options.names, options.format)
+        elif options.action == RETAIN:
+            kept_s = None if options.to == DEFAULT else options.to
+            change(options.names, lambda name: client.table(from_text(name)).set_retention(kept_s))
+        elif options.action == RAISE:
+            raise_revisions(client, options.names, options.above, options.format)
+        elif options.yes or is_confirmed(f"Delete {', '.join(options.names)} with all keys?"):
+            change(options.names, client.tables.delete)
+    return SUCCESS
+
+
+def check(options: argparse.Namespace) -> None:
+    """Raise StartError unless the names and the flags fit the action."""
     if (options.action == LIST) is bool(options.names):
         remedy = "`regatta tables create NAME` creates a table; `regatta tables` lists all tables."
         raise StartError(
@@ -41,30 +69,20 @@ def run(arguments: Sequence[str]) -> int:
     if (options.action == RAISE) is (options.above is None):
         remedy = "For example: regatta tables raise-revision locks --above=5000"
         raise StartError("raise-revision and --above must be used together", remedy, usage=True)
-    with connected(options) as client:
-        if options.action == LIST:
-            show(client, options.format)
-        elif options.action == CREATE:
-            change(options.names, client.tables.create)
-        elif options.action == RAISE:
-            raise_revisions(client, options.names, options.above, options.format)
-        elif options.yes or is_confirmed(f"Delete {', '.join(options.names)} with all keys?"):
-            change(options.names, client.tables.delete)
-    return SUCCESS
+    if (options.action == RETAIN) is (options.to is None):
+        remedy = "For example: regatta tables set-retention users --to=7d"
+        raise StartError("set-retention and --to must be used together", remedy, usage=True)
+    if options.deleted and options.action != LIST:
+        raise StartError("--deleted applies only to list", "Omit it.", usage=True)
 
 
-def show(client: "Client", form: str | None) -> None:
-    """Print all tables. A pipe receives the exact name bytes, for use in other commands."""
-    tables = client.tables.list()
-    if form in (None, "text") and not is_terminal():
-        write(stored_name(client, table.name) + b"\n" for table in tables)
-        return
-    rows: list[dict[str, object]] = [table._asdict() for table in tables]
-    if form in ("json", "jsonl"):
-        for row, table in zip(rows, tables, strict=True):
-            name = field("name", stored_name(client, table.name))
-            row |= {} if "name" in name else name
-    print_facts(rows, form)
+def undelete(client: "Client", names: Sequence[str], form: str | None) -> None:
+    """Undelete tables, and print the revision and the key count of each."""
+    rows = []
+    for name in names:
+        with about(name):
+            rows.append({"name": name, **client.undelete_table(from_text(name))._asdict()})
+    print_facts(rows, form or "table")
 
 
 def raise_revisions(client: "Client", names: Sequence[str], above: int, form: str | None) -> None:
@@ -76,23 +94,25 @@ def raise_revisions(client: "Client", names: Sequence[str], above: int, form: st
     print_facts(rows, form or "table")
 
 
-def stored_name(client: "Client", listed: str) -> bytes:
-    """Return the bytes of a table's name.
-
-    Nodes list invalid UTF-8 bytes as backslash escapes, but a name may also contain such text.
-    """
-    text = listed.encode()
-    data = ESCAPED.sub(lambda match: bytes([int(match[1], 16)]), text)
-    if data.decode(errors="backslashreplace") != listed or data == text:
-        return text
-    return data if table_exists(client.table(data)) else text
-
-
 def change(names: Sequence[str], how: Callable[[str], object]) -> None:
     """Apply *how* to each table in turn; an error names the table that failed."""
     for name in names:
         with about(name):
             how(name)
+
+
+def retention(text: str) -> float | str:
+    """Parse a retention: seconds, 0 for off, or DEFAULT. Raises ArgumentTypeError."""
+    if text == DEFAULT:
+        return DEFAULT
+    if text in ("off", "0"):
+        return 0.0
+    with suppress(ValueError):
+        if 0.001 <= (found := span_s(text)) <= ttl_s_max:
+            return found
+    raise argparse.ArgumentTypeError(
+        f"{text!r} is not off, default, or a duration with a unit, such as 90m or 7d"
+    )
 
 
 def parser() -> Parser:
@@ -101,13 +121,22 @@ def parser() -> Parser:
     found.add_argument(
         "action",
         nargs="?",
-        choices=(LIST, CREATE, DELETE, RAISE),
+        choices=(LIST, CREATE, DELETE, UNDELETE, RETAIN, RAISE),
         default=LIST,
         metavar="ACTION",
-        help="list (default), create, delete or raise-revision",
+        help="list (default), create, delete, undelete, set-retention or raise-revision",
     )
     found.add_argument("names", type=as_utf8, nargs="*", metavar="NAME", help="table names")
     found.add_argument("--yes", action="store_true", help="delete without asking for confirmation")
+    found.add_argument(
+        "--deleted", action="store_true", help="list the deleted tables that can be undeleted"
+    )
+    found.add_argument(
+        "--to",
+        type=retention,
+        metavar="RETENTION",
+        help="for set-retention: a duration such as 90m or 7d, off, or default",
+    )
     found.add_argument(
         "--above",
         type=partial(number, most=limits.raised_revision_max),

@@ -88,7 +88,13 @@ async def follow(found: Target, options: argparse.Namespace, command: Sequence[s
     async with create_client(async_client_of, found) as client:
         table = client.table(os.fsencode(options.table))
         watch = table.watch(
-            key, **bounds, since=options.since, state=options.state, keys_only=options.keys
+            key,
+            **bounds,
+            since=options.since,
+            state=options.state,
+            keys_only=options.keys,
+            previous=options.previous,
+            every_key=options.every_key,
         )
         updates = with_deletes(
             with_notices(watch.updates(), options.table),
@@ -125,7 +131,18 @@ def parser() -> Parser:
         help="start after this revision; with --state, fall back to all existing keys if those "
         "changes are no longer available",
     )
-    found.add_argument("--keys", action="store_true", help="omit the values")
+    values = found.add_mutually_exclusive_group()
+    values.add_argument("--keys", action="store_true", help="omit the values")
+    values.add_argument(
+        "--previous",
+        action="store_true",
+        help="add the previous value of each key; needs the table's history",
+    )
+    found.add_argument(
+        "--every-key",
+        action="store_true",
+        help="report a large range delete key by key; needs the table's history",
+    )
     found.add_argument(
         "-o",
         dest="format",

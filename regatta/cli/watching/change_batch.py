@@ -13,7 +13,7 @@ variable_bytes_max = 64 << 10  # Linux allows 128 KiB
 
 VARIABLES = (
     *(b"REGATTA_COUNT", b"REGATTA_EVENT", b"REGATTA_REVISION"),
-    *(b"REGATTA_KEY", b"REGATTA_VALUE"),
+    *(b"REGATTA_KEY", b"REGATTA_VALUE", b"REGATTA_PREVIOUS_VALUE"),
 )
 
 Subject = tuple[bytes, bytes | None] | str  # (key, range end), or the name of a marker event
@@ -92,6 +92,7 @@ class ChangeBatch:
         if (newest := self._newest) is not None:
             value = None if self._keys_only else newest.value
             values += [event_of(newest).encode(), b"%d" % newest.revision, newest.key, value]
+            values.append(None if newest.previous is None else newest.previous.value)
         return {
             name: value
             for name, value in zip(VARIABLES, values, strict=False)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from regatta.cli.formats.encoding import escape, readable
-from regatta.cli.formats.json_lines import field, to_json
+from regatta.cli.formats.json_lines import field, to_json, version_fields
 
 if TYPE_CHECKING:
     from regatta_client import Change, Position, Update
@@ -22,6 +22,7 @@ def event_of(change: "Change") -> str:
 def as_text(update: "Update", *, for_people: bool, keys_only: bool) -> Iterator[bytes]:
     """Yield a line for each change: the event, the key, and the value or range end.
 
+    The previous value follows, if the watch asked for it and the key existed.
     Output for scripts is always escaped, so that it can be decoded unambiguously.
     """
     shown: Callable[[bytes], str] = readable if for_people else escape
@@ -31,6 +32,8 @@ def as_text(update: "Update", *, for_people: bool, keys_only: bool) -> Iterator[
             parts.append(change.range_end)
         elif change.pair is not None and not keys_only:
             parts.append(change.pair.value)
+        if change.previous is not None:
+            parts.append(change.previous.value)
         yield "\t".join([event_of(change), *map(shown, parts)]).encode() + b"\n"
 
 
@@ -44,6 +47,8 @@ def as_json(update: "Update", *, keys_only: bool) -> Iterator[bytes]:
             if not keys_only:
                 facts |= field("value", change.pair.value)
             facts["create_revision"] = change.pair.create_revision
+        if change.previous is not None:
+            facts["previous"] = version_fields(change.previous)
         if change.expired:
             facts["expired"] = True
         facts["revision"] = change.revision

@@ -16,6 +16,8 @@ CASES = [
     (["--kafka.bro"], ["--kafka.brokers"]),
     (["members", "l"], ["list"]),
     (["get", "pict"], ["pictures"]),
+    (["rollback", "pict"], ["pictures"]),
+    (["tables", "und"], ["undelete"]),
     (["get", "pictures", "--addr"], ["--address"]),
     (["get", "pictures", "ada", "-o", "js"], ["json", "jsonl"]),
     (["load", "pictures", "som"], ["some-file"]),

@@ -1,0 +1,64 @@
+"""`regatta diff`: prints the keys that differ between two revisions."""
+
+import os
+from collections.abc import Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from regatta.cli.arguments import moments, selection
+from regatta.cli.arguments.parser import Parser
+from regatta.cli.client import target
+from regatta.cli.client.connection import connected
+from regatta.cli.exits import SUCCESS
+from regatta.cli.formats import encoding
+from regatta.cli.output import differences
+from regatta.cli.output.text import is_terminal
+
+if TYPE_CHECKING:
+    from regatta_client import Difference
+
+USAGE = "TABLE [KEY | --prefix P] --from REVISION|TIME [--to REVISION|TIME] [flags]"
+DESCRIPTION = f"""\
+Print the keys that differ between two revisions or times, in key order. On a terminal, - marks the
+value at --from, and + the value at --to. In a pipe, each line has the event (created, changed or
+deleted), the key and the two values, separated by tabs.
+
+{moments.HELP}"""
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Run the command and return its exit code."""
+    options = parser().parse_args(arguments)
+    keys, keys_only = selection.chosen(options), options.keys
+    moments.check_order(options.since, options.until)
+    with connected(options) as client:
+        table = client.table(os.fsencode(options.table))
+        found = table.diff(options.since, options.until, **keys, keys_only=keys_only)
+        if options.format == "text":
+            differences.print_lines(lines(found, keys_only=keys_only))
+        else:
+            objects = (differences.difference_fields(one, keys_only=keys_only) for one in found)
+            differences.print_objects(objects, options.format)
+    return SUCCESS
+
+
+def lines(found: "Iterable[Difference]", *, keys_only: bool) -> Iterator[str]:
+    """Yield the text lines for a terminal or for a pipe."""
+    is_for_people = is_terminal()
+    for one in found:
+        if is_for_people:
+            yield from differences.for_people(one, keys_only=keys_only)
+        else:
+            columns = differences.columns(one, keys_only=keys_only)
+            yield "\t".join([differences.event_of(one), *columns])
+
+
+def parser() -> Parser:
+    """Build the argument parser."""
+    found = Parser("regatta diff", USAGE, description=DESCRIPTION)
+    selection.add_arguments(found)
+    moments.add_flag(found, "--from", "the earlier state", dest="since", required=True)
+    moments.add_flag(found, "--to", "the later state (default: the newest)", dest="until")
+    differences.add_flags(found)
+    encoding.add_flag(found)
+    target.add_flags(found)
+    return found

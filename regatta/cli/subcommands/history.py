@@ -1,0 +1,97 @@
+"""`regatta history`: prints who changed which keys, and when."""
+
+import argparse
+import os
+from collections.abc import Iterable, Sequence
+from itertools import islice
+from typing import TYPE_CHECKING
+
+from regatta.base.printable import printable
+from regatta.cli.arguments import moments, selection
+from regatta.cli.arguments.parser import Parser, number
+from regatta.cli.client import target
+from regatta.cli.client.connection import connected
+from regatta.cli.exits import SUCCESS
+from regatta.cli.formats import encoding
+from regatta.cli.output import differences, history_lines
+from regatta.cli.output.text import is_terminal, print_notice
+
+if TYPE_CHECKING:
+    from regatta_client import HistoryChange, Table
+
+shown_revisions_max, shown_keys_max = 20, 10  # on a terminal, without --limit
+
+USAGE = "TABLE [KEY | --prefix P] [--from REVISION|TIME] [--to REVISION|TIME] [--limit N] [flags]"
+DESCRIPTION = f"""\
+Print the changes of a table, a key or a prefix, newest first. Each revision is shown with the --to
+flag that makes `regatta rollback` undo it, together with all later changes of the selected keys.
+
+A terminal shows {shown_revisions_max} revisions with up to {shown_keys_max} keys each, \
+unless --limit is given; - marks an old value,
+and + a new one. In a pipe, each change is a line with the revision, the --to flag, the time, the
+author, the event, the key, and the old and the new value, separated by tabs.
+
+{moments.HELP}"""
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Run the command and return its exit code."""
+    options = parser().parse_args(arguments)
+    keys, keys_only = selection.chosen(options), options.keys
+    moments.check_order(options.since, options.until)
+    with connected(options) as client:
+        table = client.table(os.fsencode(options.table))
+        changes = table.history(
+            **keys,
+            since=options.since,
+            until=options.until,
+            limit=options.limit or 0,
+            keys_only=keys_only,
+        )
+        if options.format != "text":
+            objects = (history_lines.as_object(one, keys_only=keys_only) for one in changes)
+            differences.print_objects(objects, options.format)
+        elif is_terminal():
+            show(changes, options)
+        else:
+            lines = (history_lines.as_columns(one, keys_only=keys_only) for one in changes)
+            differences.print_lines(lines)
+        print_notice(f"regatta: {beginning(table, printable(options.table))}")
+    return SUCCESS
+
+
+def show(changes: "Iterable[HistoryChange]", options: argparse.Namespace) -> None:
+    """Print changes on a terminal. Without --limit, print only an overview of the newest."""
+    revisions = history_lines.by_revision(changes)
+    keys_max = None if options.limit else shown_keys_max
+    for revision in islice(revisions, None if options.limit else shown_revisions_max):
+        differences.print_lines(
+            history_lines.for_people(revision, keys_max, keys_only=options.keys)
+        )
+    if rest := next(revisions, None):
+        print_notice(f"regatta: for earlier changes, use --to={next(rest).revision}")
+
+
+def beginning(table: "Table", name: str) -> str:
+    """Say where the history of a table begins."""
+    status = table.history_status()
+    if not status.retention_s:
+        return f"the history of {name} is off; `regatta tables set-retention` switches it on"
+    time = f" ({moments.time_text(status.oldest_time_ms)})" if status.oldest_time_ms else ""
+    found = f"the history of {name} begins at revision {status.oldest_revision}{time}"
+    if status.deleted_time_ms:
+        return f"{found}; the table is deleted, and `regatta tables undelete` brings it back"
+    return found
+
+
+def parser() -> Parser:
+    """Build the argument parser."""
+    found = Parser("regatta history", USAGE, description=DESCRIPTION)
+    selection.add_arguments(found)
+    moments.add_flag(found, "--from", "only changes after this revision or time", dest="since")
+    moments.add_flag(found, "--to", "only changes up to this revision or time", dest="until")
+    found.add_argument("--limit", type=number, metavar="N", help="print the newest N changes")
+    differences.add_flags(found)
+    encoding.add_flag(found)
+    target.add_flags(found)
+    return found

@@ -1,0 +1,152 @@
+"""`regatta rollback`: returns keys to their earlier values, after a preview."""
+
+import argparse
+import math
+import os
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from regatta.cli.arguments import moments, selection
+from regatta.cli.arguments.parser import Parser, number
+from regatta.cli.client import target
+from regatta.cli.client.connection import as_flags, connected
+from regatta.cli.exits import CONDITION_FALSE, SUCCESS, CommandError
+from regatta.cli.formats import encoding
+from regatta.cli.formats.json_lines import to_json
+from regatta.cli.output import differences
+from regatta.cli.output.confirmation import is_confirmed
+from regatta.cli.output.text import counted, print_notice, print_text
+
+if TYPE_CHECKING:
+    from regatta_client import Rollback, Table
+
+USAGE = "TABLE [KEY | --prefix P] --to REVISION|TIME [--yes | --dry-run] [flags]"
+DESCRIPTION = f"""\
+Return a table, a key or a prefix to its state at an earlier revision or time: deleted keys come
+back, changed keys get their earlier values, and newer keys are deleted. This happens in one step,
+as a new revision, so it can be undone in turn. `regatta history` shows which --to undoes a change.
+
+The command shows what will change, and asks for confirmation; without a terminal, it requires
+--yes. If a selected key changes after the preview, nothing is written, and the exit code is 4.
+
+{moments.HELP}"""
+STAGED = """\
+regatta: this rollback is too large for one transaction. The node will copy the whole table, which
+needs time, disk space and permissions on all keys, and then switch to the copy in one step.
+Watchers and follower clusters will read the table again, as after a restore."""
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Run the command and return its exit code."""
+    options = parser().parse_args(arguments)
+    keys = selection.chosen(options)
+    subject = selection.described(keys, options.table)
+    with connected(options) as client, conflict_explained():
+        table = client.table(os.fsencode(options.table))
+        preview = table.rollback(
+            options.to,
+            **keys,
+            dry_run=True,
+            unchanged_since=options.unchanged_since or 0,
+            timeout_s=options.timeout or math.inf,
+        )
+        if options.dry_run or not changed_count(preview):
+            print_result(preview, options.format)
+            return SUCCESS
+        print_notice("\n".join(preview_lines(preview)))
+        if preview.is_staged:
+            print_notice(STAGED)
+        if options.yes or is_confirmed(f"Roll back {subject} to revision {preview.to_revision}?"):
+            print_result(applied(table, keys, preview, options), options.format)
+        else:
+            print_notice("regatta: nothing was written")
+    return SUCCESS
+
+
+@contextmanager
+def conflict_explained() -> Iterator[None]:
+    """Raise CommandError if the rollback fails because a selected key has changed."""
+    from regatta_client import Aborted
+
+    try:
+        yield
+    except Aborted as error:
+        remedy = "Nothing was rolled back. Check the new changes with --dry-run, and try again."
+        raise CommandError(as_flags(error.text), remedy, exit_code=CONDITION_FALSE) from None
+
+
+def applied(
+    table: "Table", keys: selection.Selection, preview: "Rollback", options: argparse.Namespace
+) -> "Rollback":
+    """Write exactly what was previewed. Raises Aborted if the keys have changed since."""
+    try:
+        return table.rollback(
+            preview.to_revision or options.to,  # a time before the first write has no revision
+            **keys,
+            unchanged_since=options.unchanged_since or preview.revision,
+            timeout_s=options.timeout or math.inf,
+        )
+    except KeyboardInterrupt:
+        print_notice("regatta: the rollback may still take effect; `regatta history` shows if so")
+        raise
+
+
+def changed_count(rollback: "Rollback") -> int:
+    """Return the number of keys that a rollback writes or deletes."""
+    return rollback.created + rollback.changed + rollback.deleted
+
+
+def preview_lines(preview: "Rollback") -> Iterator[str]:
+    """Yield the first differences and the numbers of keys."""
+    for one in preview.differences:
+        yield from differences.for_people(one, keys_only=False)
+    if (more_count := changed_count(preview) - len(preview.differences)) > 0:
+        yield f"and {counted(more_count, 'more key')}"
+    counts = counts_text(preview, "to create", "to change", "to delete")
+    yield f"from revision {preview.revision} back to {preview.to_revision}: {counts}"
+
+
+def counts_text(rollback: "Rollback", *verbs: str) -> str:
+    """List the numbers of created, changed and deleted keys, using these three *verbs*."""
+    counts = zip((rollback.created, rollback.changed, rollback.deleted), verbs, strict=True)
+    found = ", ".join(f"{counted(count, 'key')} {verb}" for count, verb in counts if count)
+    expired = f"; {counted(rollback.expired, 'expired key')} cannot come back"
+    return (found or "nothing to change") + (expired if rollback.expired else "")
+
+
+def print_result(rollback: "Rollback", form: str) -> None:
+    """Print what a rollback has written, or else what it would write."""
+    if form != "text":
+        listed = [
+            differences.difference_fields(one, keys_only=False) for one in rollback.differences
+        ]
+        print_text(to_json(rollback._asdict() | {"differences": listed}))
+    elif rollback.written_revision:
+        revisions = f"revision {rollback.to_revision} as revision {rollback.written_revision}"
+        counts = counts_text(rollback, "created", "changed", "deleted")
+        print_text(f"rolled back to {revisions}: {counts}")
+    else:
+        differences.print_lines(preview_lines(rollback))
+    if rollback.is_staged and not rollback.written_revision:
+        print_notice(STAGED)
+
+
+def parser() -> Parser:
+    """Build the argument parser."""
+    found = Parser("regatta rollback", USAGE, description=DESCRIPTION)
+    selection.add_arguments(found)
+    moments.add_flag(found, "--to", "the revision or time to return to", required=True)
+    found.add_argument("--yes", action="store_true", help="do not ask for confirmation")
+    found.add_argument("--dry-run", action="store_true", help="only show what would change")
+    found.add_argument(
+        "--unchanged-since",
+        type=number,
+        metavar="REVISION",
+        help="fail if a selected key has changed after this revision, which an earlier --dry-run "
+        "printed",
+    )
+    differences.add_format_flag(found)
+    encoding.add_flag(found)
+    target.add_flags(found)
+    return found
