@@ -1,4 +1,4 @@
-"""Parses and prints a point in a table's history: a revision or a time."""
+"""Parses a point in a table's history: a revision or a time."""
 
 import re
 from argparse import ArgumentParser, ArgumentTypeError
@@ -8,6 +8,7 @@ from typing import Any
 from regatta.base import clock
 from regatta.base.errors import StartError
 from regatta.cli.arguments.times import span_s
+from regatta.cli.output.text import time_text
 
 Moment = int | datetime
 
@@ -97,11 +98,6 @@ def advice(text: str) -> str:
 def unix_ms(moment: datetime) -> int:
     """Return a time in Unix milliseconds."""
     return (moment - EPOCH) // timedelta(milliseconds=1)
-
-
-def time_text(time_ms: int) -> str:
-    """Format Unix milliseconds as a local time to the second, in a form that can be parsed."""
-    return (EPOCH + timedelta(milliseconds=time_ms)).astimezone().strftime("%Y-%m-%d %H:%M:%S")
 
 
 def moment_text(moment: Moment) -> str:

@@ -4,11 +4,10 @@ import argparse
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from regatta.cli.arguments.moments import time_text
 from regatta.cli.formats.encoding import escape, readable
 from regatta.cli.formats.json_lines import field, to_json, version_fields
 from regatta.cli.output.pairs import as_list
-from regatta.cli.output.text import write
+from regatta.cli.output.text import time_text, write
 
 if TYPE_CHECKING:
     from regatta_client import Difference, HistoryChange, Pair

@@ -5,10 +5,9 @@ from itertools import groupby, islice
 from typing import TYPE_CHECKING
 
 from regatta.base.printable import printable
-from regatta.cli.arguments.moments import time_text
 from regatta.cli.formats.encoding import escape, from_text
 from regatta.cli.output import differences
-from regatta.cli.output.text import counted
+from regatta.cli.output.text import counted, time_text
 
 if TYPE_CHECKING:
     from regatta_client import HistoryChange

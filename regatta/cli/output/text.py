@@ -2,6 +2,7 @@
 
 import os
 import sys
+import time
 from collections.abc import Iterable
 from contextlib import suppress
 
@@ -43,6 +44,11 @@ def discard() -> None:
 def counted(count: int, noun: str) -> str:
     """Format a count with its noun, such as "1 key" or "2,000 keys"."""
     return f"{count:,} {noun}{'' if count == 1 else 's'}"
+
+
+def time_text(time_ms: int) -> str:
+    """Format Unix milliseconds as a local time to the second, in a form that flags accept."""
+    return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(time_ms // 1000))
 
 
 def print_notice(text: str, end: str = "\n") -> None:

@@ -14,7 +14,7 @@ from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats import encoding
 from regatta.cli.output import differences, history_lines
-from regatta.cli.output.text import is_terminal, print_notice
+from regatta.cli.output.text import is_terminal, print_notice, time_text
 
 if TYPE_CHECKING:
     from regatta_client import HistoryChange, Table
@@ -77,7 +77,7 @@ def beginning(table: "Table", name: str) -> str:
     status = table.history_status()
     if not status.retention_s:
         return f"the history of {name} is off; `regatta tables set-retention` switches it on"
-    time = f" ({moments.time_text(status.oldest_time_ms)})" if status.oldest_time_ms else ""
+    time = f" ({time_text(status.oldest_time_ms)})" if status.oldest_time_ms else ""
     found = f"the history of {name} begins at revision {status.oldest_revision}{time}"
     if status.deleted_time_ms:
         return f"{found}; the table is deleted, and `regatta tables undelete` brings it back"

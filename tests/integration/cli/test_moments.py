@@ -10,8 +10,9 @@ import pytest
 from hypothesis import given, strategies as some
 
 from regatta.base.errors import StartError
-from regatta.cli.arguments.moments import check_order, moment_at, time_text, unix_ms
+from regatta.cli.arguments.moments import check_order, moment_at, unix_ms
 from regatta.cli.arguments.times import duration_text, span_s
+from regatta.cli.output.text import time_text
 
 NOW = datetime.fromisoformat("2026-12-27T15:00:00+01:00")
 
