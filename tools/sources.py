@@ -48,7 +48,7 @@ PY_LMDB_PATCHES = [
     "validate-freedb-record",
 ]
 LMDB_PATCHES = [ROOT / f"ext/regatta/storage/lmdb-{name}.patch"
-                for name in ("damage", "leaves", "seals", "freelist", "spares", "ready")
+                for name in ("damage", "leaves", "seals", "freelist", "spares", "ready", "abandon")
                 ]  # fmt: skip
 NGHTTP2_PATCHES = [ROOT / f"ext/regatta/base/http2/nghttp2-{name}.patch"
                    for name in ("latest", "repeated")]  # fmt: skip

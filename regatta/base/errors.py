@@ -18,6 +18,10 @@ NO_TABLE_META = (
     "some members run a version that lacks this command, or have never run: start or upgrade all "
     "nodes, then retry"
 )
+NO_HISTORY = (
+    "some members run a version without history, or have never run: start or upgrade all nodes, "
+    "then retry"
+)
 TABLE_READ_ONLY = "table is read-only"
 TOO_BUSY = "system is too busy try again later"
 DEADLINE_PASSED = "context deadline exceeded"

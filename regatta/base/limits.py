@@ -138,7 +138,7 @@ write_timeout_s = 60.0
 # How long a read that accepts stale data waits for the leader to say whether a new table exists.
 learn_tables_s_max = 1.0
 scan_idle_s_max = 60.0  # IterateRange without progress
-scan_total_s_max = 600.0  # IterateRange in total
+scan_total_s_max = 600.0  # one read snapshot
 stop_grace_s = 30.0  # for calls in flight at shutdown
 health_watch_stop_s = 0.1  # to notify health watchers of the shutdown before their streams end
 
@@ -345,3 +345,27 @@ restore_command_bytes = 256 * KIB  # of records in one entry: about 3 ms of the 
 restore_commands_max = 8  # in the log at once
 restore_timeout_s = 30.0  # without progress
 restore_idle_s_max = 60.0  # without progress, while another node needs a snapshot of the table
+
+# History.
+history_retention_s_default = 24 * 3600.0
+history_retention_s_max = 100 * 365 * 24 * 3600
+history_bytes_default = 1024 * MIB  # for all tables of a node
+history_bytes_min = MIB
+history_disk_share = 0.1  # the history never takes more of the disk
+history_disk_margin_share = 0.05  # it shrinks to keep this much space above the disk's reserve
+history_disk_margin_bytes_max = 256 * MIB
+history_trim_bytes = MIB  # freed by one step of the data thread
+history_trim_records_max = 10_000  # deleted by one step
+history_trim_steps_max = 64  # queued at once for one table
+history_trim_interval_s = 0.1  # while tables are being written
+history_hold_s = 60.0  # how long a paged read keeps its revision after each page
+history_holds_max = 256  # revisions of one table that paged reads keep; more are merged
+history_page_bytes = MIB  # a page of changes or differences ends after this size
+history_changes_default = 100  # in one page
+history_changes_max = 1000
+history_visits_max = 1_000_000  # undo records of other keys that one page of changes skips
+author_bytes_max = 255
+scan_visits_max = 250_000  # keys that a stream or a diff visits in one read snapshot
+rollback_listed_max = 100  # differences in the response to a rollback
+rollback_forwarded_s_max = 3600.0  # for the leader cluster, if the client sets no timeout
+rollback_step_keys = 1000  # keys in each log entry of a staged rollback

@@ -262,6 +262,19 @@ FLAGS = Flags(
             str(limits.scrub_bytes_per_second),
             "rate at which a running node verifies its stored data; 0 disables scrubbing",
         ),
+        Flag(
+            "history.retention",
+            DURATION,
+            "24h",
+            "how long replaced and deleted values stay readable, unless a table sets its own "
+            "retention; 0s keeps none",
+        ),
+        Flag(
+            "history.max-bytes",
+            SIZE,
+            str(limits.history_bytes_default),
+            "disk space for the history of all tables; at most 1/10 of the disk",
+        ),
         Flag("kafka.brokers", STRINGS, "localhost:9092", "broker addresses"),
         Flag("kafka.timeout", DURATION, "10s", "timeout for connecting to a broker"),
         Flag("kafka.group-id", STRING, "regatta-local", "consumer group"),
@@ -467,6 +480,7 @@ FLAGS = Flags(
         "txn": "Transactions",
         "memory": "Memory",
         "scrub": "Scrubbing",
+        "history": "History",
         "kafka": "Kafka",
         "memberlist": "Cluster and node names",
         "raft": "Raft and storage",

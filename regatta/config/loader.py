@@ -12,6 +12,7 @@ from regatta.config.api import (
 )
 from regatta.config.definitions import FLAGS
 from regatta.config.flags import Source
+from regatta.config.history import history_settings
 from regatta.config.kafka import kafka_settings
 from regatta.config.raft import raft_settings
 from regatta.config.replication import replication_settings
@@ -38,6 +39,7 @@ def load(*sources: Source, warnings: Sequence[str] = ()) -> Settings:
         txn=txn_settings(values),
         memory=memory_settings(values),
         scrub=ScrubSettings(values["scrub.max-bytes-per-second"]),
+        history=history_settings(values),
         kafka=kafka_settings(values),
         memberlist=MemberlistSettings(
             values["memberlist.cluster-name"] or "default", values["memberlist.node-name"]

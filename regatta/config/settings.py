@@ -97,6 +97,14 @@ class ScrubSettings:
 
 
 @dataclass(frozen=True, slots=True)
+class HistorySettings:
+    """Limits of the tables' history."""
+
+    retention_s: float  # for tables without a retention of their own; 0 keeps none
+    max_bytes: int
+
+
+@dataclass(frozen=True, slots=True)
 class KafkaSettings:
     """Settings of the Kafka consumer, which runs only if there are topics."""
 
@@ -184,6 +192,7 @@ class Settings:
     txn: TxnSettings
     memory: MemorySettings
     scrub: ScrubSettings
+    history: HistorySettings
     kafka: KafkaSettings
     memberlist: MemberlistSettings
     raft: RaftSettings

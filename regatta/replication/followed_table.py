@@ -6,12 +6,13 @@
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import partial
 
 from regatta.base import clock, limits
 from regatta.base.errors import Aborted, DataLoss, FailedPrecondition, Internal, RegattaError
 from regatta.base.printable import printable, table_name
-from regatta.cluster.replica.table_commands import upstream_command
+from regatta.cluster.replica.table_commands import retention_command, upstream_command
 from regatta.pb.following_pb2 import FollowResponse, TablePosition
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.initial_copy import HistoryMismatch
@@ -64,6 +65,10 @@ class FollowedTable:
         self.availability = Availability.AWAITED  # as of the last `measure`
         self.gone_s: float | None = None  # when the leader cluster stopped listing the table
         self.difference = ""  # found by the last comparison with the leader cluster
+
+        # The leader cluster's option, and the replica that was last found to have it.
+        self._retention_ms: int | None = None
+        self._retention_set_in: Replica | None = None
 
         self._problem = self._logged_problem = ""
         self._retry_s = 0.0  # no work starts before this time
@@ -143,6 +148,8 @@ class FollowedTable:
         if replica is not self._replica or (replica is not None and not leads):
             self._replica, self.difference = replica, ""
             self.stop()
+        if replica is not None and leads and self._retention_set_in is not replica:
+            self._copy_retention(replica)
         if self.state is FollowState.STREAMING and not self.lag.leader_revision:
             self._enter(FollowState.IDLE)
         can_start = self.state in (FollowState.IDLE, FollowState.NEEDS_COPY)
@@ -157,6 +164,26 @@ class FollowedTable:
             self._start(FollowState.CREATING, partial(tables.create_followed, self.name, log_base))
         elif replica is not None and leads and self.lag.leader_revision:
             self._follow(replica, copy)
+
+    def set_retention(self, retention_ms: int) -> None:
+        """Note the table's option history_retention_ms in the leader cluster."""
+        if retention_ms != self._retention_ms:
+            self._retention_ms, self._retention_set_in = retention_ms, None
+            self._wake()
+
+    def _copy_retention(self, replica: Replica) -> None:
+        """Propose the leader's retention, unless the table has it. `advance` retries this."""
+        with self._engine.snapshot() as snapshot:
+            options = snapshot.table_meta(replica.id).options
+        if self._retention_ms in (None, options.history_retention_ms):
+            self._retention_set_in = replica
+        elif self._retention_ms is not None:
+            with suppress(RegattaError):
+                self._engine.require_history()
+                changed = self._engine.change(
+                    replica, retention_command(options, self._retention_ms)
+                )
+                changed.add_done_callback(asyncio.Future.exception)
 
     def stop(self) -> None:
         """Cancel all work on the table, and return to IDLE."""

@@ -51,7 +51,10 @@ class Follower:
         local_tables: frozenset[bytes],
         copies_max: int,
         copy_bytes_per_s: int,
+        name: str = "default",
     ) -> None:
+        """*name* is this cluster's name, which the leader shows as the forwarder of writes."""
+        self.name = name
         self._engine, self.link, self.local_tables = engine, link, local_tables
         engine.tables.is_follower = True
         self._wake = asyncio.Event()
@@ -332,6 +335,8 @@ class Follower:
             return
         if table is None:
             table = self.tables[told.name] = self._new_table(told.name)
+        if told.HasField("history_retention_ms"):
+            table.set_retention(told.history_retention_ms)
         if table.gone_s is not None:
             table.gone_s, self.version = None, self.version + 1
         if not table.lag.leader_revision:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from regatta.base import limits
 from regatta.base.errors import DeadlineExceeded, FailedPrecondition, RegattaError, Unavailable
-from regatta.pb.regatta_pb2 import ResetResponse
+from regatta.pb.regatta_pb2 import PutRequest, ResetResponse
 from regatta.replication.followed_table import DIVERGED, stop_reason
 from regatta.replication.go_regatta.writes import check_known
 from regatta.replication.leader_connection import SILENT, NotSent
@@ -58,12 +58,21 @@ class UpstreamWriter:
         request: bytes,
         left_s: float,
         metadata: Sequence[tuple[str, str]],
+        author: bytes | None = None,
     ) -> bytes:
-        """Return the leader's response to a write once this node has applied the write."""
+        """Return the leader's response to a write once this node has applied the write.
+
+        *author* is the client's name here, or None if the request has no field for it.
+        """
         end_s = asyncio.get_running_loop().time() + time_share * left_s
         before = self._origin(name).revision
         if self._follower.follows_original:
             check_known(path, request)
+        elif author is not None:  # the fields have the same numbers in all requests
+            by = self._follower.name.encode()
+            request += PutRequest(
+                forwarded_for=author or b"anonymous", forwarded_by=by
+            ).SerializeToString()
         try:
             response = await self._send(path, name, request, end_s, metadata)
         except RegattaError as error:

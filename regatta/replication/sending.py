@@ -127,6 +127,8 @@ class ChangeStream:
                 for name in filter(self._listed.__contains__, some):
                     offer = self._offers.find(snapshot, name)
                     told = response.tables.add(name=name, revision=offer.revision if offer else 0)
+                    if offer:
+                        told.history_retention_ms = offer.table.meta.options.history_retention_ms
                     if response.path and offer:
                         told.promoted_revision = self._offers.promoted_revision(offer)
                     (self._unready.discard if offer else self._unready.add)(name)

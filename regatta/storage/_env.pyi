@@ -32,6 +32,7 @@ class Environment:
     def path(self) -> str: ...
     def close(self) -> None:
         """Close the environment, now or when its last reader ends. Writers must have stopped."""
+    def create_history(self) -> None: ...
     def checkpoint(self) -> None:
         """Make everything committed so far survive a power cut or a crash.
 

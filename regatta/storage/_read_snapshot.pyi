@@ -1,6 +1,7 @@
 from typing import NamedTuple, Protocol, Self, final
 
 from regatta.storage._env import Environment
+from regatta.storage.eras import Era
 from regatta.storage.table_meta import TableMeta
 
 class TableState(NamedTuple):
@@ -19,6 +20,9 @@ class TableState(NamedTuple):
     # 16 random bytes, which change with a reset: indexes are only comparable if these are equal.
     incarnation: bytes = b""
     meta: TableMeta = ...
+    era: Era = ...
+    hold: int = 0  # unless 0, history is recorded for running scans even if it is off
+    is_staging: bool = False  # its restore in progress is a rollback
 
     @property
     def local_revision(self) -> int:
@@ -125,10 +129,14 @@ class ReadSnapshot:
         """
     def history(self, group_id: int) -> HistoryState:
         """Return which entries of a group's log have known effects. Raises DataLoss."""
-    def scan(self, table_id: int, query: _Query, number: int = 3) -> RangeScan:
+    def check_intact(self, table_id: int) -> None:
+        """Raise DataLoss if damage was found in the pages of a table id."""
+
+    def scan(self, table_id: int, query: _Query, number: int = 3, revision: int = 0) -> RangeScan:
         """Return a RangeScan; *query* has the fields of a validated RangeRequest.
 
-        *number* is the field number of each KeyValue in the pages.
+        *number* is the field number of each KeyValue in the pages. *revision* is an earlier
+        revision of the table id's era, or 0.
         """
     def transact(self, table_id: int, message: bytes) -> tuple[int, bool, bytes]:
         """Run a ReadTxn to completion and return its result."""
@@ -139,9 +147,18 @@ class ReadSnapshot:
 class RangeScan:
     """Reads a range from one snapshot page by page, in time slices."""
 
-    def __new__(cls, snapshot: ReadSnapshot, table_id: int, query: _Query, number: int) -> Self: ...
+    def __new__(
+        cls, snapshot: ReadSnapshot, table_id: int, query: _Query, number: int, revision: int
+    ) -> Self: ...
     @property
     def snapshot(self) -> ReadSnapshot: ...
+    def end_page_after(self, visits: int) -> None:
+        """End the page once it has visited that many keys, even if it is not full."""
+
+    @property
+    def next_key(self) -> bytes | None:
+        """The key at which the next page begins, unless the range is exhausted."""
+
     def step(self) -> bool:
         """Continue the page for one slice of the event loop. Returns True when it is complete."""
     def finish_page(self) -> bool:

@@ -22,7 +22,9 @@ class HashScan:
 class ReadTxn:
     """Runs an encoded Txn whose operations are all ranges, in time slices."""
 
-    def __new__(cls, snapshot: ReadSnapshot, table_id: int, message: bytes) -> Self: ...
+    def __new__(
+        cls, snapshot: ReadSnapshot, table_id: int, message: bytes, revision: int = 0
+    ) -> Self: ...
     @property
     def snapshot(self) -> ReadSnapshot: ...
     def work(self, slice_ns: int) -> bool:

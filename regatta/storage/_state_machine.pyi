@@ -51,6 +51,38 @@ class StateMachine(BatchWriter):
         """
     def end_copy(self, group: int) -> None:
         """Delete the record of a snapshot transfer, and its keys unless installed. No result."""
+    def keep_history(self, by_default: bool) -> None:
+        """Set whether tables without a retention of their own have history. Call before `run`."""
+
+    def limit_history(self, bytes_max: int) -> None:
+        """Make a table give up its history rather than exceed *bytes_max*; 0 records none."""
+
+    def trim_history(
+        self, group: int, name: bytes, before_ms: int, held: int, free_bytes: int
+    ) -> None:
+        """Queue one step of deleting the oldest history of the table *name*. No result.
+
+        It deletes *free_bytes*, and whatever is older than *before_ms* and not needed to read the
+        revision *held*. *group* only selects the lane.
+        """
+
+    @property
+    def trim_count(self) -> int:
+        """The number of those steps that are committed."""
+
+    def hold_history(self, group: int, hold: int) -> None:
+        """Queue a change of a table's hold. Unless it is 0, history is recorded. No result."""
+
+    def abandon_history(self) -> None:
+        """Queue giving up the history of all tables, because it is damaged. No result."""
+
+    @property
+    def abandoned_count(self) -> int:
+        """How often the history was given up, on request or after a write met damage."""
+
+    def take_touched(self) -> set[bytes]:
+        """Return the names of the tables whose history may have changed since the last call."""
+
     def take_results(self) -> list[tuple[int, bool, bytes]]:
         """Return a list of (gRPC code, failure branch, result or error text), oldest first."""
     def take_group_results(self) -> list[tuple[int, list[tuple[int, bool, bytes]]]]:

@@ -38,11 +38,13 @@ ALLOWED: dict[str, str] = {
     "tables.kv": "base storage cluster.replica",
     "tables.engine": "pb raft storage cluster.replica cluster.members tables",
     "tables.backups": "base.wire pb storage tables.snapshots tables.engine",
+    "tables.rollback": "pb storage tables.history tables.engine",
     "kafka": "base.wire pb config.kafka_properties cluster.replica tables.engine tables.backups",
     "replication": "pb storage cluster.replica tables",
     "server.net": "base.http2 base.http1",
     "server.api": "base pb config.durations cluster.members tables.kv._permissions "
-    "tables.kv._txn_request tables.engine tables.backups replication server.net",
+    "tables.kv._txn_request tables.engine tables.backups tables.rollback replication "
+    "server.net",
     "server.auth": "config tables.kv._permissions server.api",
     "server.workers": "base storage cluster.replica tables.kv server",
     "server.admin": "base cluster.peer tables.engine kafka server.net server.api server.workers",
@@ -82,6 +84,7 @@ GO_BY_IT = {
     "regatta/server/node/certificate_authority.py",
     "regatta/server/net/certificate_expiry.py",
     "regatta/storage/revision_floors.py",
+    "ext/regatta/storage/_recorder.pyx",
     "regatta/base/clock.pyi",
     "ext/regatta/base/clock.pxd",
     "ext/regatta/base/clock.pyx",

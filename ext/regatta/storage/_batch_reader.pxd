@@ -32,6 +32,8 @@ cdef class BatchReader:
     # Set *table* to the table of that name in the current snapshot, borrowed until the next renew.
     # Returns MDB_NOTFOUND if there is none, TABLE_DAMAGED, or an error of renew.
     cdef int find(self, const uint8_t *name, size_t size, const Named **table) noexcept nogil
+    # Like find, and also load the table's revisions.
+    cdef int find_with_revisions(self, const uint8_t *name, size_t size, const Named **table) noexcept nogil
 
     cdef int _load(self) noexcept nogil
     cdef int _load_tables(self, uint64_t end) noexcept nogil

@@ -4,7 +4,7 @@ from libc.errno cimport ENOMEM
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._catalogue cimport (
     CATALOGUE_DAMAGED, LEVEL_HISTORY, NAME_SIZE_MAX, TABLE_AWAITED, TABLE_DAMAGED, Counters, Group,
-    counters_load, group_load, table_load, table_next, table_seek,
+    counters_load, group_load, group_revision, table_load, table_next, table_seek,
 )
 from regatta.storage._damage cimport damage_covers
 from regatta.storage._env cimport (
@@ -94,6 +94,19 @@ cdef class BatchReader:
         elif code != MDB_NOTFOUND:
             return code
         return TABLE_DAMAGED if damage_covers(self.environment.damage.words, id) else code
+
+    cdef int find_with_revisions(self, const uint8_t *name, size_t size, const Named **table) noexcept nogil:
+        cdef int code = self.find(name, size, table)
+        cdef Named *found = <Named *>table[0]
+        cdef Group group
+        if code != 0 or found.transaction == self.transaction:
+            return code
+        code = group_load(self.txn, self.environment.meta, found.id, &group)
+        if code != 0:
+            return CATALOGUE_DAMAGED if code == MDB_NOTFOUND else code
+        found.transaction, found.revision = self.transaction, group_revision(&group)
+        found.floor, found.changed = group.local.era.floor, group.local.era.changed
+        return 0
 
     cdef int _load(self) noexcept nogil:
         """Update the cached tables to this snapshot, if the catalogue has changed."""

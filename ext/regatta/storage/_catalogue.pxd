@@ -3,6 +3,7 @@
 - ``g`` + group id: a group and its metadata.
 - ``t`` + name, ``v`` + table id: the id of the table's group.
 - ``x`` + id: data awaiting deletion (a replaced table's keys or a deleted group's outcomes).
+- ``e`` + name + revision: a former table of that name (`storage._eras`).
 - ``i``: the counters.
 - ``members``: the cluster members.
 
@@ -13,9 +14,10 @@ return 0, an LMDB code, or CATALOGUE_DAMAGED for a record that fails its checksu
 from libc.stdint cimport uint8_t, uint16_t, uint32_t, uint64_t
 
 from regatta.base.wire._reader cimport Slice
-from regatta.base.wire._table_meta cimport TableMeta
+from regatta.base.wire._table_meta cimport ROLE_FOLLOWED, TableMeta
 from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn, MDB_val
 from regatta.storage._pairs cimport Table
+from regatta.storage._undo cimport Era
 
 cpdef enum:
     META_GROUP = 1000           # the group of the catalogue itself
@@ -32,8 +34,14 @@ cdef enum:
     # Migration levels of the catalogue.
     LEVEL_HISTORY = 3           # adds ``v`` records, incarnations and notes of deleted keys
     LEVEL_TABLE_META = 4        # tables have metadata
+    LEVEL_ERAS = 5              # tables have a history of their keys
 
 cdef uint64_t REVISION_FLOOR_MAX    # leaves headroom for any realistic number of writes
+
+cdef struct LocalState:         # stored verbatim, little-endian; a snapshot does not carry it
+    Era era
+    uint64_t hold               # unless 0, history is recorded for running scans even if it is off
+    uint64_t is_staging         # writes also change a staged table; see `storage._staging`
 
 cdef struct Group:
     uint64_t id
@@ -50,6 +58,7 @@ cdef struct Group:
     # before a reset. For the catalogue's group: the cluster id, or zeroes until one is needed.
     uint8_t[INCARNATION_SIZE] incarnation
     TableMeta meta
+    LocalState local
 
 cdef struct Counters:
     uint64_t next_group
@@ -58,6 +67,15 @@ cdef struct Counters:
     uint64_t deleted_index      # highest log index of all deleted tables; grows with each deletion
     uint16_t installed          # tables replaced by a snapshot or a restore, modulo 65,536
     uint16_t level              # LEVEL_*
+
+# Return whether a table has the revisions of an upstream cluster.
+cdef inline bint has_upstream_revisions(const Group *group) noexcept nogil:
+    return group.meta.role == ROLE_FOLLOWED and not group.meta.upstream.was_own
+
+cdef inline uint64_t group_revision(const Group *group) noexcept nogil:
+    if has_upstream_revisions(group):
+        return group.meta.upstream.revision
+    return group.applied_index + group.meta.revision_offset
 
 # Set *key* to the key of the cluster members record.
 cdef inline void members_key(MDB_val *key) noexcept nogil:

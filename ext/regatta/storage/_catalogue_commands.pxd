@@ -6,22 +6,14 @@ from libc.stdint cimport uint64_t
 
 from regatta.base.wire._command cimport Command, Pair, Restore
 from regatta.base.wire._reader cimport Slice
-from regatta.storage._catalogue cimport Counters, Group
-from regatta.storage._groups cimport CachedGroup, GroupCache
+from regatta.storage._catalogue cimport Group
 from regatta.storage._lanes cimport Item
-from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
+from regatta.storage._lmdb_h cimport MDB_txn
 from regatta.storage._pairs cimport CommandStatus
 from regatta.storage._restoring cimport Restoring
+from regatta.storage._tables cimport Tables
 
 cdef uint64_t OUTCOMES_OF       # OR with a group id: the id of its outcomes in the garbage list
-
-cdef struct Tables:             # initialize with zeroes, then set *meta*
-    MDB_dbi meta
-    GroupCache groups
-    Counters counters
-    bint counters_loaded
-    bint counters_dirty
-    bint has_garbage            # replaced tables still have records to delete
 
 # Replace the cluster members record, unless it has changed since the caller read it.
 cdef int members_replace(Tables *tables, MDB_txn *txn, Slice wanted, uint64_t index,
@@ -29,8 +21,9 @@ cdef int members_replace(Tables *tables, MDB_txn *txn, Slice wanted, uint64_t in
 cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, const Command *command,
                       CommandStatus *status) noexcept nogil
 cdef int table_delete(Tables *tables, MDB_txn *txn, Pair deleted, CommandStatus *status) noexcept nogil
+# Empty a table at the recorder's revision.
 cdef int table_empty(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil
-# Remove a table id from the catalogue, and schedule its records for deletion.
+# Remove a table id from the catalogue. The caller must end its era.
 cdef int pairs_detach(Tables *tables, MDB_txn *txn, const Group *group) noexcept nogil
 # Load the restore that *part* continues. The first part begins a new restore, and cancels any
 # other.

@@ -9,15 +9,18 @@ from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._table_meta cimport ROLE_FOLLOWED
 from regatta.storage._catalogue cimport (
     INCARNATION_SIZE, META_GROUP, NAME_SIZE_MAX, REVISION_FLOOR_MAX, counters_load, garbage_add,
-    incarnation_derive, members_key, name_first, name_lookup, name_next, name_remove, name_store,
-    table_add, table_remove,
+    group_revision, has_upstream_revisions, incarnation_derive, members_key, name_first,
+    name_lookup, name_next, name_remove, name_store, table_add, table_remove,
 )
 from regatta.storage._env cimport cursor_close, cursor_open, get, put
-from regatta.storage._groups cimport group_add, group_changed, group_find, group_delete
+from regatta.storage._era_commands cimport era_begin, era_end
+from regatta.storage._eras cimport END_DELETED, END_EMPTIED, END_UNRECORDED
+from regatta.storage._groups cimport CachedGroup, group_add, group_changed, group_delete, group_find
 from regatta.storage._lanes cimport item_data
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
 from regatta.storage._positions cimport positions_drop
 from regatta.storage._record cimport number_read, number_write
+from regatta.storage._recorder cimport wall_ms
 from regatta.storage._restoring cimport (
     RESTORE_ID_SIZE, restoring_drop, restoring_load, restoring_remove,
 )
@@ -25,6 +28,7 @@ from regatta.storage._snapshot_transfer cimport (
     COPY_INSTALLED, TABLE_IS_AWAITED, CatalogueHead, MEMBERS_RECORD, Copy, TableHead, catalogue_has,
     copy_store, table_next_in,
 )
+from regatta.storage._staging cimport staging_end
 
 from regatta.base.errors import Code
 
@@ -116,11 +120,20 @@ cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, cons
         code = incarnation_derive(txn, tables.meta, &group)
         if code != 0:
             return code
+    code = first_era_begin(tables, txn, &group, tables.recorder.time_ms)
+    if code != 0:
+        return code
     slot = group_add(&tables.groups, &group)
     if slot == NULL:
         return ENOMEM
     group_changed(&tables.groups, slot)
     return name_store(txn, tables.meta, name, group.id)
+
+
+cdef int first_era_begin(Tables *tables, MDB_txn *txn, Group *group, uint64_t time_ms) noexcept nogil:
+    if has_upstream_revisions(group):
+        return 0                # its history begins with its initial copy
+    return era_begin(tables, txn, group, group_revision(group), time_ms)
 
 
 cdef int table_delete(Tables *tables, MDB_txn *txn, Pair deleted, CommandStatus *status) noexcept nogil:
@@ -140,17 +153,21 @@ cdef int table_delete(Tables *tables, MDB_txn *txn, Pair deleted, CommandStatus 
         return 0 if code == MDB_NOTFOUND else code
     code = group_find(&tables.groups, txn, tables.meta, group, &slot)
     if code == 0:
-        code = table_drop(tables, txn, slot)
+        code = table_drop(tables, txn, slot, last)
     # This counter tells readers to reload their cached tables.
     tables.counters.deleted_index = max(tables.counters.deleted_index + 1, last)
     return code
 
 
-cdef int table_drop(Tables *tables, MDB_txn *txn, CachedGroup *slot) noexcept nogil:
-    """Delete a group and its catalogue records. Its keys are deleted later."""
+cdef int table_drop(Tables *tables, MDB_txn *txn, CachedGroup *slot, uint64_t closed) noexcept nogil:
+    """Delete a group and its catalogue records. Its keys are deleted later.
+
+    *closed* is the revision of the entry that closed its log, or 0 if that is unknown.
+    """
     cdef uint64_t group = slot.group.id
     cdef Slice name
-    cdef int code = pairs_detach(tables, txn, &slot.group)
+    cdef int code = (pairs_detach(tables, txn, &slot.group) or deleted_era_end(tables, txn, &slot.group, closed)
+                     or staging_end(txn, tables.meta, &slot.group))
     name.data, name.size = slot.group.name, slot.group.name_size
     if code == 0:
         code = garbage_add(txn, tables.meta, OUTCOMES_OF | group)
@@ -165,24 +182,33 @@ cdef int table_drop(Tables *tables, MDB_txn *txn, CachedGroup *slot) noexcept no
     return code
 
 
+cdef int deleted_era_end(Tables *tables, MDB_txn *txn, const Group *group, uint64_t closed) noexcept nogil:
+    """Keep a deleted table as history, unless this replica may lack some of its writes."""
+    cdef uint64_t end = group_revision(group) + 1 if has_upstream_revisions(group) else closed
+    cdef bint is_complete = closed and not group.meta.upstream.has_diverged and end > 1 and (
+        group.closed_index or group.applied_index + group.meta.revision_offset + 1 >= closed)
+    return era_end(tables, txn, group, &group.table, END_DELETED if is_complete else END_UNRECORDED,
+                   end - 1, end)
+
+
 cdef int table_empty(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil:
     """Empty a table: give it a new id now, and delete the records under the old id later."""
-    cdef int code = pairs_detach(tables, txn, group)
-    if code == 0:
-        code = table_id_assign(tables, txn, group)
-    if code == 0:
-        group.table.key_count = group.table.byte_count = 0
+    cdef uint64_t revision = tables.recorder.revision
+    cdef int code = (pairs_detach(tables, txn, group)
+                     or era_end(tables, txn, group, &group.table, END_EMPTIED, revision - 1, revision)
+                     or table_id_assign(tables, txn, group))
+    if code != 0:
+        return code
+    group.table.key_count = group.table.byte_count = 0
+    code = era_begin(tables, txn, group, revision, tables.recorder.time_ms)
+    group.local.era.changed_ms = tables.recorder.time_ms
     return code
 
 
 cdef int pairs_detach(Tables *tables, MDB_txn *txn, const Group *group) noexcept nogil:
-    """Remove a table id from the catalogue, and schedule its records for deletion."""
     cdef int code = counters_need(tables, txn)
     if code == 0:
-        code = garbage_add(txn, tables.meta, group.table.id)
-    if code == 0:
         code = table_remove(txn, tables.meta, group.table.id)
-    tables.has_garbage = True
     tables.counters.version += 1
     tables.counters_dirty = True
     return code
@@ -302,7 +328,7 @@ cdef int drop_others(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t siz
             memcpy(&group, gone.data + i * sizeof(group), sizeof(group))
             code = group_find(&tables.groups, txn, tables.meta, group, &slot)
         if code == 0:
-            code = table_drop(tables, txn, slot)
+            code = table_drop(tables, txn, slot, 0)
     buffer_free(&gone)
     return code
 
@@ -334,7 +360,7 @@ cdef int add_tables(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size
             group.meta.role = ROLE_FOLLOWED
         group.applied_index, group.first_index = head.first_index - 1, head.first_index
         group.applied_term = group.applied_index > 0
-        code = table_id_assign(tables, txn, &group)
+        code = table_id_assign(tables, txn, &group) or first_era_begin(tables, txn, &group, wall_ms())
         if code == 0:
             slot = group_add(&tables.groups, &group)
             if slot == NULL:

@@ -4,11 +4,11 @@ from libc.stdint cimport uint64_t
 from regatta.base.wire._buffer cimport Buffer
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._catalogue cimport Group
-from regatta.storage._catalogue_commands cimport Tables
 from regatta.storage._deletions cimport Deletions
 from regatta.storage._lmdb_h cimport MDB_dbi, MDB_env, MDB_txn
 from regatta.storage._outcomes cimport Marks
 from regatta.storage._pairs cimport CommandStatus
+from regatta.storage._tables cimport Tables
 
 cdef struct Execution:          # execution state; set the first three fields and zero the rest
     MDB_env *env

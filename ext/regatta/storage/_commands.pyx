@@ -6,17 +6,21 @@ from libc.string cimport memcmp, memcpy, memset
 from regatta.base.wire._buffer cimport buffer_append
 from regatta.base.wire._command cimport (
     COMMAND_ADD_TTL, COMMAND_BATCH_FIELD, COMMAND_CANCEL_RESTORE, COMMAND_CLOSE_TABLE,
-    COMMAND_COMPARE, COMMAND_CREATE_TABLE, COMMAND_DELETE, COMMAND_DELETE_BATCH, COMMAND_EXPIRE,
-    COMMAND_FINISH_RESTORE, COMMAND_INCREMENT, COMMAND_INCREMENT_WITH_TTL, COMMAND_PROMOTE,
-    COMMAND_PUT, COMMAND_PUT_BATCH, COMMAND_RAISE_REVISION, COMMAND_REPLICATED, COMMAND_SEQUENCE,
-    COMMAND_SEQUENCE_FIELD, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT,
+    COMMAND_COMPACT_HISTORY, COMMAND_COMPARE, COMMAND_CREATE_TABLE, COMMAND_DELETE,
+    COMMAND_DELETE_BATCH, COMMAND_EXPIRE, COMMAND_FINISH_RESTORE, COMMAND_INCREMENT,
+    COMMAND_INCREMENT_WITH_TTL, COMMAND_PROMOTE, COMMAND_PUT, COMMAND_PUT_BATCH,
+    COMMAND_RAISE_REVISION, COMMAND_REPLICATED, COMMAND_SEQUENCE, COMMAND_SEQUENCE_FIELD,
+    COMMAND_STAGE_KEYS, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT,
     RESULT_MORE_FIELD, RESULT_NUMBER_FIELD, RESULT_REST_FIELD, Command, Pair, Restore,
-    changes_pairs, command_decode, is_known, next_message, pair_decode,
+    changes_pairs, command_decode, empties_table, is_known, next_message, pair_decode,
 )
 from regatta.base.wire._format6 cimport creation_upgrade
 from regatta.base.wire._table_meta cimport ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, Promotion
 from regatta.base.wire._writer cimport message_begin, message_end, write_varint
-from regatta.storage._catalogue cimport INCARNATION_SIZE, META_GROUP, REVISION_FLOOR_MAX
+from regatta.storage._catalogue cimport (
+    INCARNATION_SIZE, META_GROUP, NAME_SIZE_MAX, REVISION_FLOOR_MAX, group_revision,
+    has_upstream_revisions,
+)
 from regatta.storage._catalogue_commands cimport (
     counters_need, members_replace, restore_claim, restore_end, table_create, table_delete,
     table_empty,
@@ -26,6 +30,8 @@ from regatta.storage._deletions cimport (
     deletions_take, deletions_undo,
 )
 from regatta.storage._env cimport cursor_close, cursor_open
+from regatta.storage._era_commands cimport era_begin, era_end, history_compact
+from regatta.storage._eras cimport END_COPIED, END_RESTORED, END_ROLLED_BACK, END_UNRECORDED
 from regatta.storage._expiry_index cimport deadline_first
 from regatta.storage._increments cimport (
     DEADLINE_SIZE, NOT_A_NUMBER, NUMBER_SIZE_MAX, number_format, number_load, sum_fits,
@@ -46,11 +52,13 @@ from regatta.storage._positions cimport (
     positions_replace,
 )
 from regatta.storage._record cimport USER_KEY_MAX, number_write
+from regatta.storage._recorder cimport Recorder, recorder_stamp
 from regatta.storage._replay cimport (
     COMMAND_UNKNOWN, MARKS_DAMAGED, Part, load_pairs, replay_replicated,
 )
 from regatta.storage._restoring cimport RESTORE_ID_SIZE, Restoring, restoring_drop, restoring_store
 from regatta.storage._scan cimport Query, compare_bytes
+from regatta.storage._staging cimport staging_copy
 from regatta.storage._txn cimport transact
 from regatta.storage._writer_thread cimport ITEM_UNDONE
 
@@ -60,6 +68,11 @@ cdef enum:
     SEQUENCE_DEPTH_MAX = 4
     MEMBERS_KEY = 1             # first byte of the key, if the command changes the members
     CLUSTER_ID_KEY = 2          # first byte of the key, if the command sets the cluster id
+
+cdef struct FollowedPart:       # a followed table to which upstream entries are applied
+    Part part
+    Tables *tables
+    Group *group
 
 cdef int ABORTED = Code.ABORTED
 cdef int FAILED_PRECONDITION = Code.FAILED_PRECONDITION
@@ -77,6 +90,8 @@ cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, 
         return 0
     if not is_known(command.type):
         return COMMAND_UNKNOWN
+    if run.depth == 0:
+        recorder_stamp(&run.tables.recorder, revision, command.written_ms, command.author)
     if group.id == META_GROUP:
         return change_catalogue(run, txn, group, &command, revision, status)
     if command.type == COMMAND_COMPARE:
@@ -112,6 +127,10 @@ cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Comman
         return table_delete(run.tables, txn, command.kv, status)
     if command.type == COMMAND_RAISE_REVISION:
         return raise_new_tables(run.tables, txn, command.revision_floor)
+    if command.type == COMMAND_COMPACT_HISTORY:
+        if not 1 <= command.kv.key.size <= NAME_SIZE_MAX:
+            return 0
+        return history_compact(run.tables, txn, command.kv.key, NULL, command.compact_revision)
     if command.type == COMMAND_PUT:
         creation_upgrade(command)
     if command.type != COMMAND_CREATE_TABLE:
@@ -193,17 +212,19 @@ cdef int execute(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
             marks_set(&run.marks, MARK_OTHERWISE)
         return code
     if command.type == COMMAND_PUT_BATCH or command.type == COMMAND_DELETE_BATCH:
-        return run_batch(run, txn, group, message, command.type, revision, status)
+        return run_batch(run, txn, group, &run.tables.recorder, message, command.type, revision, status)
     if command.type == COMMAND_SEQUENCE:
         return run_sequence(run, txn, group, message, revision, status)
     if command.type in (COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_ADD_TTL):
         return touch(run, txn, group, message, command)
     if command.type == COMMAND_EXPIRE:
         return expire(run, txn, group, command)
+    if command.type == COMMAND_COMPACT_HISTORY:
+        return compact(run.tables, txn, group, min(command.compact_revision, group_revision(group)))
     if command.type == COMMAND_REPLICATED:
         upstream_advance(group, command, status)
         if status.code == 0:
-            return replicate(run, txn, group, message, Slice(<const uint8_t *>b"\0", 1), status)
+            return follow(run, txn, group, message, status)
         code = 0
     else:
         code = meta_change(txn, run.tables.meta, group, command, status)
@@ -213,6 +234,10 @@ cdef int execute(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
                         or group.applied_index + group.meta.revision_offset != revision):
         return cancel_restore(run, txn, group)      # its staged keys have outdated revisions
     return code
+
+
+cdef int compact(Tables *tables, MDB_txn *txn, Group *group, uint64_t revision) noexcept nogil:
+    return history_compact(tables, txn, Slice(&group.name[0], group.name_size), group, revision)
 
 
 cdef inline bint is_atomic(int type) noexcept nogil:
@@ -230,8 +255,9 @@ cdef int execute_one(Execution *run, MDB_txn *txn, Group *group, const Command *
         return delete(run, txn, group, command, status)
     if command.type == COMMAND_INCREMENT or command.type == COMMAND_INCREMENT_WITH_TTL:
         return increment(run, txn, group, command, revision, status)
-    return status_from_code(transact(run.env, txn, run.data, &group.table, command, revision,
-                                     run.depth > 0, &run.results, &run.deletions, status),
+    return status_from_code(transact(run.env, txn, run.data, &group.table, &run.tables.recorder,
+                                     command, revision, run.depth > 0, &run.results,
+                                     &run.deletions, status),
                             NULL, status)
 
 
@@ -239,15 +265,16 @@ cdef int put(Execution *run, MDB_txn *txn, Group *group, const Command *command,
              CommandStatus *status) noexcept nogil:
     cdef size_t response, body
     cdef Buffer *result = &run.results
+    cdef Recorder *recorder = &run.tables.recorder
     cdef int code
     if not key_is_valid(command.kv.key, status):
         return 0
     run.record_count += 1
     if not command.prev_kvs:
-        return pair_put(txn, run.data, &group.table, &command.kv, revision, NULL, 0, NULL)
+        return pair_put(txn, run.data, &group.table, recorder, &command.kv, revision, NULL, 0, NULL)
     if message_begin(result, 1, &response) < 0 or message_begin(result, OP_PUT, &body) < 0:
         return ENOMEM
-    code = pair_put(txn, run.data, &group.table, &command.kv, revision, result, 1, NULL)
+    code = pair_put(txn, run.data, &group.table, recorder, &command.kv, revision, result, 1, NULL)
     if code == 0 and (message_end(result, body) < 0 or message_end(result, response) < 0):
         return ENOMEM
     return status_from_code(code, NULL, status)
@@ -274,11 +301,11 @@ cdef int delete(Execution *run, MDB_txn *txn, Group *group, const Command *comma
     code = deletions_look(&run.deletions, txn, run.data, group.table.id, &query)
     if code != 0:
         return code
-    if is_whole_table(&query) and not command.prev_kvs:
+    if empties_table(command):
         deleted = group.table.key_count
         code = table_empty(run.tables, txn, group)
     else:
-        code = pairs_delete(txn, run.data, &group.table, &query,
+        code = pairs_delete(txn, run.data, &group.table, &run.tables.recorder, &query,
                             result if command.prev_kvs else NULL, 2, NULL,
                             &step if in_steps else NULL, &deleted)
     if code == 0 and deletions_add(&run.deletions, &query, deleted) < 0:
@@ -328,7 +355,7 @@ cdef int increment(Execution *run, MDB_txn *txn, Group *group, const Command *co
         outcome = Slice(pair.value.data - DEADLINE_SIZE, DEADLINE_SIZE + pair.value.size)
         number_write(<uint8_t *>outcome.data, pair.deadline_ms)
     run.record_count += 1
-    code = pair_put(txn, run.data, &group.table, &pair, revision, NULL, 0, NULL)
+    code = pair_put(txn, run.data, &group.table, &run.tables.recorder, &pair, revision, NULL, 0, NULL)
     if code == 0 and (write_varint(&run.results, RESULT_NUMBER_FIELD, <uint64_t>number) < 0
                       or marks_set_part(&run.marks, outcome) < 0):
         return ENOMEM
@@ -392,18 +419,20 @@ cdef int expire(Execution *run, MDB_txn *txn, Group *group, const Command *comma
     if code != 0:
         return code
     deletions_begin(&run.deletions)
+    run.tables.recorder.expires = True
     code = deadline_first(cursor, group.table.id, &deadline_ms, &key)
     while code == 0 and (deadline_ms < command.time_ms or deadline_ms == command.time_ms and (
             compare_bytes(key.data, key.size, command.kv.key.data, command.kv.key.size) <= 0)):
         memcpy(room, key.data, key.size)
         key.data = room
-        code = pair_expire(cursor, &group.table, deadline_ms, key, &expired)
+        code = pair_expire(cursor, &group.table, &run.tables.recorder, deadline_ms, key, &expired)
         if code == 0 and expired:
             count += 1
             code = ENOMEM if deletions_take(&run.deletions, key) < 0 else 0
         if code == 0:
             code = deadline_first(cursor, group.table.id, &deadline_ms, &key)
     cursor_close(cursor)
+    run.tables.recorder.expires = False
     if code != 0 and code != MDB_NOTFOUND:
         return code
     if (deletions_end(&run.deletions, count) < 0
@@ -412,14 +441,37 @@ cdef int expire(Execution *run, MDB_txn *txn, Group *group, const Command *comma
     return 0
 
 
-cdef int replicate(Execution *run, MDB_txn *txn, Group *group, Slice message, Slice high,
+cdef int follow(Execution *run, MDB_txn *txn, Group *group, Slice message,
+                CommandStatus *status) noexcept nogil:
+    """Apply upstream entries to a followed table."""
+    cdef FollowedPart followed
+    memset(&followed, 0, sizeof(followed))
+    followed.tables, followed.group = run.tables, group
+    followed.part.recorder, followed.part.change_table = &run.tables.recorder, change_followed
+    followed.part.high = Slice(<const uint8_t *>b"\0", 1)
+    return replicate(run, txn, group, &followed.part, message, status)
+
+
+cdef int change_followed(Part *part, MDB_txn *txn, const Command *command) noexcept nogil:
+    cdef FollowedPart *followed = <FollowedPart *>part
+    cdef Group *group = followed.group
+    cdef int code
+    group.table = part.table
+    if command.compact_revision:
+        return compact(followed.tables, txn, group, min(command.compact_revision, part.recorder.revision))
+    code = table_empty(followed.tables, txn, group)
+    part.table = group.table
+    return code
+
+
+cdef int replicate(Execution *run, MDB_txn *txn, Group *group, Part *part, Slice message,
                    CommandStatus *status) noexcept nogil:
-    """Apply upstream entries to the keys below *high*, then add the copied keys that follow."""
-    cdef Part part = Part(group.table, Slice(<const uint8_t *>b"\0", 1), high, NULL)
+    """Apply upstream entries to the keys below part.high, then add the copied keys that follow."""
     cdef Slice last
     cdef int code = 0
-    if high.size:
-        code = replay_replicated(txn, run.data, &part, message)
+    part.table, part.low = group.table, Slice(<const uint8_t *>b"\0", 1)
+    if part.high.size:
+        code = replay_replicated(txn, run.data, part, message)
     if code == 0:
         code = load_pairs(txn, run.data, &part.table, message, COMMAND_BATCH_FIELD, &last)
     group.table = part.table
@@ -429,8 +481,8 @@ cdef int replicate(Execution *run, MDB_txn *txn, Group *group, Slice message, Sl
     return code
 
 
-cdef int run_batch(Execution *run, MDB_txn *txn, Group *group, Slice rest, int type,
-                   uint64_t revision, CommandStatus *status) noexcept nogil:
+cdef int run_batch(Execution *run, MDB_txn *txn, Group *group, Recorder *recorder, Slice rest,
+                   int type, uint64_t revision, CommandStatus *status) noexcept nogil:
     cdef Slice message
     cdef Pair pair
     cdef Query query
@@ -448,10 +500,10 @@ cdef int run_batch(Execution *run, MDB_txn *txn, Group *group, Slice rest, int t
             continue
         run.record_count += 1
         if type == COMMAND_PUT_BATCH:
-            code = pair_put_at(cursor, &group.table, &pair, revision, NULL, 0, NULL)
+            code = pair_put_at(cursor, &group.table, recorder, &pair, revision, NULL, 0, NULL)
         else:
             query.key = pair.key
-            code = pairs_delete(txn, run.data, &group.table, &query,
+            code = pairs_delete(txn, run.data, &group.table, recorder, &query,
                                 NULL, 0, NULL, NULL, &deleted)
             if code == 0 and deletions_add(&run.deletions, &query, deleted) < 0:
                 code = ENOMEM
@@ -502,17 +554,33 @@ cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
     found.revision_floor = max(found.revision_floor, min(command.revision_floor, REVISION_FLOOR_MAX))
     if is_last:
         return finish_restore(run, txn, group, message, command, &found, status)
-    group.table = found.table
-    code = change(run, txn, group, message, command, max(revision, found.revision_floor), status)
-    deletions_undo(&run.deletions, before)
-    found.table, found.position, group.table = group.table, part.next, table
+    if command.type == COMMAND_STAGE_KEYS:
+        code = stage_keys(run, txn, group, command, &found.table, status)
+    else:
+        group.table = found.table
+        code = change(run, txn, group, message, command, max(revision, found.revision_floor), status)
+        deletions_undo(&run.deletions, before)
+        found.table, group.table = group.table, table
+    found.position = part.next
     return restoring_store(txn, run.tables.meta, group.id, &found) if code == 0 else code
+
+
+cdef int stage_keys(Execution *run, MDB_txn *txn, Group *group, const Command *command, Table *staged,
+                    CommandStatus *status) noexcept nogil:
+    cdef bint more = False
+    if not key_is_valid(command.kv.key, status):
+        return 0
+    cdef int code = staging_copy(txn, run.data, run.tables.meta, group, staged, command, &more)
+    return ENOMEM if code == 0 and write_varint(&run.results, RESULT_MORE_FIELD, more) < 0 else code
 
 
 cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice message,
                         const Command *command, const Restoring *restored,
                         CommandStatus *status) noexcept nogil:
     """Replace the table and its Kafka and upstream positions, unless a position would regress."""
+    cdef Table old = group.table
+    cdef uint64_t last = group_revision(group), end
+    cdef int cause = end_cause(group, command)
     cdef int code = positions_compare(txn, run.tables.meta, group.id, message, status)
     if 0 < command.meta.upstream.revision < group.meta.upstream.revision:
         status.code, status.text = ABORTED, b"the table's upstream revision is newer than the copy"
@@ -527,7 +595,21 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
         code = revision_raise(txn, run.tables.meta, group, restored.revision_floor)
     if code == 0:
         code = positions_replace(txn, run.tables.meta, group.id, message)
-    return role_update(txn, run.tables.meta, group) if code == 0 else code
+    if code == 0:
+        code = role_update(txn, run.tables.meta, group)
+    end = group_revision(group)
+    if code == 0:
+        code = era_end(run.tables, txn, group, &old, cause, last if cause == END_COPIED else end - 1, end)
+    return code or era_begin(run.tables, txn, group, end, run.tables.recorder.time_ms)
+
+
+cdef int end_cause(const Group *group, const Command *finish) noexcept nogil:
+    """Return why the command *finish* ends a table's era."""
+    if finish.meta.role != ROLE_FOLLOWED:
+        return END_ROLLED_BACK if group.local.is_staging else END_RESTORED
+    if group.meta.upstream.has_diverged or not has_upstream_revisions(group):
+        return END_UNRECORDED
+    return END_COPIED
 
 
 cdef int change(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
@@ -535,18 +617,20 @@ cdef int change(Execution *run, MDB_txn *txn, Group *group, Slice message, const
     """Apply backup records (puts, deletes, renewals) or a chunk of the leader cluster's table."""
     cdef uint64_t deleted
     cdef Query query
+    cdef Part part
     if command.type == COMMAND_REPLICATED:
-        return replicate(run, txn, group, message, command.range_end, status)
+        memset(&part, 0, sizeof(part))
+        part.high = command.range_end
+        return replicate(run, txn, group, &part, message, status)
     if command.type == COMMAND_PUT_BATCH or command.type == COMMAND_DELETE_BATCH:
-        return run_batch(run, txn, group, message, command.type, revision, status)
+        return run_batch(run, txn, group, NULL, message, command.type, revision, status)
     if command.type in (COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_ADD_TTL):
         return touch(run, txn, group, message, command)
     if command.type != COMMAND_DELETE or not key_is_valid(command.kv.key, status):
         return 0
     memset(&query, 0, sizeof(query))
     query.key, query.range_end = command.kv.key, command.range_end
-    return pairs_delete(txn, run.data, &group.table, &query, NULL, 0, NULL, NULL,
-                        &deleted)
+    return pairs_delete(txn, run.data, &group.table, NULL, &query, NULL, 0, NULL, NULL, &deleted)
 
 
 cdef bint key_is_valid(Slice key, CommandStatus *status) noexcept nogil:

@@ -15,11 +15,13 @@ from regatta.storage._named_file cimport NamedFile
 
 cdef enum:
     MAIN_DATABASE = 1           # LMDB's unnamed database, which lists the named ones
+    NO_DATABASE = 0xFFFF        # LMDB rejects this handle
 
 cdef class Environment:
     cdef MDB_env *env           # NULL once closed
     cdef MDB_dbi data           # user keys, or log entries
     cdef MDB_dbi meta           # all other records
+    cdef MDB_dbi history        # undo records and tombstones; NO_DATABASE until it is created
     cdef readonly str path      # path of the directory
     cdef readonly Damage damage     # damage found in the environment
     cdef bytes file_name        # path of data.mdb, for the storage threads
@@ -42,6 +44,7 @@ cdef class Environment:
     cdef int begin_reading(self, MDB_txn **txn) noexcept
     cdef void end_reading(self, MDB_txn *txn) noexcept
 
+    cdef int _open_history(self, MDB_txn *txn, unsigned int flags) noexcept
     cdef int _reserve_reader(self, MDB_txn **txn) noexcept nogil
     cdef void _keep_spare(self, MDB_txn *pin) noexcept nogil
     cdef int _pin(self, MDB_txn **pinned, uint8_t *meta) noexcept nogil
@@ -96,4 +99,5 @@ cdef int cursor_get(MDB_cursor *cursor, MDB_val *key, MDB_val *value, MDB_cursor
 cdef int cursor_put(MDB_cursor *cursor, MDB_val *key, MDB_val *value, unsigned int flags) noexcept nogil
 cdef int cursor_delete(MDB_cursor *cursor) noexcept nogil
 cdef int leaves_drop(MDB_cursor *cursor, MDB_val *end, size_t *pairs, size_t *bytes, size_t *left) noexcept nogil
+cdef void tree_abandon(MDB_txn *txn, MDB_dbi dbi) noexcept nogil
 cdef const char *error_text(int code) noexcept nogil

@@ -61,12 +61,14 @@ cdef extern from * nogil:
     """
     #include "lmdb.h"
     extern int regatta_leaves_drop(MDB_cursor *, MDB_val *, size_t *, size_t *, size_t *);
+    extern void regatta_tree_abandon(MDB_txn *, MDB_dbi);
     extern int regatta_spares_end(MDB_txn *);
     extern void regatta_spares_begin(MDB_txn *, size_t);
     extern size_t regatta_fresh_bytes(MDB_env *);
     extern int regatta_commit_when(MDB_txn *, int (*)(void *), void *);
     """
     int regatta_leaves_drop(MDB_cursor *, MDB_val *, size_t *, size_t *, size_t *)
+    void regatta_tree_abandon(MDB_txn *, MDB_dbi)
     int regatta_spares_end(MDB_txn *)
     void regatta_spares_begin(MDB_txn *, size_t)
     size_t regatta_fresh_bytes(MDB_env *)
@@ -206,6 +208,8 @@ cdef class Environment:
             code = mdb_dbi_open(txn, b"data", 0, &self.data)
             if code == 0:
                 code = mdb_dbi_open(txn, b"meta", 0, &self.meta)
+            if code == 0:
+                code = self._open_history(txn, 0)
             if code != 0:
                 mdb_txn_abort(txn)
                 self._check(code)
@@ -425,7 +429,7 @@ cdef class Environment:
         cdef size_t map_bytes = MAP_BYTES
         while True:
             self._check(mdb_env_create(&self.env))
-            self._check(mdb_env_set_maxdbs(self.env, 2))
+            self._check(mdb_env_set_maxdbs(self.env, 3))
             self._check(mdb_env_set_maxreaders(self.env, READERS_MAX))
             self._check(mdb_env_set_mapsize(self.env, map_bytes))
             code = mdb_env_open(self.env, os.fsencode(self.path), flags, 0o600)
@@ -449,10 +453,29 @@ cdef class Environment:
         cdef int code = mdb_dbi_open(txn, b"data", flags, &self.data)
         if code == 0:
             code = mdb_dbi_open(txn, b"meta", flags, &self.meta)
+        if code == 0:
+            code = self._open_history(txn, 0)
         if code != 0:
             mdb_txn_abort(txn)
             self._check(MDB_INVALID if code == MDB_NOTFOUND else code)
         self._check(mdb_txn_commit(txn))
+
+    cdef int _open_history(self, MDB_txn *txn, unsigned int flags) noexcept:
+        cdef int code = mdb_dbi_open(txn, b"history", flags, &self.history)
+        if code != 0:
+            self.history = NO_DATABASE
+        return 0 if code == MDB_NOTFOUND else code
+
+    def create_history(self):
+        """Create the database ``history`` unless it exists. Call it before the data thread runs."""
+        cdef MDB_txn *txn = NULL
+        if self.history != NO_DATABASE:
+            return
+        self._check(mdb_txn_begin(self.env, NULL, 0, &txn))
+        cdef int code = self._open_history(txn, MDB_CREATE)
+        if code != 0:
+            mdb_txn_abort(txn)
+        self._check(code or mdb_txn_commit(txn))
 
     def _check(self, int code):
         if code == 0:
@@ -780,6 +803,9 @@ cdef int cursor_delete(MDB_cursor *cursor) noexcept nogil:
 
 cdef int leaves_drop(MDB_cursor *cursor, MDB_val *end, size_t *pairs, size_t *bytes, size_t *left) noexcept nogil:
     return regatta_leaves_drop(cursor, end, pairs, bytes, left)
+
+cdef void tree_abandon(MDB_txn *txn, MDB_dbi dbi) noexcept nogil:
+    regatta_tree_abandon(txn, dbi)
 
 cdef const char *error_text(int code) noexcept nogil:
     return mdb_strerror(code)

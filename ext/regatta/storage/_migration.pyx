@@ -13,9 +13,9 @@ from regatta.base.wire._format6 cimport (
 )
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._catalogue cimport (
-    CATALOGUE_DAMAGED, INCARNATION_SIZE, LEVEL_HISTORY, LEVEL_TABLE_META, Counters, Group,
-    counters_load, counters_store, group_parse, group_store, incarnation_derive, table_add,
-    table_seek,
+    CATALOGUE_DAMAGED, INCARNATION_SIZE, LEVEL_ERAS, LEVEL_HISTORY, LEVEL_TABLE_META, Counters,
+    Group, counters_load, counters_store, group_parse, group_revision, group_store,
+    incarnation_derive, table_add, table_seek,
 )
 from regatta.storage._env cimport (
     Environment, cursor_close, cursor_delete, cursor_get, cursor_open, error_text, txn_abort,
@@ -29,6 +29,8 @@ from regatta.storage._outcomes cimport history_begin
 from regatta.storage._positions cimport (
     SourcePosition, position_parse, position_topic, positions_first,
 )
+from regatta.storage._recorder cimport wall_ms
+from regatta.storage._undo cimport Era
 
 from regatta.base.errors import StartError
 
@@ -39,6 +41,7 @@ def update_catalogue(Environment environment not None):
     Raises StartError if the environment cannot be written or a group's record is damaged.
     """
     cdef MDB_txn *txn = NULL
+    environment.create_history()
     cdef int code = txn_begin(environment.env, NULL, 0, &txn)
     if code == 0:
         with nogil:
@@ -58,7 +61,7 @@ cdef int _update(MDB_txn *txn, MDB_dbi meta) noexcept nogil:
     cdef MDB_cursor *cursor = NULL
     cdef Counters counters
     cdef int code = counters_load(txn, meta, &counters)
-    if code != 0 or counters.level == LEVEL_TABLE_META:
+    if code != 0 or counters.level == LEVEL_ERAS:
         return code
     code = cursor_open(txn, meta, &cursor)
     if code != 0:
@@ -70,7 +73,7 @@ cdef int _update(MDB_txn *txn, MDB_dbi meta) noexcept nogil:
     cursor_close(cursor)
     if code != 0:
         return code
-    counters.level = LEVEL_TABLE_META
+    counters.level = LEVEL_ERAS
     return counters_store(txn, meta, &counters)
 
 
@@ -96,9 +99,10 @@ cdef int _update_tables(MDB_txn *txn, MDB_dbi meta, MDB_cursor *cursor, int leve
         if code == 0 and group.name_size:
             if level < LEVEL_HISTORY:
                 code = _add_history(txn, meta, &group)
-            if code == 0:
+            if code == 0 and level < LEVEL_TABLE_META:
                 code = _add_meta(txn, meta, &group)
             if code == 0:
+                group.local.era = Era(group_revision(&group), wall_ms(), group_revision(&group), 0, 0)
                 code = group_store(txn, meta, &group)
         if code == 0:
             code = cursor_get(cursor, &key, &value, MDB_NEXT)

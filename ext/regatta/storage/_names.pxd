@@ -78,6 +78,11 @@ cdef extern from *:
 cdef struct Named:              # one table
     uint64_t id                 # group id
     uint64_t table_id           # 0 while the table lacks its initial copy from another cluster
+    # Loaded on demand, for the LMDB transaction with this id; 0 for none.
+    size_t transaction
+    uint64_t revision
+    uint64_t floor              # as in the table's Era
+    uint64_t changed
     size_t name_size
     # The name follows.
 

@@ -28,6 +28,7 @@ cdef const Named *names_set(Names *names, const Group *group) noexcept nogil:
         names.slots[slot] = table
         names.count += 1
     table.id, table.table_id = group.id, 0 if is_awaited(&group.meta) else group.table.id
+    table.transaction = 0
     return table
 
 

@@ -6,6 +6,7 @@ With the marks, a node that has received only part of a table can apply later en
 
 - ``o`` + group id + index: the marks, up to the last one that is not MARK_DONE.
 - ``d`` + group id + index: the deleted keys (`storage._deletions`).
+- ``n`` + group id + index: notes on the puts of the entries up to it (`storage._put_notes`).
 - ``h`` + group id: the indexes from which marks and deleted keys are known.
 
 Functions return 0 or an LMDB code.
@@ -16,6 +17,7 @@ from libc.stdint cimport uint8_t, uint64_t
 from regatta.base.wire._buffer cimport Buffer
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn, MDB_val
+from regatta.storage._record cimport number_write
 
 cdef enum:
     MARK_DONE = 0               # executed; for a transaction, its success branch
@@ -46,6 +48,17 @@ cdef int mark_next(Slice *marks, Slice *rest) noexcept nogil
 cdef enum:                      # kinds of records for an entry: the first letter of the key
     MARKS = 0x6F                # "o"
     DELETED_KEYS = 0x64         # "d"
+    PUT_NOTES = 0x6E            # "n"
+
+cdef enum:
+    OUTCOME_KEY_SIZE = 17       # a letter, the group's id and the index
+
+cdef inline void outcome_key(uint8_t *room, uint8_t letter, uint64_t group, uint64_t index,
+                             MDB_val *key) noexcept nogil:
+    room[0] = letter
+    number_write(room + 1, group)
+    number_write(room + 9, index)
+    key.mv_data, key.mv_size = room, OUTCOME_KEY_SIZE
 
 cdef struct History:            # which entries of a group's log have known effects; zeroes for all
     uint64_t outcomes_after     # the marks of entries up to this index are unknown

@@ -19,7 +19,7 @@ from regatta.storage._record cimport (
 from regatta.base.errors import DataLoss
 
 cdef enum:
-    KEY_SIZE = 17               # a letter, the group's id and the index
+    KEY_SIZE = OUTCOME_KEY_SIZE
     HISTORY_KEY_SIZE = 9
 
 
@@ -74,19 +74,11 @@ cdef int mark_next(Slice *marks, Slice *rest) noexcept nogil:
 
 # Records.
 
-cdef inline void _key(uint8_t *room, uint8_t letter, uint64_t group, uint64_t index,
-                      MDB_val *key) noexcept nogil:
-    room[0] = letter
-    number_write(room + 1, group)
-    number_write(room + 9, index)
-    key.mv_data, key.mv_size = room, KEY_SIZE
-
-
 cdef int outcome_store(MDB_txn *txn, MDB_dbi meta, uint8_t letter, uint64_t group, uint64_t index,
                        const uint8_t *content, size_t size) noexcept nogil:
     cdef uint8_t[KEY_SIZE] room
     cdef MDB_val key
-    _key(room, letter, group, index, &key)
+    outcome_key(room, letter, group, index, &key)
     return _store(txn, meta, &key, content, size)
 
 
@@ -108,8 +100,8 @@ cdef int _store(MDB_txn *txn, MDB_dbi meta, MDB_val *key, const void *content,
 
 cdef int outcomes_drop(MDB_txn *txn, MDB_dbi meta, uint64_t group, uint64_t last,
                        size_t *left) noexcept nogil:
-    cdef int code = _drop(txn, meta, MARKS, group, last, left)
-    return _drop(txn, meta, DELETED_KEYS, group, last, left) if code == 0 else code
+    return (_drop(txn, meta, MARKS, group, last, left) or _drop(txn, meta, DELETED_KEYS, group, last, left)
+            or _drop(txn, meta, PUT_NOTES, group, last, left))
 
 
 cdef int _drop(MDB_txn *txn, MDB_dbi meta, uint8_t letter, uint64_t group, uint64_t last,
@@ -121,8 +113,8 @@ cdef int _drop(MDB_txn *txn, MDB_dbi meta, uint8_t letter, uint64_t group, uint6
     cdef int code = cursor_open(txn, meta, &cursor)
     if code != 0:
         return code
-    _key(first_room, letter, group, 0, &key)
-    _key(last_room, letter, group, last, &end)
+    outcome_key(first_room, letter, group, 0, &key)
+    outcome_key(last_room, letter, group, last, &end)
     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
     while (code == 0 and left[0] > 0 and key.mv_size == KEY_SIZE
            and memcmp(key.mv_data, end.mv_data, KEY_SIZE) <= 0):
@@ -143,7 +135,7 @@ cdef dict outcomes_between(MDB_txn *txn, MDB_dbi meta, uint8_t letter, uint64_t 
     cdef int code = cursor_open(txn, meta, &cursor)
     if code != 0:
         raise DataLoss("cannot read the outcomes of log entries")
-    _key(room, letter, group, first, &key)
+    outcome_key(room, letter, group, first, &key)
     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
     while (code == 0 and key.mv_size == KEY_SIZE and memcmp(key.mv_data, room, KEY_SIZE - 8) == 0
            and number_read(<uint8_t *>key.mv_data + KEY_SIZE - 8) <= last):
@@ -173,7 +165,7 @@ cdef int _seek(RecordCursor *records, MDB_txn *txn, MDB_dbi meta, uint8_t letter
     cdef int code = cursor_open(txn, meta, &records.cursor)
     if code != 0:
         return code
-    _key(room, letter, group, first, &records.key)
+    outcome_key(room, letter, group, first, &records.key)
     code = cursor_get(records.cursor, &records.key, &records.value, MDB_SET_RANGE)
     return _note_next(records, code, room)
 
@@ -276,7 +268,7 @@ def read_outcome(Environment environment not None, uint64_t group, uint64_t inde
     if code != 0:
         raise DataLoss("cannot read the outcome of a log entry")
     try:
-        _key(room, MARKS, group, index, &key)
+        outcome_key(room, MARKS, group, index, &key)
         code = get(txn, environment.meta, &key, &value)
         if code == MDB_NOTFOUND:
             return b""

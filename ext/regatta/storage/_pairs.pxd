@@ -1,4 +1,7 @@
-"""Reads and changes the keys of one table inside a write transaction."""
+"""Reads and changes the keys of one table inside a write transaction.
+
+Changes are passed to a *recorder*, which is NULL for a staged table.
+"""
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
 
@@ -7,6 +10,7 @@ from regatta.base.wire._command cimport Pair
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn
 from regatta.storage._record cimport USER_KEY_MAX
+from regatta.storage._recorder cimport Recorder
 from regatta.storage._scan cimport Query, Work
 
 cdef struct Table:              # stored in the same transaction as the records
@@ -30,11 +34,11 @@ cdef enum:                      # distinct from 0 and LMDB's codes (errno values
 
 # Store a key. If *previous* is not NULL, the replaced KeyValue is appended to it as field *number*.
 # The key has 1 to USER_KEY_MAX bytes. *work* limits the bytes that are replaced; NULL for no limit.
-cdef int pair_put(MDB_txn *txn, MDB_dbi dbi, Table *table, const Pair *pair,
+cdef int pair_put(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, const Pair *pair,
                   uint64_t revision, Buffer *previous, uint32_t number, Work *work) noexcept nogil
 # Like pair_put, but with a cursor, which is faster if the key is near the cursor.
-cdef int pair_put_at(MDB_cursor *cursor, Table *table, const Pair *pair, uint64_t revision,
-                     Buffer *previous, uint32_t number, Work *work) noexcept nogil
+cdef int pair_put_at(MDB_cursor *cursor, Table *table, Recorder *recorder, const Pair *pair,
+                     uint64_t revision, Buffer *previous, uint32_t number, Work *work) noexcept nogil
 # Extend the expiry times of the keys in the range of *query*; with *adds_ttl*, also set one on keys
 # that have none. An expiry time is never moved earlier. *renewal* holds the new expiry time and,
 # for a single key, the required create_revision. *step* limits the keys visited; NULL for no limit.
@@ -43,14 +47,14 @@ cdef int pairs_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, const Query *query
 # Extend the expiry time of each key in a command's batch to the time given in the batch.
 cdef int batch_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Slice command, Touched *touched) noexcept nogil
 # Delete a key if it has that expiry time; *expired* is set to whether it did.
-cdef int pair_expire(MDB_cursor *cursor, Table *table, uint64_t deadline_ms, Slice key,
-                     bint *expired) noexcept nogil
+cdef int pair_expire(MDB_cursor *cursor, Table *table, Recorder *recorder, uint64_t deadline_ms,
+                     Slice key, bint *expired) noexcept nogil
 # Delete the keys in the range of *query*; *previous* is as for pair_put. *work* limits the keys
 # visited, NULL for no limit; when it is exhausted, some keys may already be deleted. *step*, if not
 # NULL, limits the number of keys deleted, in key order; a large record counts once more for each
 # page that it fills. With *previous*, the range must fit into one step, or the result is
 # PAIRS_TOO_MANY.
-cdef int pairs_delete(MDB_txn *txn, MDB_dbi dbi, Table *table, const Query *query,
+cdef int pairs_delete(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, const Query *query,
                       Buffer *previous, uint32_t number, Work *work, Step *step,
                       uint64_t *deleted) noexcept nogil
 # Append the records that *query* selects to *out* as field *number*, one page at most.

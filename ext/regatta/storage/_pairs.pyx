@@ -12,10 +12,12 @@ from regatta.storage._lmdb_h cimport (
     MDB_CURRENT, MDB_KEYEXIST, MDB_NEXT, MDB_NOOVERWRITE, MDB_NOTFOUND, MDB_RESERVE, MDB_SET_KEY,
     MDB_SET_RANGE, MDB_cursor, MDB_val,
 )
+from regatta.storage._put_notes cimport PutNote, put_notes_add
 from regatta.storage._record cimport (
     STORED_KEY_MAX, TABLE_ID_SIZE, Record, number_read, number_write, record_open, record_parse,
     record_size, record_write, stored_key,
 )
+from regatta.storage._recorder cimport is_recording, record_change, record_loss
 from regatta.storage._scan cimport (
     SCAN_DAMAGED, SCAN_END, SCAN_PAGE, SCAN_PAUSED, WORK_CANCELLED, WORK_EXHAUSTED, Scan,
     key_in_range, scan_begin, scan_step, work_count_freed, work_count_pairs, work_count_pair,
@@ -32,19 +34,19 @@ cdef int RESOURCE_EXHAUSTED = Code.RESOURCE_EXHAUSTED
 cdef int DATA_LOSS = Code.DATA_LOSS
 
 
-cdef int pair_put(MDB_txn *txn, MDB_dbi dbi, Table *table, const Pair *pair,
+cdef int pair_put(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, const Pair *pair,
                   uint64_t revision, Buffer *previous, uint32_t number, Work *work) noexcept nogil:
     cdef MDB_cursor *cursor = NULL
     cdef int code = cursor_open(txn, dbi, &cursor)
     if code != 0:
         return code
-    code = pair_put_at(cursor, table, pair, revision, previous, number, work)
+    code = pair_put_at(cursor, table, recorder, pair, revision, previous, number, work)
     cursor_close(cursor)
     return code
 
 
-cdef int pair_put_at(MDB_cursor *cursor, Table *table, const Pair *pair, uint64_t revision,
-                     Buffer *previous, uint32_t number, Work *work) noexcept nogil:
+cdef int pair_put_at(MDB_cursor *cursor, Table *table, Recorder *recorder, const Pair *pair,
+                     uint64_t revision, Buffer *previous, uint32_t number, Work *work) noexcept nogil:
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_val stored, room
     cdef int code
@@ -57,17 +59,29 @@ cdef int pair_put_at(MDB_cursor *cursor, Table *table, const Pair *pair, uint64_
         code = work_count_freed(work, room.mv_size)
         if code != 0:
             return code
-        return _replace(cursor, table, &stored, &room, pair, revision, previous, number)
+        return _replace(cursor, table, recorder, &stored, &room, pair, revision, previous, number)
     if code != 0:
         return code
     record_write(&stored, &room, revision, revision, pair.deadline_ms, pair.value)
     table.key_count += 1
     table.byte_count += stored.mv_size + room.mv_size
+    code = _record_put(recorder, &stored, NULL, PutNote(revision, revision, 0))
+    if code != 0:
+        return code
     return deadline_add(cursor, table.id, pair.deadline_ms, pair.key) if pair.deadline_ms else 0
 
 
-cdef int _replace(MDB_cursor *cursor, Table *table, MDB_val *stored, const MDB_val *old,
-                  const Pair *pair, uint64_t revision, Buffer *previous,
+cdef inline int _record_put(Recorder *recorder, const MDB_val *key, const MDB_val *old,
+                            PutNote note) noexcept nogil:
+    if recorder == NULL:
+        return 0
+    if put_notes_add(&recorder.notes, note) < 0:
+        return ENOMEM
+    return record_change(recorder, key, old, False)
+
+
+cdef int _replace(MDB_cursor *cursor, Table *table, Recorder *recorder, MDB_val *stored,
+                  const MDB_val *old, const Pair *pair, uint64_t revision, Buffer *previous,
                   uint32_t number) noexcept nogil:
     """Replace the record *old*, which is at the cursor."""
     cdef MDB_val room
@@ -85,6 +99,10 @@ cdef int _replace(MDB_cursor *cursor, Table *table, MDB_val *stored, const MDB_v
         create_revision, old_deadline_ms = record.create_revision, record.deadline_ms
     if pair.keeps_deadline:
         deadline_ms = old_deadline_ms
+    code = _record_put(recorder, stored, old,
+                       PutNote(revision, create_revision, deadline_ms if pair.keeps_deadline else 0))
+    if code != 0:
+        return code
     room.mv_data = NULL
     room.mv_size = record_size(create_revision, revision, deadline_ms, pair.value.size)
     code = cursor_put(cursor, stored, &room, MDB_CURRENT | MDB_RESERVE)
@@ -211,8 +229,8 @@ cdef int batch_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Slice command, Tou
     return code
 
 
-cdef int pair_expire(MDB_cursor *cursor, Table *table, uint64_t deadline_ms, Slice key,
-                     bint *expired) noexcept nogil:
+cdef int pair_expire(MDB_cursor *cursor, Table *table, Recorder *recorder, uint64_t deadline_ms,
+                     Slice key, bint *expired) noexcept nogil:
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_val stored, value
     cdef Record record
@@ -227,7 +245,7 @@ cdef int pair_expire(MDB_cursor *cursor, Table *table, uint64_t deadline_ms, Sli
     if code != 0 or record_parse(&value, &record) < 0 or record.deadline_ms != deadline_ms:
         return 0 if code == MDB_NOTFOUND else code
     pair_bytes = stored.mv_size + value.mv_size
-    code = cursor_delete(cursor)
+    code = _delete_record(cursor, recorder, &stored, &value)
     if code == 0:
         expired[0] = True
         table.key_count -= 1
@@ -235,7 +253,14 @@ cdef int pair_expire(MDB_cursor *cursor, Table *table, uint64_t deadline_ms, Sli
     return code
 
 
-cdef int pairs_delete(MDB_txn *txn, MDB_dbi dbi, Table *table, const Query *query,
+cdef inline int _delete_record(MDB_cursor *cursor, Recorder *recorder, const MDB_val *key,
+                               const MDB_val *value) noexcept nogil:
+    """Delete the record at the cursor."""
+    cdef int code = 0 if recorder == NULL else record_change(recorder, key, value, True)
+    return code or cursor_delete(cursor)
+
+
+cdef int pairs_delete(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, const Query *query,
                       Buffer *previous, uint32_t number, Work *work, Step *step,
                       uint64_t *deleted) noexcept nogil:
     cdef Step everything
@@ -265,13 +290,13 @@ cdef int pairs_delete(MDB_txn *txn, MDB_dbi dbi, Table *table, const Query *quer
     if step == NULL:
         everything.left, step = <size_t>-1, &everything
     step.rest_size = 0
-    code = _delete_with(cursor, table, query, work, step, deleted)
+    code = _delete_with(cursor, table, recorder, query, work, step, deleted)
     cursor_close(cursor)
     return code
 
 
-cdef int _delete_with(MDB_cursor *cursor, Table *table, const Query *query, Work *work,
-                      Step *step, uint64_t *deleted) noexcept nogil:
+cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, const Query *query,
+                      Work *work, Step *step, uint64_t *deleted) noexcept nogil:
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef uint8_t[STORED_KEY_MAX] end_bytes
     cdef MDB_val key, value, end
@@ -298,11 +323,13 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, const Query *query, Work
                 memcpy(step.rest, <uint8_t *>key.mv_data + TABLE_ID_SIZE, step.rest_size)
                 return 0
             dropped = 0
-            if not has_deadlines:
+            if not (has_deadlines or is_recording(recorder)):
                 code = leaves_drop(cursor, &end, &dropped, &pair_bytes, &step.left)
                 if code != 0:
                     return code
             if dropped:
+                if recorder != NULL:
+                    record_loss(recorder)
                 deleted[0] += dropped
                 table.key_count -= dropped
                 table.byte_count -= pair_bytes
@@ -321,7 +348,7 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, const Query *query, Work
         if code == 0:
             code = work_count_freed(work, pair_bytes)
         if code == 0:
-            code = cursor_delete(cursor)
+            code = _delete_record(cursor, recorder, &key, &value)
         if code == 0 and deadline_ms:
             first.data, first.size = key_bytes + TABLE_ID_SIZE, key.mv_size - TABLE_ID_SIZE
             code = deadline_remove(cursor, table.id, deadline_ms, first)

@@ -1,6 +1,7 @@
 """Read snapshots for long reads, and the mapping of read errors to exceptions."""
 from regatta.storage._env cimport Environment
 from regatta.storage._lmdb_h cimport MDB_txn
+from regatta.storage._undo cimport Era
 
 cdef class ReadSnapshot:
     """A dedicated read transaction; see the stub."""
@@ -11,6 +12,7 @@ cdef class ReadSnapshot:
     cdef void end(self) noexcept
     cdef int check_open(self) except -1
 
+cdef object era_state(const Era *era)
 # Return whether an LMDB code, as the result of a read, means that a page is damaged.
 cdef bint tells_damage(int code) noexcept nogil
 # Raise the exception for an LMDB code, CATALOGUE_DAMAGED or TABLE_DAMAGED.

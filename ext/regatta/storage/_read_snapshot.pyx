@@ -24,15 +24,16 @@ from regatta.storage._positions cimport SourcePosition, position_parse, position
 from regatta.storage._record cimport TABLE_ID_SIZE, number_write
 from regatta.storage._restoring cimport RESTORE_ID_SIZE, Restoring, restoring_load
 from regatta.storage._scan cimport (
-    SCAN_DAMAGED, SCAN_END, SCAN_FAILED, SCAN_PAGE, SCAN_PAUSED, Query, Scan, scan_begin,
-    scan_next_page, scan_step,
+    SCAN_DAMAGED, SCAN_END, SCAN_FAILED, SCAN_PAGE, SCAN_PAUSED, Query, Scan, scan_begin, scan_end,
+    scan_look_back, scan_next_page, scan_step,
 )
+from regatta.storage._undo cimport UNDO_DAMAGED, Past, user_key
 
 from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import DataLoss, Internal, ResourceExhausted
-from regatta.storage import table_meta
+from regatta.storage import eras, table_meta
 
 cdef enum:
     READ_AHEAD_BYTES = 1 << 20  # minimum read-ahead of a long read
@@ -58,6 +59,9 @@ class TableState(NamedTuple):
     closed_index: int = 0
     incarnation: bytes = b""
     meta: table_meta.TableMeta = table_meta.DEFAULT
+    era: eras.Era = eras.Era()
+    hold: int = 0
+    is_staging: bool = False
 
     @property
     def local_revision(self):
@@ -274,12 +278,15 @@ cdef class ReadSnapshot:
         check(history_load(self.txn, self.environment.meta, group_id, &found))
         return HistoryState(found.outcomes_after, found.changes_after)
 
-    def scan(self, uint64_t table_id, query not None, uint32_t number=3):
+    def check_intact(self, uint64_t table_id):
+        check(TABLE_DAMAGED if damage_covers(self.environment.damage.words, table_id) else 0)
+
+    def scan(self, uint64_t table_id, query not None, uint32_t number=3, uint64_t revision=0):
         """Return a RangeScan; *query* has the fields of a validated RangeRequest.
 
         *number* is the field number of each KeyValue in the pages.
         """
-        return RangeScan(self, table_id, query, number)
+        return RangeScan(self, table_id, query, number, revision)
 
     def transact(self, uint64_t table_id, bytes message not None):
         """Run a ReadTxn to completion and return its result."""
@@ -312,7 +319,12 @@ cdef object _table_state(const Group *group):
                       group.table.id, group.table.key_count, group.table.byte_count,
                       PyBytes_FromStringAndSize(<char *>group.membership, group.membership_size),
                       group.first_index, group.closed_index, group.incarnation[:INCARNATION_SIZE],
-                      _table_meta(&group.meta))
+                      _table_meta(&group.meta), era_state(&group.local.era), group.local.hold,
+                      bool(group.local.is_staging))
+
+
+cdef object era_state(const Era *era):
+    return eras.Era(era.floor, era.floor_ms, era.changed, era.changed_ms, era.byte_count)
 
 
 cdef object _table_meta(const TableMeta *meta):
@@ -353,7 +365,9 @@ cdef class RangeScan:
     cdef size_t reached         # address of the value after the last slice
     cdef size_t read_ahead_at   # address at which to start the next read-ahead
 
-    def __cinit__(self, ReadSnapshot snapshot not None, uint64_t table_id, query, uint32_t number):
+    def __cinit__(self, ReadSnapshot snapshot not None, uint64_t table_id, query, uint32_t number,
+                  uint64_t revision):
+        cdef Past past = Past(snapshot.txn, snapshot.environment.history, table_id, revision, 0)
         cdef Query asked
         cdef MDB_cursor *cursor = NULL
         cdef bytes key = query.key
@@ -371,11 +385,17 @@ cdef class RangeScan:
         snapshot.check_open()
         check(cursor_open(snapshot.txn, snapshot.environment.data, &cursor))
         scan_begin(&self.scan, &asked, table_id, cursor)
+        scan_look_back(&self.scan, &past)
 
     def __dealloc__(self):
+        scan_end(&self.scan)
         if self.scan.cursor != NULL:
             cursor_close(self.scan.cursor)
         buffer_free(&self.page)
+
+    def end_page_after(self, size_t visits):
+        """End the page once it has visited that many keys, even if it is not full."""
+        self.scan.visits_left = visits
 
     def step(self):
         """Continue the page for one slice of the event loop. Returns True when it is complete."""
@@ -431,6 +451,15 @@ cdef class RangeScan:
         """Whether the page taken last was the last one of the range."""
         return self.state == SCAN_END
 
+    @property
+    def next_key(self):
+        """The key at which the next page begins, unless the range is exhausted."""
+        self.snapshot.check_open()
+        if self.state != SCAN_PAGE:
+            return None
+        cdef Slice key = user_key(&self.scan.key)
+        return key.data[:key.size]
+
     def _page_complete(self):
         if self.state == SCAN_DAMAGED:
             check(CATALOGUE_DAMAGED)
@@ -457,7 +486,7 @@ cdef int check(int code) except -1:
         return 0
     if code == MDB_READERS_FULL:
         raise ResourceExhausted("too many concurrent reads: retry later")
-    if code == CATALOGUE_DAMAGED:
+    if code == CATALOGUE_DAMAGED or code == UNDO_DAMAGED:
         raise DataLoss("a stored record is damaged")
     if tells_damage(code):
         raise DataLoss("a page of the database is damaged")

@@ -26,9 +26,11 @@ from regatta.storage._record cimport (
     TABLE_ID_SIZE, USER_KEY_MAX, Record, number_read, number_write, record_open,
 )
 from regatta.storage._scan cimport (
-    SCAN_DAMAGED, SCAN_END, SCAN_PAGE, SCAN_PAUSED, Query, Scan, Work, scan_begin, scan_step,
+    SCAN_DAMAGED, SCAN_END, SCAN_PAGE, SCAN_PAUSED, Query, Scan, Work, scan_begin, scan_end,
+    scan_look_back, scan_step,
 )
 from regatta.storage._txn cimport comparison_holds, reading_begin
+from regatta.storage._undo cimport Past
 
 from regatta.base import limits
 from regatta.base.errors import Code
@@ -188,11 +190,14 @@ cdef class ReadTxn:
     cdef size_t response        # offset of the current operation's response
     cdef size_t body
     cdef Table table
+    cdef Past past              # its revision is 0 to read the newest records
     cdef Work allowance
     cdef Buffer answer
     cdef CommandStatus status
 
-    def __cinit__(self, ReadSnapshot snapshot not None, uint64_t table_id, bytes message not None):
+    def __cinit__(self, ReadSnapshot snapshot not None, uint64_t table_id, bytes message not None,
+                  uint64_t revision=0):
+        self.past = Past(snapshot.txn, snapshot.environment.history, table_id, revision, 0)
         self.snapshot, self.message = snapshot, message
         self.comparisons.data = <const uint8_t *><char *>message
         self.comparisons.size = len(message)
@@ -201,6 +206,7 @@ cdef class ReadTxn:
         reading_begin(&self.allowance, &snapshot.cancelled)
 
     def __dealloc__(self):
+        scan_end(&self.scan)
         if self.scan.cursor != NULL:
             cursor_close(self.scan.cursor)
         buffer_free(&self.answer)
@@ -248,7 +254,7 @@ cdef class ReadTxn:
             return 0
         if comparison_decode(part, &comparison) == 0 and 1 <= comparison.key.size <= USER_KEY_MAX:
             code = comparison_holds(self.snapshot.txn, self.snapshot.environment.data, &self.table,
-                                    &comparison, &self.allowance, &holds)
+                                    &self.past, &comparison, &self.allowance, &holds)
         if code == 0 and not holds:
             self.status.failure_branch = True
             self.branch = TXN_FAILURE_FIELD
@@ -280,6 +286,7 @@ cdef class ReadTxn:
         code = cursor_open(self.snapshot.txn, self.snapshot.environment.data, &cursor)
         if code == 0:
             scan_begin(&self.scan, &query, self.table.id, cursor)
+            scan_look_back(&self.scan, &self.past)
             self.scan.work = &self.allowance
         return code
 
@@ -291,6 +298,7 @@ cdef class ReadTxn:
             return 0
         if state != SCAN_PAGE and state != SCAN_END:
             return PAIRS_DAMAGED if state == SCAN_DAMAGED else self.scan.error
+        scan_end(&self.scan)
         cursor_close(self.scan.cursor)
         self.scan.cursor = NULL
         if (write_varint(&self.answer, 2, more) < 0

@@ -5,10 +5,11 @@ With a sink, the changes are passed to the sink, and no key is read.
 """
 from libc.stdint cimport uint32_t, uint64_t
 
-from regatta.base.wire._command cimport Pair
+from regatta.base.wire._command cimport Command, Pair
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
 from regatta.storage._pairs cimport Table
+from regatta.storage._recorder cimport Recorder
 
 cdef enum:
     MARKS_DAMAGED = -12         # distinct from LMDB's codes: malformed marks, notes or KeyValues
@@ -29,12 +30,24 @@ cdef struct Sink:
     TakeTouch touch             # or NULL
     bint expires                # the keys being deleted have expired
     uint64_t before             # the sink has received all changes up to this revision
+    uint64_t written_ms         # when the current entry was proposed; 0 if unknown
 
-cdef struct Part:
+cdef struct Part
+
+# Execute a command that empties the whole table or compacts its history. Returns 0 or an LMDB code.
+ctypedef int (*ChangeTable)(Part *part, MDB_txn *txn, const Command *command) noexcept nogil
+
+cdef struct Part:               # initialize with zeroes
     Table table                 # the part that was copied
     Slice low                   # inclusive lower bound of its keys
     Slice high                  # exclusive upper bound of its keys; "\0" for none
     Sink *sink                  # receives the changes instead of the table, or NULL
+    # Both are set if the part is a whole followed table, and otherwise NULL.
+    Recorder *recorder
+    ChangeTable change_table
+    Slice guarded_key           # a write to this key or range sets has_conflict; empty for none
+    Slice guarded_end
+    bint has_conflict
 
 # Apply the entry with *revision*, whose command is *message*, using its *marks*
 # (`storage._outcomes`). A sink also needs the notes on its deleted keys (`storage._deletions`).

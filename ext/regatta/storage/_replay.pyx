@@ -6,8 +6,8 @@ from regatta.base.wire._command cimport (
     COMMAND_INCREMENT, COMMAND_INCREMENT_WITH_TTL, COMMAND_PUT, COMMAND_PUT_BATCH,
     COMMAND_REPLICATED, COMMAND_SEQUENCE, COMMAND_SEQUENCE_FIELD, COMMAND_TOUCH,
     COMMAND_TOUCH_BATCH, COMMAND_TXN, DEADLINE_FIELD, OP_DELETE, OP_PUT, TXN_FAILURE_FIELD,
-    TXN_SUCCESS_FIELD, Command, Operation, Pair, Replicated, command_decode, is_known, next_message,
-    operation_decode, pair_decode, pair_of, replicated_decode,
+    TXN_SUCCESS_FIELD, Command, Operation, Pair, Replicated, command_decode, empties_table,
+    is_known, next_message, operation_decode, pair_decode, pair_of, replicated_decode,
 )
 from regatta.base.wire._reader cimport KIND_BYTES, KIND_VARINT, Field, field_next
 from regatta.storage._deletions cimport (
@@ -24,6 +24,7 @@ from regatta.storage._pairs cimport Touched, pair_put, pairs_delete, pairs_touch
 from regatta.storage._record cimport (
     STORED_KEY_MAX, USER_KEY_MAX, number_read, record_size, record_write, stored_key,
 )
+from regatta.storage._recorder cimport recorder_stamp
 from regatta.storage._scan cimport Query, compare_bytes
 
 cdef enum:
@@ -37,6 +38,7 @@ cdef struct Run:                # state of replaying one entry
     Slice marks                 # marks of the remaining commands
     DeletionReader deletions    # deletion notes of the remaining commands
     int depth
+    bint is_stamped             # the entry's time and author are passed on
 
 
 cdef int replay(MDB_txn *txn, MDB_dbi data, Part *part, Slice message, uint64_t revision,
@@ -69,7 +71,7 @@ cdef int tell_entry(Sink *sink, bint is_followed, uint64_t revision, int kind, S
 
 cdef int _run_entry(Run *run, Slice message, uint64_t revision, Slice marks,
                     Slice deletions) noexcept nogil:
-    run.revision, run.marks = revision, marks
+    run.revision, run.marks, run.is_stamped = revision, marks, False
     if deletions_read(&run.deletions, deletions) < 0:
         return MARKS_DAMAGED
     return _run(run, message)
@@ -83,7 +85,17 @@ cdef int _run(Run *run, Slice message) noexcept nogil:
         return MARKS_DAMAGED
     if mark == MARK_NOTHING or command_decode(message, &command) < 0 or command.has_restore:
         return 0                # a restore doesn't change the table until its end
+    if not run.is_stamped:
+        _stamp(run, &command)
     return _execute(run, message, &command, mark, rest)
+
+
+cdef inline void _stamp(Run *run, const Command *command) noexcept nogil:
+    run.is_stamped = True
+    if run.part.sink != NULL:
+        run.part.sink.written_ms = command.written_ms
+    if run.part.recorder != NULL:
+        recorder_stamp(run.part.recorder, run.revision, command.written_ms, command.author)
 
 
 cdef int _execute(Run *run, Slice message, const Command *command, int mark,
@@ -91,6 +103,8 @@ cdef int _execute(Run *run, Slice message, const Command *command, int mark,
     cdef Pair pair
     if mark == MARK_REFUSED:
         return 0
+    if run.part.change_table != NULL and (command.compact_revision or empties_table(command)):
+        return run.part.change_table(run.part, run.txn, command)
     if command.type == COMMAND_DELETE:
         return _drop(run, command.kv.key, rest if mark == MARK_PART else command.range_end)
     if command.type == COMMAND_TXN:
@@ -185,11 +199,13 @@ cdef int _transact(Run *run, Slice rest, uint32_t branch, uint64_t time_ms) noex
 # Key changes. Keys outside the part are ignored.
 
 cdef int _put(Run *run, const Pair *pair) noexcept nogil:
+    _guard(run.part, pair.key, Slice(NULL, 0))
     if not has_key(run.part, pair.key):
         return 0
     if run.part.sink != NULL:
         return run.part.sink.put(run.part.sink, pair, run.revision)
-    return pair_put(run.txn, run.data, &run.part.table, pair, run.revision, NULL, 0, NULL)
+    return pair_put(run.txn, run.data, &run.part.table, run.part.recorder, pair, run.revision, NULL,
+                    0, NULL)
 
 
 cdef int _drop(Run *run, Slice key, Slice range_end) noexcept nogil:
@@ -200,9 +216,25 @@ cdef int _drop(Run *run, Slice key, Slice range_end) noexcept nogil:
         return 0                # the state machine rejected it
     if run.part.sink != NULL:
         return _tell_deleted(run, key, range_end)
+    _guard(run.part, key, range_end)
     if not _clip(run.part, key, range_end, &query):
         return 0
-    return pairs_delete(run.txn, run.data, &run.part.table, &query, NULL, 0, NULL, NULL, &deleted)
+    return pairs_delete(run.txn, run.data, &run.part.table, run.part.recorder, &query, NULL, 0, NULL,
+                        NULL, &deleted)
+
+
+cdef inline void _guard(Part *part, Slice key, Slice range_end) noexcept nogil:
+    """Note a conflict if a written key or range overlaps the guarded one."""
+    if (part.guarded_key.size and reaches(key, range_end, part.guarded_key)
+            and reaches(part.guarded_key, part.guarded_end, key)):
+        part.has_conflict = True
+
+
+cdef inline bint reaches(Slice key, Slice range_end, Slice other) noexcept nogil:
+    """Return whether a key or range has a key at or after *other*."""
+    if range_end.size == 0:
+        return not is_less(key, other)
+    return is_end(range_end) or is_less(other, range_end)
 
 
 cdef bint _clip(const Part *part, Slice key, Slice range_end, Query *query) noexcept nogil:
@@ -227,16 +259,22 @@ cdef int _expire(Run *run) noexcept nogil:
     cdef int code = 0
     if deletion_next(&run.deletions, &keys, &count) <= 0:
         return MARKS_DAMAGED
-    if sink != NULL:
-        sink.expires = True
+    _set_expires(run.part, True)
     for _ in range(count):
         deleted_key_next(&keys, &key)
-        if code == 0 and has_key(run.part, key):
-            code = (sink.delete(sink, key, none, run.revision) if sink != NULL
-                    else _drop(run, key, none))
-    if sink != NULL:
-        sink.expires = False
+        if code == 0 and sink == NULL:
+            code = _drop(run, key, none)
+        elif code == 0 and has_key(run.part, key):
+            code = sink.delete(sink, key, none, run.revision)
+    _set_expires(run.part, False)
     return code
+
+
+cdef inline void _set_expires(Part *part, bint expires) noexcept nogil:
+    if part.sink != NULL:
+        part.sink.expires = expires
+    if part.recorder != NULL:
+        part.recorder.expires = expires
 
 
 cdef int _touch_batch(Run *run, Slice rest) noexcept nogil:

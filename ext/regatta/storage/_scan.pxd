@@ -6,6 +6,7 @@ from regatta.base.wire._buffer cimport Buffer
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._lmdb_h cimport MDB_cursor, MDB_val
 from regatta.storage._record cimport Record
+from regatta.storage._undo cimport Past
 
 cdef struct Query:              # the keys to select; if only *key* is set, exactly that key
     Slice key                   # 1 to USER_KEY_MAX bytes
@@ -29,6 +30,20 @@ cdef enum:                      # returned by the work functions, and in scan.er
     WORK_EXHAUSTED = -3
     WORK_CANCELLED = -4
 
+cdef enum:
+    KEY_ABSENT = -23            # returned by scan_next: the key did not exist at the scan's revision
+
+cdef struct Merge:              # merges a table's records with its tombstones; both are in key order
+    Past past                   # its revision is 0 in a scan of the current records
+    MDB_cursor *tombstones      # NULL until the first step of a range
+    MDB_val live_key            # the next record; NULL data at the end
+    MDB_val live_value
+    MDB_val deleted_key         # the next tombstone; NULL data at the end
+    uint64_t deleted
+    bint has_live               # these are loaded, and not consumed yet
+    bint has_deleted
+    bint is_walking             # the version of the current key is not found yet
+
 cdef enum:                      # what scan_step returns
     SCAN_PAUSED = 0             # the slice is over; call again
     SCAN_PAGE = 1               # a page is complete and there are more keys
@@ -41,8 +56,12 @@ cdef struct Scan:
     uint64_t table
     MDB_cursor *cursor          # belongs to the caller's transaction
     Work *work                  # set after scan_begin to limit the scan; otherwise NULL
+    Merge merge
+    MDB_val key                 # the current record
+    MDB_val value
+    size_t visits_left          # keys to visit before the page ends early
     bint started
-    bint pending                # the cursor's record did not fit into the last page
+    bint pending                # the current record did not fit into the last page
     bint more                   # the limit was reached and at least one record was left over
     int64_t taken               # records over the whole scan
     int64_t count               # records on this page
@@ -66,6 +85,12 @@ cdef inline bint passes(const Query *query, const Record *record) noexcept nogil
 
 # Begin a scan of *table* with a *cursor*, whose position doesn't matter.
 cdef void scan_begin(Scan *scan, const Query *query, uint64_t table, MDB_cursor *cursor) noexcept nogil
+# Make a new scan read the table as of past.revision, unless that is 0. Call scan_end afterwards.
+cdef void scan_look_back(Scan *scan, const Past *past) noexcept nogil
+cdef void scan_end(Scan *scan) noexcept nogil
+# Take one step. Returns 0 with the next record in scan.key and scan.value, MDB_NOTFOUND at the end,
+# or an error. A scan of the past also returns KEY_ABSENT and PAST_WALKING, with only scan.key set.
+cdef int scan_next(Scan *scan) noexcept nogil
 # Continue until *pairs_max* records are visited or *bytes_max* bytes are written, appending each
 # record to *out* as field *number* (a KeyValue).
 cdef int scan_step(Scan *scan, Buffer *out, uint32_t number, size_t pairs_max, size_t bytes_max) noexcept nogil

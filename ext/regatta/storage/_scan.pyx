@@ -3,14 +3,15 @@ from libc.string cimport memcmp, memcpy, memset
 
 from regatta.base.wire._buffer cimport buffer_reserve
 from regatta.base.wire._varint cimport varint_size, varint_write
-from regatta.storage._env cimport cursor_get
+from regatta.storage._env cimport cursor_close, cursor_get, cursor_open
 from regatta.storage._lmdb_h cimport (
-    MDB_CORRUPTED, MDB_GET_CURRENT, MDB_NEXT, MDB_NOTFOUND, MDB_SET_KEY, MDB_SET_RANGE,
+    MDB_CORRUPTED, MDB_NEXT, MDB_NOTFOUND, MDB_SET_KEY, MDB_SET_RANGE,
 )
 from regatta.storage._page cimport CACHE_LINE_BYTES, NODE_HEAD, prefetch
 from regatta.storage._record cimport (
     STORED_KEY_MAX, TABLE_ID_SIZE, number_read, record_open, stored_key,
 )
+from regatta.storage._undo cimport PAST_WALKING, UNDO_DAMAGED, past_begin, past_step, tombstone_open
 
 from regatta.base import limits
 
@@ -43,6 +44,17 @@ cdef void scan_begin(Scan *scan, const Query *query, uint64_t table, MDB_cursor 
     scan.query = query[0]
     scan.table = table
     scan.cursor = cursor
+    scan.visits_left = <size_t>-1
+
+
+cdef void scan_look_back(Scan *scan, const Past *past) noexcept nogil:
+    scan.merge.past = past[0]
+
+
+cdef void scan_end(Scan *scan) noexcept nogil:
+    if scan.merge.tombstones != NULL:
+        cursor_close(scan.merge.tombstones)
+        scan.merge.tombstones = NULL
 
 
 cdef void scan_next_page(Scan *scan) noexcept nogil:
@@ -95,26 +107,18 @@ cdef bint key_in_range(const MDB_val *key, uint64_t table, const Query *query) n
                          query.range_end.data, query.range_end.size) < 0
 
 
-cdef int move(Scan *scan, MDB_val *key, MDB_val *value) noexcept nogil:
-    """Go to the next record. Returns an LMDB code, MDB_NOTFOUND at the end."""
-    cdef uint8_t[STORED_KEY_MAX] key_bytes
+cdef inline int move(const Scan *scan, MDB_cursor *cursor, bint is_first, MDB_val *key,
+                     MDB_val *value) noexcept nogil:
+    """Go to the next record of the range. Returns an LMDB code, MDB_NOTFOUND at the end."""
+    cdef uint8_t[STORED_KEY_MAX + 1] key_bytes      # a range may start just after the longest key
+    cdef bint is_range = scan.query.range_end.size > 0
     cdef int code
-    if scan.pending:
-        scan.pending = False
-        return cursor_get(scan.cursor, key, value, MDB_GET_CURRENT)
-    if scan.query.range_end.size == 0:
-        if scan.started:
-            return MDB_NOTFOUND
-        scan.started = True
+    if is_first:
         stored_key(key_bytes, scan.table, scan.query.key, key)
-        return cursor_get(scan.cursor, key, value, MDB_SET_KEY)
-    if scan.started:
-        code = cursor_get(scan.cursor, key, value, MDB_NEXT)
+        code = cursor_get(cursor, key, value, MDB_SET_RANGE if is_range else MDB_SET_KEY)
     else:
-        scan.started = True
-        stored_key(key_bytes, scan.table, scan.query.key, key)
-        code = cursor_get(scan.cursor, key, value, MDB_SET_RANGE)
-    if code != 0:
+        code = cursor_get(cursor, key, value, MDB_NEXT) if is_range else MDB_NOTFOUND
+    if code != 0 or not is_range:
         return code
     if key.mv_size <= TABLE_ID_SIZE:
         return MDB_CORRUPTED
@@ -122,6 +126,72 @@ cdef int move(Scan *scan, MDB_val *key, MDB_val *value) noexcept nogil:
         return 0
     # Keys come in order: one before the range means that the page is damaged.
     return MDB_CORRUPTED if number_read(<const uint8_t *>key.mv_data) < scan.table else MDB_NOTFOUND
+
+
+cdef int scan_next(Scan *scan) noexcept nogil:
+    return next_record(scan)
+
+
+cdef inline int next_record(Scan *scan) noexcept nogil:
+    cdef bint is_first = not scan.started
+    cdef int code
+    scan.started = True
+    if scan.merge.past.revision:
+        return next_version(scan, is_first)
+    code = move(scan, scan.cursor, is_first, &scan.key, &scan.value)
+    if code == 0:
+        prefetch_ahead(&scan.key, &scan.value)
+    return code
+
+
+cdef int next_version(Scan *scan, bint is_first) noexcept nogil:
+    """Take one step of a scan of the past."""
+    cdef Merge *merge = &scan.merge
+    cdef uint64_t deleted = 0
+    cdef int order, code
+    if merge.is_walking:
+        code = past_step(&merge.past, &scan.key, &scan.value)
+    else:
+        code = refill(scan, is_first)
+        if code != 0:
+            return code
+        if merge.deleted_key.mv_data == NULL or merge.live_key.mv_data == NULL:
+            if merge.deleted_key.mv_data == merge.live_key.mv_data:
+                return MDB_NOTFOUND
+            order = 1 if merge.live_key.mv_data == NULL else -1
+        else:
+            order = compare_bytes(<uint8_t *>merge.live_key.mv_data, merge.live_key.mv_size,
+                                  <uint8_t *>merge.deleted_key.mv_data, merge.deleted_key.mv_size)
+        if order >= 0:
+            scan.key, scan.value, deleted = merge.deleted_key, MDB_val(0, NULL), merge.deleted
+            merge.has_deleted = False
+        if order <= 0:
+            scan.key, scan.value, merge.has_live = merge.live_key, merge.live_value, False
+            prefetch_ahead(&scan.key, &scan.value)
+        code = past_begin(&merge.past, &scan.key, &scan.value, &deleted)
+    merge.is_walking = code == PAST_WALKING
+    return KEY_ABSENT if code == MDB_NOTFOUND else code
+
+
+cdef inline int refill(Scan *scan, bint is_first) noexcept nogil:
+    """Load the next record and the next tombstone, if the previous ones are consumed."""
+    cdef Merge *merge = &scan.merge
+    cdef MDB_val value
+    cdef int code = 0
+    if not merge.has_live:
+        code = move(scan, scan.cursor, is_first, &merge.live_key, &merge.live_value)
+        merge.has_live = True
+        if code == MDB_NOTFOUND:
+            merge.live_key.mv_data, code = NULL, 0
+    if code == 0 and is_first:
+        code = cursor_open(merge.past.txn, merge.past.history, &merge.tombstones)
+    if code == 0 and not merge.has_deleted:
+        code = (move(scan, merge.tombstones, is_first, &merge.deleted_key, &value)
+                or tombstone_open(&merge.deleted_key, &value, &merge.deleted))
+        merge.has_deleted = True
+        if code == MDB_NOTFOUND:
+            merge.deleted_key.mv_data, code = NULL, 0
+    return code
 
 
 cdef int write_pair(Buffer *out, uint32_t number, const MDB_val *key, const Record *record, bint keys_only) noexcept nogil:
@@ -143,27 +213,35 @@ cdef int write_pair(Buffer *out, uint32_t number, const MDB_val *key, const Reco
 
 cdef int scan_step(Scan *scan, Buffer *out, uint32_t number, size_t pairs_max, size_t bytes_max) noexcept nogil:
     cdef Query *query = &scan.query
-    cdef MDB_val key, value
+    cdef const MDB_val *key = &scan.key
     cdef Record record
     cdef size_t before = out.size
     cdef size_t pair_size, _looked_at
-    cdef int code
+    cdef int code, found
     # Counting without a filter doesn't need the records.
     cdef bint open_records = not query.count_only or has_filter(query)
     for _looked_at in range(pairs_max):
         if out.size - before >= bytes_max:
             return SCAN_PAUSED
-        code = move(scan, &key, &value)
-        if code == MDB_NOTFOUND:
+        code = found = 0 if scan.pending else next_record(scan)
+        scan.pending = False
+        if found == MDB_NOTFOUND:
             return SCAN_END
-        if code == 0:
-            prefetch_ahead(&key, &value)
-            code = work_count_pair(scan.work, value.mv_size if open_records else 0)
+        if found == 0 or found == KEY_ABSENT or found == PAST_WALKING:
+            code = work_count_pair(scan.work, scan.value.mv_size if open_records else 0)
         if code != 0:
             scan.error = code
-            return SCAN_FAILED
+            return SCAN_DAMAGED if code == UNDO_DAMAGED else SCAN_FAILED
+        if found == PAST_WALKING:
+            continue
+        if scan.visits_left == 0:
+            scan.pending = found == 0
+            return SCAN_PAGE
+        scan.visits_left -= 1
+        if found == KEY_ABSENT:
+            continue
         if open_records:
-            if record_open(&key, &value, &record) < 0:
+            if record_open(key, &scan.value, &record) < 0:
                 return SCAN_DAMAGED
             if not passes(query, &record):
                 continue
@@ -176,7 +254,7 @@ cdef int scan_step(Scan *scan, Buffer *out, uint32_t number, size_t pairs_max, s
                 scan.pending = True
                 return SCAN_PAGE
             pair_size = out.size
-            if write_pair(out, number, &key, &record, query.keys_only) < 0:
+            if write_pair(out, number, key, &record, query.keys_only) < 0:
                 scan.error = ENOMEM
                 return SCAN_FAILED
             scan.page_size += out.size - pair_size

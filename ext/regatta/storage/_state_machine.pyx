@@ -18,18 +18,20 @@ from regatta.base.wire._table_meta cimport TableMeta
 from regatta.base.wire._writer cimport write_varint
 from regatta.raft._message cimport Entry
 from regatta.storage._catalogue cimport (
-    INCARNATION_SIZE, MEMBERSHIP_SIZE_MAX, META_GROUP, counters_store, garbage_add, garbage_first,
-    garbage_remove, table_add,
+    INCARNATION_SIZE, MEMBERSHIP_SIZE_MAX, META_GROUP, Group, counters_store, garbage_add,
+    garbage_first, garbage_remove, group_revision, table_add,
 )
-from regatta.storage._catalogue_commands cimport (
-    OUTCOMES_OF, Tables, catalogue_replace, counters_need, pairs_detach,
-)
+from regatta.storage._catalogue_commands cimport OUTCOMES_OF, catalogue_replace, counters_need, pairs_detach
 from regatta.storage._commands cimport Execution, command_run
 from regatta.storage._comparisons cimport Comparisons, comparison_asks
 from regatta.storage._damage cimport damage_covers
 from regatta.storage._deletions cimport deletions_free, deletions_reset
 from regatta.storage._durable cimport DurableCount
 from regatta.storage._env cimport Environment, error_text, txn_abort, txn_begin
+from regatta.storage._era_commands cimport (
+    Trim, era_begin, era_end, history_abandon, history_discard, history_select, history_trim,
+)
+from regatta.storage._eras cimport END_UNRECORDED
 from regatta.storage._expiry_index cimport DEADLINES_OF
 from regatta.storage._groups cimport (
     CachedGroup, group_changed, group_find, groups_committed, groups_clear, groups_free,
@@ -42,8 +44,8 @@ from regatta.storage._lmdb_h cimport (
 )
 from regatta.storage._meta_commands cimport role_update
 from regatta.storage._outcomes cimport (
-    DELETED_KEYS, MARKS, MARK_NOTHING, Marks, history_begin, history_remove, marks_add, marks_free,
-    marks_reset, marks_set, outcome_store, outcomes_drop,
+    DELETED_KEYS, MARKS, MARK_NOTHING, PUT_NOTES, Marks, history_begin, history_remove, marks_add,
+    marks_free, marks_reset, marks_set, outcome_store, outcomes_drop,
 )
 from regatta.storage._pairs cimport CommandStatus, pairs_discard
 from regatta.storage._positions cimport positions_replace
@@ -52,13 +54,16 @@ from regatta.storage._pthread_h cimport (
     pthread_mutex_unlock,
 )
 from regatta.storage._record cimport number_write
+from regatta.storage._recorder cimport recorder_free, recorder_reset, wall_ms
 from regatta.storage._replay cimport COMMAND_UNKNOWN
 from regatta.storage._restoring cimport restoring_drop
 from regatta.storage._snapshot_transfer cimport (
     COPY_COMPLETE, COPY_INSTALLED, PIECE_MALFORMED, PIECE_SHORT, PIECE_UNEXPECTED, Copy, copy_add,
     copy_load, copy_remove, copy_store, piece_is_first,
 )
-from regatta.storage._writer_thread cimport ITEM_UNDONE, BatchWriter
+from regatta.storage._staging cimport staging_end, staging_follow
+from regatta.storage._tables cimport Tables
+from regatta.storage._writer_thread cimport ITEM_UNDONE, BatchWriter, load_acquire, store_release
 
 from regatta.base import limits
 from regatta.base.errors import Code
@@ -70,6 +75,11 @@ cdef enum:
     ITEM_PIECE = 4
     ITEM_INSTALL = 5
     ITEM_COPY_END = 6
+    ITEM_TRIM = 7
+    ITEM_HOLD = 8
+    ITEM_ABANDON = 9
+    NOTES_BYTES_MAX = 1500      # put notes are stored once they fill a good part of a page
+    TOUCHED_BYTES_MAX = 16 << 20    # further names are dropped until someone takes them
     DISCARD_PAIRS_MAX = 10_000  # records of replaced tables deleted per batch
     DISCARD_TABLE_PAIRS = 10    # each table counts as this many more records
     LIGHT_BYTES_MAX = 16 << 10  # a command up to this size without a range is always quick
@@ -79,6 +89,7 @@ cdef uint64_t COPY_OF = <uint64_t>1 << 62       # OR with a group id: snapshot t
 copy_of = COPY_OF
 cdef uint64_t STOPPED = <uint64_t>1 << 63       # OR with a group id: results after unknown commands
 stopped = STOPPED
+cdef uint64_t TRIMS_OF = <uint64_t>1 << 61      # OR with a group id: the lane that trims its history
 
 cdef int ABORTED = Code.ABORTED
 cdef int INTERNAL = Code.INTERNAL
@@ -123,13 +134,22 @@ cdef class StateMachine(BatchWriter):
     cdef Slice comparison       # comparison that ends the current batch; NULL data for none
     cdef uint64_t compared_group, compared_index
     cdef Buffer results         # results of committed batches, until Python takes them
-    cdef pthread_mutex_t results_lock   # guards results
+    cdef Buffer touched         # as in Tables, for committed batches
+    cdef pthread_mutex_t results_lock   # guards results and touched
+    cdef uint64_t notes_group, notes_index      # the last entry that the unstored put notes cover
+    cdef uint64_t history_bytes_max     # for the recorder; set by another thread
+    cdef bint has_abandoned     # the current transaction has given up the damaged history
+    cdef readonly uint64_t abandoned_count, trim_count
+    cdef uint64_t batch_trim_count
 
     def __cinit__(self, Environment environment not None, int wake_descriptor):
         cdef MDB_txn *txn = NULL
         cdef uint64_t table
         pthread_mutex_init(&self.results_lock, NULL)
-        self.tables.meta = environment.meta
+        environment.create_history()
+        self.tables.meta, self.tables.damage = environment.meta, environment.damage.words
+        self.tables.recorder.history, self.tables.keeps_history = environment.history, True
+        self.history_bytes_max = limits.history_bytes_default
         self.execution.env, self.execution.data = environment.env, environment.data
         self.execution.tables = &self.tables
         self.comparisons = Comparisons(environment)
@@ -144,6 +164,9 @@ cdef class StateMachine(BatchWriter):
         buffer_free(&self.execution.results)
         buffer_free(&self.results)
         buffer_free(&self.stops)
+        recorder_free(&self.tables.recorder)
+        buffer_free(&self.tables.touched)
+        buffer_free(&self.touched)
         pthread_mutex_destroy(&self.results_lock)
 
     def follow(self, DurableCount log not None):
@@ -204,6 +227,51 @@ cdef class StateMachine(BatchWriter):
         """Queue the cleanup of an installed or abandoned snapshot transfer. No result."""
         self.enqueue(ITEM_COPY_END, 0, group, 0, 0, NULL, 0)
 
+    def keep_history(self, bint by_default):
+        """Set whether tables without a retention of their own have history. Call before `run`."""
+        self.tables.keeps_history = by_default
+
+    def limit_history(self, uint64_t bytes_max):
+        """Make a table give up its history rather than exceed *bytes_max*; 0 records none."""
+        store_release(&self.history_bytes_max, bytes_max)
+
+    def trim_history(self, uint64_t group, bytes name not None, uint64_t before_ms, uint64_t held,
+                     uint64_t free_bytes):
+        """Queue one step of deleting the oldest history of the table *name*. No result.
+
+        It deletes *free_bytes*, and whatever is older than *before_ms* and not needed to read the
+        revision *held*. *group* only selects the lane.
+        """
+        cdef Trim trim = Trim(before_ms, held, free_bytes, limits.history_trim_records_max)
+        content = PyBytes_FromStringAndSize(<char *>&trim, sizeof(trim)) + name
+        self.enqueue(ITEM_TRIM, 0, TRIMS_OF | group, 0, 0, <const uint8_t *><char *>content,
+                     <size_t>len(content))
+
+    def hold_history(self, uint64_t group, uint64_t hold):
+        """Queue a change of a table's hold. Unless it is 0, history is recorded. No result."""
+        self.enqueue(ITEM_HOLD, 0, group, hold, 0, NULL, 0)
+
+    def abandon_history(self):
+        """Queue giving up the history of all tables, because it is damaged. No result."""
+        self.enqueue(ITEM_ABANDON, 0, TRIMS_OF, 0, 0, NULL, 0)
+
+    def take_touched(self):
+        """Return the names of the tables whose history may have changed since the last call."""
+        cdef Buffer taken
+        cdef size_t offset = 0
+        cdef set names = set()
+        pthread_mutex_lock(&self.results_lock)
+        taken = self.touched
+        memset(&self.touched, 0, sizeof(Buffer))
+        pthread_mutex_unlock(&self.results_lock)
+        try:
+            while offset < taken.size:
+                names.add(taken.data[offset + 1:offset + 1 + taken.data[offset]])
+                offset += 1 + taken.data[offset]
+        finally:
+            buffer_free(&taken)
+        return names
+
     def take_results(self):
         """Return a list of (gRPC code, failure branch, result or error text), oldest first."""
         return [result for _, results in self.take_group_results() for result in results]
@@ -237,6 +305,20 @@ cdef class StateMachine(BatchWriter):
     # The batch.
 
     cdef int write_item(self, MDB_txn *txn, const Item *item) noexcept nogil:
+        cdef int code
+        self.tables.recorder.bytes_max = load_acquire(&self.history_bytes_max)
+        if self.stalled_code != 0:      # the disk is full: history must not delay a write
+            self.tables.avoids_history = True
+        if item.kind == ITEM_ABANDON:
+            self.tables.recorder.met_damage = True
+        code = self._abandon_damaged_history(txn)
+        if code == 0 and item.kind < ITEM_TRIM:
+            code = self._write_item(txn, item)
+        elif code == 0 and item.kind != ITEM_ABANDON:
+            code = self._tend_history(txn, item)
+        return ITEM_UNDONE if self._must_abandon() else code
+
+    cdef int _write_item(self, MDB_txn *txn, const Item *item) noexcept nogil:
         cdef ResultHead head
         cdef CommandStatus status
         cdef size_t start = self.execution.results.size
@@ -259,6 +341,8 @@ cdef class StateMachine(BatchWriter):
             code = self._install(txn, item, &status)
         else:
             code = self._apply(txn, item, &status)
+        if self._must_abandon():
+            return code
         if code == COMMAND_UNKNOWN:
             return self._stop_at(item)
         if code == ITEM_UNDONE:
@@ -334,10 +418,37 @@ cdef class StateMachine(BatchWriter):
             if revision != item.index and write_varint(
                     &self.execution.results, RESULT_REVISION_FIELD, revision) < 0:
                 return ENOMEM
-            code = command_run(&self.execution, txn, &slot.group, message, revision, status)
+            code = self._execute(txn, item, &slot.group, message, revision, status)
             if self.execution.comparison.data != NULL and self.comparisons.is_open:
                 self._take_comparison(item)
         return self._store_outcome(txn, item) if code == 0 and item.group != META_GROUP else code
+
+    cdef int _execute(self, MDB_txn *txn, const Item *item, Group *group, Slice message,
+                      uint64_t revision, CommandStatus *status) noexcept nogil:
+        cdef Execution *run = &self.execution
+        cdef int code = 0
+        if item.group != self.notes_group or self.tables.recorder.notes.bytes.size >= NOTES_BYTES_MAX:
+            code = self._store_notes(txn)
+        self.notes_group, self.notes_index = item.group, item.index
+        code = (code or history_select(&self.tables, txn, group)
+                or command_run(run, txn, group, message, revision, status))
+        # A command of the catalogue may have freed *group*.
+        if code != 0 or item.group == META_GROUP or not group.local.is_staging:
+            return code
+        code = staging_follow(txn, run.data, self.environment.meta, group, message, revision,
+                              Slice(run.marks.bytes.data, run.marks.stored_size),
+                              Slice(run.deletions.notes.data, run.deletions.notes.size))
+        self.tables.has_garbage |= not group.local.is_staging
+        return code
+
+    cdef int _store_notes(self, MDB_txn *txn) noexcept nogil:
+        cdef Buffer *notes = &self.tables.recorder.notes.bytes
+        cdef size_t size = notes.size
+        if size == 0:
+            return 0
+        notes.size = 0
+        return outcome_store(txn, self.environment.meta, PUT_NOTES, self.notes_group,
+                             self.notes_index, notes.data, size)
 
     cdef int _store_outcome(self, MDB_txn *txn, const Item *item) noexcept nogil:
         """Store the effects of an entry that cannot be derived from its command."""
@@ -382,6 +493,9 @@ cdef class StateMachine(BatchWriter):
         if (item.kind != ITEM_APPLY or item.entry_kind != 0 or item.size == 0
                 or (item.index == self.refusal.index and item.group == self.refusal.group)):
             return False
+        if code == MDB_TXN_FULL and not self.tables.avoids_history:
+            self.tables.avoids_history = True   # replicas without history may apply the entry
+            return True
         self.refusal.group, self.refusal.index = item.group, item.index
         memset(&self.refusal.status, 0, sizeof(CommandStatus))
         self.refusal.by_damage = code == MDB_CORRUPTED or code == MDB_PAGE_NOTFOUND
@@ -400,7 +514,7 @@ cdef class StateMachine(BatchWriter):
     cdef bint is_heavy(self, const Item *item) noexcept nogil:
         cdef Command command
         cdef Slice message
-        if item.kind == ITEM_PIECE:
+        if item.kind == ITEM_PIECE or item.kind == ITEM_TRIM:
             return True
         if item.kind != ITEM_APPLY or item.entry_kind != 0 or item.size == 0:
             return False
@@ -415,8 +529,8 @@ cdef class StateMachine(BatchWriter):
         group_changed(&self.tables.groups, slot)
 
     cdef int before_commit(self, MDB_txn *txn, size_t tried) noexcept nogil:
-        cdef int code = 0
-        if self.tables.has_garbage and not self.leaves_garbage:
+        cdef int code = self._abandon_damaged_history(txn) or self._store_notes(txn)
+        if code == 0 and self.tables.has_garbage and not self.leaves_garbage:
             code = self._discard_garbage(txn)
         if code == 0:
             code = groups_store(&self.tables.groups, txn, self.environment.meta)
@@ -448,17 +562,24 @@ cdef class StateMachine(BatchWriter):
         groups_committed(&self.tables.groups)
         self.tables.counters_dirty = False
         self.refusal.index = 0
-        self.execution.deletions.avoids_pages = False
+        self.execution.deletions.avoids_pages = self.tables.avoids_history = False
+        self.abandoned_count += self.has_abandoned
+        self.tables.recorder.met_damage = False
         pthread_mutex_lock(&self.results_lock)
+        if self.touched.size < TOUCHED_BYTES_MAX:
+            buffer_append(&self.touched, self.tables.touched.data, self.tables.touched.size)
+        self.trim_count += self.batch_trim_count
         if self.results.size > 0:
             buffer_append(&self.results, self.execution.results.data, self.execution.results.size)
         else:       # all earlier results were taken
             self.results, self.execution.results = self.execution.results, self.results
         pthread_mutex_unlock(&self.results_lock)
         self.execution.results.size = 0
+        self._end_recording()
         return 0
 
     cdef void after_abort(self) noexcept nogil:
+        self._end_recording()
         # The cached records may be ahead of the environment now: drop them.
         groups_clear(&self.tables.groups)
         self.tables.counters_loaded = self.tables.counters_dirty = False
@@ -475,6 +596,40 @@ cdef class StateMachine(BatchWriter):
 
     cdef bint has_idle_work(self) noexcept nogil:
         return self.tables.has_garbage and not self.leaves_garbage
+
+    # History.
+
+    cdef void _end_recording(self) noexcept nogil:
+        recorder_reset(&self.tables.recorder)
+        self.tables.recorder.era, self.tables.recorder.expires = NULL, False
+        self.tables.touched.size = self.tables.touched_group = 0
+        self.has_abandoned, self.batch_trim_count = False, 0
+
+    cdef inline bint _must_abandon(self) noexcept nogil:
+        return self.tables.recorder.met_damage and not self.has_abandoned
+
+    cdef int _abandon_damaged_history(self, MDB_txn *txn) noexcept nogil:
+        if not self._must_abandon():
+            return 0
+        self.has_abandoned = True
+        return history_abandon(&self.tables, txn)
+
+    cdef int _tend_history(self, MDB_txn *txn, const Item *item) noexcept nogil:
+        """Trim a table's history, or change its hold."""
+        cdef CachedGroup *slot = NULL
+        cdef Trim trim
+        cdef int code
+        if item.kind == ITEM_TRIM:
+            self.batch_trim_count += 1
+            memcpy(&trim, item_data(item), sizeof(trim))
+            return history_trim(&self.tables, txn,
+                                Slice(item_data(item) + sizeof(trim), item.size - sizeof(trim)), &trim)
+        code = group_find(&self.tables.groups, txn, self.environment.meta, item.group, &slot)
+        if code != 0:
+            return 0 if code == MDB_NOTFOUND else code
+        slot.group.local.hold = item.index
+        group_changed(&self.tables.groups, slot)
+        return history_select(&self.tables, txn, &slot.group)
 
     # Snapshot transfers.
 
@@ -537,7 +692,9 @@ cdef class StateMachine(BatchWriter):
             status.code, status.text = INTERNAL, b"there is no complete snapshot to install"
             return 0
         if code == 0:
-            code = pairs_detach(&self.tables, txn, &slot.group)
+            code = (pairs_detach(&self.tables, txn, &slot.group)
+                    or era_end(&self.tables, txn, &slot.group, &slot.group.table, END_UNRECORDED, 0, 0)
+                    or staging_end(txn, self.environment.meta, &slot.group))
         if code == 0:
             code = table_add(txn, self.environment.meta, copy.table.id, item.group)
         if code == 0:
@@ -563,7 +720,8 @@ cdef class StateMachine(BatchWriter):
         memcpy(slot.group.membership, item_data(item), item.entry_kind)
         group_changed(&self.tables.groups, slot)
         copy.state = COPY_INSTALLED
-        code = role_update(txn, self.environment.meta, &slot.group)
+        code = (role_update(txn, self.environment.meta, &slot.group)
+                or era_begin(&self.tables, txn, &slot.group, group_revision(&slot.group), wall_ms()))
         return copy_store(txn, self.environment.meta, item.group, &copy) if code == 0 else code
 
     cdef int _end_copy(self, MDB_txn *txn, uint64_t group) noexcept nogil:
@@ -597,6 +755,10 @@ cdef class StateMachine(BatchWriter):
                 if code == 0 and pairs_left > 0 and bytes_left > 0:
                     code = pairs_discard(txn, self.environment.data, DEADLINES_OF | table, &pairs_left,
                                          &bytes_left)
+                if code == 0:
+                    code = history_discard(&self.tables, txn, table, &pairs_left, &bytes_left)
+                if self._must_abandon():
+                    return ITEM_UNDONE
             if code == 0 and pairs_left > 0 and bytes_left > 0:
                 code = garbage_remove(txn, self.environment.meta, table)
                 pairs_left -= min(pairs_left, <size_t>DISCARD_TABLE_PAIRS)

@@ -1,5 +1,5 @@
 from libc.errno cimport ENOMEM
-from libc.stdint cimport int64_t, uint8_t, uint32_t
+from libc.stdint cimport int64_t, uint32_t
 from libc.string cimport memset
 
 from regatta.base.wire._command cimport (
@@ -11,19 +11,18 @@ from regatta.base.wire._command cimport (
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._writer cimport message_begin, message_end, write_varint
 from regatta.storage._deletions cimport deletions_add, deletions_look
-from regatta.storage._env cimport (
-    cursor_close, cursor_get, cursor_open, txn_abort, txn_begin, txn_commit,
-)
-from regatta.storage._lmdb_h cimport (
-    MDB_NEXT, MDB_NOTFOUND, MDB_SET_KEY, MDB_SET_RANGE, MDB_cursor, MDB_val,
-)
+from regatta.storage._env cimport cursor_close, cursor_open, txn_abort, txn_begin, txn_commit
+from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
 from regatta.storage._pairs cimport (
     PAIRS_DAMAGED, pair_put, pairs_delete, pairs_read, status_from_code,
 )
-from regatta.storage._record cimport STORED_KEY_MAX, USER_KEY_MAX, Record, record_open, stored_key
+from regatta.storage._record cimport USER_KEY_MAX, Record, record_open
+from regatta.storage._recorder cimport RecorderMark, recorder_mark, recorder_undo
 from regatta.storage._scan cimport (
-    Query, Work, compare_bytes, key_in_range, work_count_pairs, work_count_pair,
+    KEY_ABSENT, Query, Scan, Work, compare_bytes, scan_begin, scan_end, scan_look_back, scan_next,
+    work_count_pair, work_count_pairs,
 )
+from regatta.storage._undo cimport PAST_WALKING, UNDO_DAMAGED
 from regatta.storage._writer_thread cimport ITEM_UNDONE
 
 from regatta.base import limits
@@ -55,11 +54,12 @@ cdef const char *WRITES_TOO_MUCH = (
     b"than 64 MiB, or deletes or replaces more than 1 GiB; nothing was changed")
 
 
-cdef int transact(MDB_env *env, MDB_txn *txn, MDB_dbi dbi, Table *table,
+cdef int transact(MDB_env *env, MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder,
                   const Command *command, uint64_t revision, bint nested, Buffer *result,
                   Deletions *deletions, CommandStatus *status) noexcept nogil:
     cdef MDB_txn *inner = txn
     cdef Table table_before = table[0]
+    cdef RecorderMark recorder_before = recorder_mark(recorder)
     cdef size_t result_before = result.size
     cdef bint changed = False
     cdef Work compares, work
@@ -71,8 +71,8 @@ cdef int transact(MDB_env *env, MDB_txn *txn, MDB_dbi dbi, Table *table,
         code = txn_begin(env, txn, 0, &inner)
         if code != 0:
             return code
-    code = _run(inner, dbi, table, command, revision, &compares, &work, &changed, result,
-                deletions, status)
+    code = _run(inner, dbi, table, recorder, command, revision, &compares, &work, &changed,
+                result, deletions, status)
     if nested:
         if code == 0 and status.code == 0:
             return txn_commit(inner)
@@ -80,6 +80,7 @@ cdef int transact(MDB_env *env, MDB_txn *txn, MDB_dbi dbi, Table *table,
         changed = False
     if status.code != 0:
         table[0] = table_before
+        recorder_undo(recorder, recorder_before)
         result.size = result_before
         if changed and code == 0:
             return ITEM_UNDONE
@@ -99,7 +100,7 @@ cdef void writing_begin(Work *work, uint64_t pairs, const char *text) noexcept n
     work.text = text
 
 
-cdef int _run(MDB_txn *txn, MDB_dbi dbi, Table *table, const Command *command,
+cdef int _run(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, const Command *command,
               uint64_t revision, Work *compares, Work *work, bint *changed, Buffer *result,
               Deletions *deletions, CommandStatus *status) noexcept nogil:
     """Run the transaction; *changed* becomes True before anything is changed."""
@@ -128,8 +129,8 @@ cdef int _run(MDB_txn *txn, MDB_dbi dbi, Table *table, const Command *command,
         code = work_count_pairs(work, operation_pairs)
         if code == 0:
             changed[0] = changed[0] or operation.type != OP_RANGE
-            code = _operate(txn, dbi, table, &operation, command.time_ms, revision, work, result,
-                            deletions)
+            code = _operate(txn, dbi, table, recorder, &operation, command.time_ms, revision, work,
+                            result, deletions)
         if code != 0:
             return status_from_code(code, work, status)
         if result.size - result_before > bytes_max:
@@ -139,9 +140,9 @@ cdef int _run(MDB_txn *txn, MDB_dbi dbi, Table *table, const Command *command,
             return 0
 
 
-cdef int _operate(MDB_txn *txn, MDB_dbi dbi, Table *table, const Operation *operation,
-                  uint64_t time_ms, uint64_t revision, Work *work, Buffer *result,
-                  Deletions *deletions) noexcept nogil:
+cdef int _operate(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder,
+                  const Operation *operation, uint64_t time_ms, uint64_t revision, Work *work,
+                  Buffer *result, Deletions *deletions) noexcept nogil:
     """Run one operation and append its ResponseOp."""
     cdef size_t response, body
     cdef uint64_t deleted
@@ -158,12 +159,12 @@ cdef int _operate(MDB_txn *txn, MDB_dbi dbi, Table *table, const Operation *oper
         return ENOMEM
     if operation.type == OP_PUT:
         pair = pair_of(operation, time_ms)
-        code = pair_put(txn, dbi, table, &pair, revision, result if operation.prev_kv else NULL, 1,
-                        work)
+        code = pair_put(txn, dbi, table, recorder, &pair, revision,
+                        result if operation.prev_kv else NULL, 1, work)
     elif operation.type == OP_DELETE:
         code = deletions_look(deletions, txn, dbi, table.id, &query)
         if code == 0:
-            code = pairs_delete(txn, dbi, table, &query,
+            code = pairs_delete(txn, dbi, table, recorder, &query,
                                 result if operation.prev_kv else NULL, 2, work, NULL, &deleted)
         if code == 0 and deletions_add(deletions, &query, deleted) < 0:
             return ENOMEM
@@ -198,38 +199,41 @@ cdef int _comparisons_hold(MDB_txn *txn, MDB_dbi dbi, const Table *table, Slice 
         if comparison_decode(part, &comparison) < 0 or not 1 <= comparison.key.size <= USER_KEY_MAX:
             holds[0] = False
             return 0
-        code = comparison_holds(txn, dbi, table, &comparison, work, holds)
+        code = comparison_holds(txn, dbi, table, NULL, &comparison, work, holds)
         if code != 0:
             return code
     return 0
 
 
-cdef int comparison_holds(MDB_txn *txn, MDB_dbi dbi, const Table *table,
+cdef int comparison_holds(MDB_txn *txn, MDB_dbi dbi, const Table *table, const Past *past,
                           const Comparison *comparison, Work *work,
                           bint *holds) noexcept nogil:
     """Evaluate a comparison. A missing key or an empty range has revisions 0 and no value."""
-    cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_cursor *cursor = NULL
-    cdef MDB_val key, value
     cdef Query query
+    cdef Scan scan
     cdef bint ranged = comparison.range_end.size > 0
     cdef bint is_exact = comparison.has_value or comparison.target != TARGET_VALUE
     cdef int code = cursor_open(txn, dbi, &cursor)
     if code != 0:
         return code
     holds[0] = comparison.target != TARGET_VALUE and _revision_holds(0, comparison)
-    query.range_end = comparison.range_end
-    stored_key(key_bytes, table.id, comparison.key, &key)
-    code = cursor_get(cursor, &key, &value, MDB_SET_RANGE if ranged else MDB_SET_KEY)
-    while code == 0 and (not ranged or key_in_range(&key, table.id, &query)):
-        code = work_count_pair(work, value.mv_size if comparison.has_value else 0)
-        if code == 0:
-            code = _pair_compares(&key, &value, comparison, holds)
-        if code != 0 or not holds[0] or not ranged or not is_exact:
-            break
-        code = cursor_get(cursor, &key, &value, MDB_NEXT)
+    query.key, query.range_end = comparison.key, comparison.range_end
+    scan_begin(&scan, &query, table.id, cursor)
+    if past != NULL:
+        scan_look_back(&scan, past)
+    while code == 0:
+        code = scan_next(&scan)
+        if code == KEY_ABSENT or code == PAST_WALKING:
+            code = work_count_pair(work, 0)
+        elif code == 0:
+            code = (work_count_pair(work, scan.value.mv_size if comparison.has_value else 0)
+                    or _pair_compares(&scan.key, &scan.value, comparison, holds))
+            if not (holds[0] and ranged and is_exact):
+                break
+    scan_end(&scan)
     cursor_close(cursor)
-    return 0 if code == MDB_NOTFOUND else code
+    return 0 if code == MDB_NOTFOUND else PAIRS_DAMAGED if code == UNDO_DAMAGED else code
 
 
 cdef int _pair_compares(const MDB_val *key, const MDB_val *value, const Comparison *comparison,

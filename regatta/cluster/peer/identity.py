@@ -17,6 +17,7 @@ from regatta.pb.members_pb2 import (
     ANSWER_BOUNDS,
     DEADLINES,
     FOLLOWING,
+    HISTORY,
     MEMBERS,
     REVISION_FLOORS,
     TABLE_META,
@@ -28,7 +29,7 @@ from regatta.pb.peer_pb2 import HAS_FORGOTTEN, NO_MEMBER, NOT_TALKED_TO, Handsha
 protocol_version = 1
 # The features that this version supports.
 features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING | TABLE_META
-features |= ADDED_TTLS | REVISION_FLOORS
+features |= ADDED_TTLS | REVISION_FLOORS | HISTORY
 id_bytes = 16  # length of directory ids and run ids
 # Version 0.6 sends no rejection kind, so its rejections are recognized by these phrases.
 old_refusals = {

@@ -19,3 +19,6 @@ class ClusterClock:
     @property
     def machine_ms(self) -> int:
         """The machine's wall clock, which may be wrong and may jump."""
+
+    def stamp_ms(self) -> int:
+        """Return the time with which proposals are stamped: the wall clock until this is set."""

@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection
 
 from regatta.base import clock, limits
 from regatta.base.errors import Internal, RegattaError, ResourceExhausted, StartError, Unavailable
+from regatta.base.wire._stamps import stamp
 from regatta.cluster.replica._cluster_clock import ClusterClock
 from regatta.cluster.replica.admission import WriteAdmission
 from regatta.cluster.replica.cluster_config import ClusterConfig
@@ -515,6 +516,7 @@ class Driver:
         *,
         adds_data: bool = True,
         is_own: bool = False,
+        author: bytes = b"",
     ) -> asyncio.Future[Applied]:
         """Propose an encoded Command, and return a future for its result.
 
@@ -526,6 +528,7 @@ class Driver:
         if not self.backlog.is_open:
             is_early = self._loop is None
             raise Unavailable("the node is starting" if is_early else "the node is stopping")
+        command += stamp(self.clock.stamp_ms(), author)
         try:
             if is_own:
                 self.admission.take_own(replica.backlog, len(command))

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 from regatta.pb import mvcc_pb2
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage import Position
-from regatta.storage.table_meta import TableMeta, TableRole, Upstream
+from regatta.storage.table_meta import TableMeta, TableOptions, TableRole, Upstream
 
 # Serializes a command in a form that all members of the cluster can apply.
 Encode = Callable[[Command], bytes]
@@ -28,6 +28,12 @@ def upstream_command(
     """Return a command that moves a table to a position in the upstream cluster."""
     meta = mvcc_pb2.TableMeta(role=mvcc_pb2.TableMeta.FOLLOWED, upstream=upstream._asdict())
     return Command(type=kind, meta=meta, previous_revision=previous_revision)
+
+
+def retention_command(options: TableOptions, retention_ms: int) -> Command:
+    """Return the command that changes the history retention in a table's *options*."""
+    changed = options._replace(history_retention_ms=retention_ms)
+    return Command(type=Command.SET_OPTIONS, meta={"options": changed._asdict()})
 
 
 def sources_of(positions: Iterable[Position], *, in_turn: bool = False) -> list[Command.Source]:

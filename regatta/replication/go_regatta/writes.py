@@ -13,7 +13,10 @@ FIRST_OWN = 100  # fields and enum values that Go Regatta lacks are numbered fro
 
 def check_known(path: str, request: bytes) -> None:
     """Raise FailedPrecondition if a regatta.v1.KV request has a field that Go Regatta lacks."""
-    method = DESCRIPTOR.services_by_name["KV"].methods_by_name[path.rpartition("/")[2]]
+    name = path.rpartition("/")[2]
+    method = DESCRIPTOR.services_by_name["KV"].methods_by_name.get(name)
+    if method is None:
+        raise FailedPrecondition(f"the leader runs Go Regatta, which has no {name}")
     try:
         message = GetMessageClass(method.input_type).FromString(request)
     except DecodeError:

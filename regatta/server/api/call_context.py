@@ -1,11 +1,13 @@
 """The per-request context that is passed to handlers."""
 
+import asyncio
 from collections.abc import Hashable, Iterable
 
 from regatta.base import clock
 from regatta.base.errors import DEADLINE_PASSED, DEADLINE_PASSED_IN_WRITE, DeadlineExceeded
 from regatta.base.http2 import Call
 from regatta.base.printable import client_name
+from regatta.base.wire._stamps import author_of
 from regatta.server.net.client_identity import Peer
 from regatta.tables.kv._permissions import RIGHTS, Rights
 
@@ -89,6 +91,17 @@ class Context:
         client = client_name(self.peer)
         return f"{self.subject} ({client})" if self.subject else client
 
+    def author(self, request: object = None) -> bytes:
+        """Return the author of the caller's writes; *request* may say for whom it is forwarded."""
+        forwarding = (getattr(request, field, b"") for field in ("forwarded_for", "forwarded_by"))
+        return author_of(self.subject.encode(errors="replace"), *forwarding)
+
+    def left_s(self, default_s: float) -> float:
+        """Return the time until the deadline, or *default_s* if the request has none."""
+        if self.deadline_s is None:
+            return default_s
+        return self.deadline_s - asyncio.get_running_loop().time()
+
     def may_see(self, table: bytes) -> bool:
         """Return whether the caller may know that *table* exists."""
         return self.rights is None or self.rights.concerns(table)
@@ -96,6 +109,10 @@ class Context:
     def may_read(self, table: bytes) -> bool:
         """Return whether the caller may read all of *table*."""
         return self.rights is None or self.rights.allows(RIGHTS["read"], table, b"\0", b"\0")
+
+    def may_write(self, table: bytes) -> bool:
+        """Return whether the caller may write all of *table*."""
+        return self.rights is None or self.rights.allows(RIGHTS["write"], table, b"\0", b"\0")
 
     def may_measure(self, table: bytes) -> bool:
         """Return whether the caller may know the size of *table* and the number of its keys."""

@@ -1,6 +1,5 @@
 """regatta.v1.KV on a follower cluster: forwards writes to the leader cluster, reads locally."""
 
-import asyncio
 from typing import TYPE_CHECKING
 
 from regatta.base import limits
@@ -86,13 +85,12 @@ class FollowerKV(KV):
     ) -> bytes:
         await self._forwarder.check(request.table)
         encoded = request.message if isinstance(request, TxnBytes) else request.SerializeToString()
-        left_s = limits.write_timeout_s
-        if context.deadline_s is not None:
-            left_s = context.deadline_s - asyncio.get_running_loop().time()
+        left_s = context.left_s(limits.write_timeout_s)
         metadata = [response_sizes.forwarded_limit(context)] if method == "Txn" else []
         context.proposed = True
         path = f"/{self.descriptor.full_name}/{method}"
-        return await self._forwarder.write(path, request.table, encoded, left_s, metadata)
+        author = None if method == "Touch" else context.author(request)
+        return await self._forwarder.write(path, request.table, encoded, left_s, metadata, author)
 
 
 def leader_too_old(request: SingleRequest) -> FailedPrecondition:

@@ -4,6 +4,7 @@ The native handlers in `regatta.tables.kv` serve most requests before they get h
 """
 
 from collections.abc import AsyncGenerator, Mapping
+from contextlib import aclosing
 from dataclasses import replace
 from functools import partial
 
@@ -16,7 +17,6 @@ from regatta.base.errors import (
     NotFound,
     RegattaError,
     error_of,
-    too_long,
 )
 from regatta.pb.members_pb2 import ADDED_TTLS, ANSWER_BOUNDS
 from regatta.pb.mvcc_pb2 import CommandResult
@@ -39,19 +39,19 @@ from regatta.server.api import response_sizes
 from regatta.server.api.call_context import Context
 from regatta.server.api.missing_tables import delete_nothing, txn_on_nothing
 from regatta.server.api.read_freshness import Recency
+from regatta.server.api.scans import RangePage, RangeReader
 from regatta.server.api.service import Policy
 from regatta.tables.engine import (
     Applied,
     Engine,
-    RangeScan,
+    Moment,
     ReadSnapshot,
     ReadTxn,
     Replica,
-    RevisionMap,
     SingleWrite,
+    Timeline,
     TxnBytes,
     delete_answer,
-    readable,
     txn_answer,
 )
 
@@ -74,7 +74,6 @@ class KV:
             limits.read_timeout_s,
             response_sizes.of_range,
             idle_s_max=limits.scan_idle_s_max,
-            total_s_max=limits.scan_total_s_max,
         ),
         "Put": Policy(limits.write_timeout_s, response_sizes.of_put),
         "DeleteRange": Policy(limits.write_timeout_s, response_sizes.of_delete_range),
@@ -99,63 +98,30 @@ class KV:
 
     async def range(self, request: RangeRequest, context: Context) -> bytes:
         """Return the first page of a range."""
-        check_range(request)
-        check_names(request)
-        await self._recency.wait_for(request.table, context, linearizable=request.linearizable)
-        with self._engine.snapshot() as snapshot:
-            group, scan = self._scan(request, context, snapshot)
-            if scan.step():
-                return self._page(group, scan)
-        # The range is too long to read on the event loop: restart the scan in a thread.
-        async with self._engine.reading(context.client) as reading:
-            group, scan = await reading.begin(partial(self._scan, request, context))
-            return self._page(group, scan)
+        reader = await self._reader(request, context)
+        return self._page(await reader.first_page())
 
     async def iterate_range(
         self, request: RangeRequest, context: Context
     ) -> AsyncGenerator[bytes, None]:
-        """Return all pages of a range, from one read snapshot."""
+        """Return all pages of a range, from one revision."""
+        reader = await self._reader(request, context)
+        async with aclosing(reader.all_pages()) as pages:
+            async for page in pages:
+                yield self._page(page)
+
+    async def _reader(self, request: RangeRequest, context: Context) -> RangeReader:
+        """Validate a read, and wait until this node has the data that it asks for."""
         check_range(request)
         check_names(request)
         await self._recency.wait_for(request.table, context, linearizable=request.linearizable)
-        page = self._only_page(request, context)
-        if page is not None:
-            yield page
-            return
-        async with self._engine.reading(context.client) as reading:
-            group, scan = await reading.begin(partial(self._scan, request, context))
-            while not scan.exhausted:
-                page = self._page(group, scan)
-                reading.pause()
-                yield page
-                reading.resume()
-                if not scan.step():
-                    await reading.run(scan)
-            page = self._page(group, scan, is_last=True)
-        yield page
+        await self._recency.wait_until(request.table, request.revision, context)
+        return RangeReader(self._engine, request, context)
 
-    def _only_page(self, request: RangeRequest, context: Context) -> bytes | None:
-        """Read a short range immediately and return its page; return None for a longer one."""
-        with self._engine.snapshot() as snapshot:
-            group, scan = self._scan(request, context, snapshot)
-            if scan.step() and scan.exhausted:
-                return self._page(group, scan, is_last=True)
-            return None
-
-    def _scan(
-        self, request: RangeRequest, context: Context, snapshot: ReadSnapshot
-    ) -> tuple[int, RangeScan]:
-        table = readable(snapshot.find(request.table))
-        check_lengths(request)
-        context.table_read = RevisionMap(table).newest, table.incarnation
-        return table.group, snapshot.scan(table.table_id, request)
-
-    def _page(self, group: int, scan: RangeScan, *, is_last: bool = False) -> bytes:
-        """Return the page that a scan has read; *is_last* marks the last page of a stream."""
-        pairs, count, more = scan.take_page()
-        head = RangeResponse(header=self._header(group)).SerializeToString()
-        end = RangeResponse(more=more and not is_last, count=count).SerializeToString()
-        return head + pairs + end
+    def _page(self, page: RangePage) -> bytes:
+        head = RangeResponse(header=self._header(page.group))
+        end = RangeResponse(more=page.more, count=page.pair_count, revision=page.revision)
+        return head.SerializeToString() + page.pairs + end.SerializeToString()
 
     # Writes.
 
@@ -163,7 +129,7 @@ class KV:
         """Store a key and its value."""
         write = self._checked(request)
         self._check_new_name(request.table, context)
-        group, applied = await self._write(request.table, write, context)
+        group, applied = await self._write(request, write, context)
         response = PutResponse(header=self._header(group.id, applied.revision))
         if request.prev_kv:
             result = CommandResult.FromString(applied.result).responses[0].response_put
@@ -175,7 +141,7 @@ class KV:
         """Delete a key or a range of keys."""
         write = self._checked(request)
         try:
-            group, applied = await self._write(request.table, write, context, empties=write.empties)
+            group, applied = await self._write(request, write, context, empties=write.empties)
         except NotFound:
             if not self._is_created_by_put(request.table, context):
                 raise
@@ -186,7 +152,7 @@ class KV:
         result = CommandResult.FromString(applied.result)
         head.deleted = deleted_by(result)
         while result.more:
-            applied = await self._next_step(group, write, "deleted")
+            applied = await self._next_step(group, write, "deleted", context.author(request))
             result = CommandResult.FromString(applied.result)
             head.deleted += deleted_by(result)
             head.header.CopyFrom(self._header(group.id, applied.revision))
@@ -196,7 +162,7 @@ class KV:
         """Extend or add the TTL of a key or a range of keys."""
         write = self._checked(request)
         try:
-            group, applied = await self._write(request.table, write, context)
+            group, applied = await self._write(request, write, context)
         except NotFound:
             if not self._is_created_by_put(request.table, context):
                 raise
@@ -213,7 +179,7 @@ class KV:
     async def increment(self, request: IncrementRequest, context: Context) -> IncrementResponse:
         """Add to the integer stored in a key."""
         write = self._checked(request)
-        group, applied = await self._write(request.table, write, context)
+        group, applied = await self._write(request, write, context)
         value = CommandResult.FromString(applied.result).number
         return IncrementResponse(header=self._header(group.id, applied.revision), value=value)
 
@@ -234,10 +200,14 @@ class KV:
             raise FailedPrecondition(f"{ttl_field(request)}: {NO_TABLE_META}")
         return write
 
-    async def _next_step(self, group: Replica, write: SingleWrite, done: str) -> Applied:
+    async def _next_step(
+        self, group: Replica, write: SingleWrite, done: str, author: bytes = b""
+    ) -> Applied:
         """Propose the write for the rest of a range; *done* describes the completed part."""
         try:
-            return await self._engine.propose(group, self._command(write), adds_data=write.adds_ttl)
+            return await self._engine.propose(
+                group, self._command(write), adds_data=write.adds_ttl, author=author
+            )
         except RegattaError as error:
             raise type(error)(f"{error}: part of the range was already {done}") from None
 
@@ -252,12 +222,15 @@ class KV:
         request.check()
         if request.reads_only:
             return await self._read_only_txn(request, context)
+        if request.revision or request.time_ms:
+            field = "revision" if request.revision else "time_ms"
+            raise InvalidArgument(f"{field} may only be set in a read-only transaction")
         if request.adds_data:
             self._check_new_name(request.table, context)
         if not response_sizes.accepts_large(context) and self._engine.peers.all_have(ANSWER_BOUNDS):
             request.bound_answer(limits.page_bytes_max)
         try:
-            group, applied = await self._write(request.table, request, context)
+            group, applied = await self._write(request, request, context)
         except NotFound:
             if request.adds_data or not self._is_created_by_put(request.table, context):
                 raise
@@ -268,22 +241,27 @@ class KV:
         return txn_answer(head.SerializeToString(), applied.result)
 
     async def _read_only_txn(self, request: TxnBytes, context: Context) -> bytes:
-        if request.serializable:
+        moment = Moment(request.revision, request.time_ms).checked()
+        if request.serializable or moment.revision:
             await self._recency.wait_for(request.table, context, linearizable=False)
+            await self._recency.wait_until(request.table, moment.revision, context)
         else:
             await self._engine.catch_up(request.table)
 
-        def start(snapshot: ReadSnapshot) -> tuple[int, ReadTxn]:
-            table = readable(snapshot.find(request.table))
-            return table.group, ReadTxn(snapshot, table.table_id, request.txn())
+        def start(snapshot: ReadSnapshot) -> tuple[tuple[int, int], ReadTxn]:
+            timeline = Timeline(snapshot, request.table)
+            view = timeline.view(moment)
+            read = ReadTxn(snapshot, view.table_id, request.txn(), view.past)
+            return (timeline.group, view.revision), read
 
         async with self._engine.reading(context.client) as reading:
-            group, read = await reading.begin(start)
+            (group, revision), read = await reading.begin(start)
             code, failure_branch, payload = read.result()
         if code:
             raise error_of(code, payload.decode())
         head = TxnResponse(header=self._header(group), succeeded=not failure_branch)
-        return txn_answer(head.SerializeToString(), payload)
+        end = TxnResponse(revision=revision).SerializeToString()
+        return txn_answer(head.SerializeToString(), payload) + end
 
     def _is_created_by_put(self, table: bytes, context: Context) -> bool:
         """Return whether a put by the same caller would create the missing table."""
@@ -300,28 +278,35 @@ class KV:
 
     async def _write(
         self,
-        table: bytes,
+        request: SingleRequest | TxnBytes,
         write: SingleWrite | TxnBytes,
         context: Context,
         *,
         empties: bool = False,
     ) -> tuple[Replica, Applied]:
         group = await self._engine.tables.for_write(
-            table, adds_data=write.adds_data, empties=empties, client=context.peer
+            request.table, adds_data=write.adds_data, empties=empties, client=context.peer
         )
-        waiter = self._engine.propose(group, self._command(write), adds_data=write.adds_data)
+        waiter = self._engine.propose(
+            group, self._command(write), adds_data=write.adds_data, author=context.author(request)
+        )
         context.proposed = True
         return group, await waiter
 
     def _header(self, group: int, revision: int = 0) -> ResponseHeader:
-        term, leader = self._engine.leaders.get(group)
-        return ResponseHeader(
-            shard_id=group,
-            replica_id=self._engine.node,
-            revision=revision,
-            raft_term=term,
-            raft_leader_id=leader,
-        )
+        return header_of(self._engine, group, revision)
+
+
+def header_of(engine: Engine, group: int, revision: int = 0) -> ResponseHeader:
+    """Return the header of a response; *revision* is that of a write."""
+    term, leader = engine.leaders.get(group)
+    return ResponseHeader(
+        shard_id=group,
+        replica_id=engine.node,
+        revision=revision,
+        raft_term=term,
+        raft_leader_id=leader,
+    )
 
 
 def ttl_field(request: SingleRequest) -> str:
@@ -343,6 +328,7 @@ def check_range(request: RangeRequest) -> None:
     for field in revision_filters:
         if getattr(request, field) < 0:
             raise InvalidArgument(f"{field} must not be negative")
+    Moment(request.revision, request.time_ms).checked()
 
 
 def check_names(request: RangeRequest) -> None:
@@ -351,11 +337,3 @@ def check_names(request: RangeRequest) -> None:
         raise InvalidArgument("table must be set")
     if not request.key:
         raise InvalidArgument("key must be set")
-
-
-def check_lengths(request: RangeRequest) -> None:
-    """Raise FailedPrecondition for a key that is too long."""
-    for field in ("key", "range_end"):
-        size = len(getattr(request, field))
-        if size > limits.key_bytes_max:
-            raise too_long(field, size)

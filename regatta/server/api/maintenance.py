@@ -75,9 +75,9 @@ class Maintenance:
         else:
             context.proposed = True
             if request.table:
-                await self._engine.empty_table(request.table, context.peer)
+                await self._engine.empty_table(request.table, context.peer, context.author())
             else:
-                await self._engine.empty_all_tables(context.peer)
+                await self._engine.empty_all_tables(context.peer, context.author())
         return ResetResponse(header=self._header())
 
     async def hold(self, request: HoldRequest, context: Context) -> HoldResponse:

@@ -34,6 +34,15 @@ class Recency:
         if revision:
             await self._engine.wait_for_revision(table, revision, context.deadline_s)
 
+    async def wait_until(self, table: bytes, revision: int, context: Context) -> None:
+        """Wait for a revision that a request names, if this node may just be lagging."""
+        if not revision or self._engine.revision_of(table)[0] >= revision:
+            return
+        if self._engine.tables.is_followed(table):
+            await self._engine.wait_for_revision(table, revision, context.deadline_s)
+        else:
+            await self._engine.catch_up(table)
+
     async def _catch_up(self, table: bytes, age_s: float, context: Context) -> None:
         """Wait until this node has all writes acknowledged *age_s* ago. Raises Unavailable."""
         try:

@@ -49,6 +49,11 @@ def of_tables(request: regatta_pb2.ListTablesRequest) -> int:
     return limits.page_bytes_max
 
 
+def of_history(request: object) -> int:
+    """Return the size of a page of changes, whose last one may have two large values."""
+    return limits.history_page_bytes + 2 * pair_bytes_max
+
+
 def of_put(request: regatta_pb2.PutRequest) -> int:
     """Return the size of the previous key and value, if they are requested."""
     return pair_bytes_max if request.prev_kv else 0

@@ -250,10 +250,7 @@ class GrpcExchange(Exchange):
 
     async def _stream(self) -> None:
         policy, wheel = self.method.policy, self.connection.router.wheel
-        async with (
-            wheel.limit(policy.total_s_max, _snapshot_expired),
-            wheel.limit(self.timeout_s, self.context.expired) as opening,
-        ):
+        async with wheel.limit(self.timeout_s, self.context.expired) as opening:
             request, reserved_bytes, request_bytes = await self._request()
             async with aclosing(self.method.handler(request, self.context)) as answers:
                 while True:
@@ -355,8 +352,7 @@ class RestExchange(Exchange):
         if not self.sends_lines:
             self._set_endless()
         self.call.send_head(status, encoded(headers))
-        total_s = limits.scan_total_s_max if self.sends_lines else None
-        async with aclosing(parts), self.connection.router.wheel.limit(total_s, _snapshot_expired):
+        async with aclosing(parts):
             async for part in parts:
                 self.call.send_data(part, encoded=False)
                 del part  # the session accounts for its copy

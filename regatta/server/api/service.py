@@ -47,10 +47,9 @@ class Policy:
     request_bytes_max: int = limits.request_bytes_max
     # A custom request decoder to use instead of protobuf. Raises ValueError for invalid input.
     decode: Callable[[bytes], Any] | None = None
-    # Server streams only: the time for the client to read a response, and for the whole stream.
-    # After that the call ends with RESOURCE_EXHAUSTED.
+    # Server streams only: the time for the client to read a response. After that the call ends with
+    # RESOURCE_EXHAUSTED.
     idle_s_max: float | None = None
-    total_s_max: float | None = None
 
 
 class Service(Protocol):

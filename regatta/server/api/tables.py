@@ -1,6 +1,7 @@
 """The service regatta.v1.Tables, which creates, deletes and lists tables."""
 
 import asyncio
+import logging
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, ClassVar
 
@@ -8,12 +9,16 @@ from regatta.base import limits
 from regatta.base.errors import (
     TABLE_NOT_FOUND,
     TABLE_READ_ONLY,
+    FailedPrecondition,
     InvalidArgument,
     NotFound,
     Unimplemented,
 )
+from regatta.base.printable import table_name
 from regatta.pb.regatta_pb2 import (
     DESCRIPTOR,
+    CompactRequest,
+    CompactResponse,
     CreateTableRequest,
     CreateTableResponse,
     DeleteTableRequest,
@@ -22,15 +27,32 @@ from regatta.pb.regatta_pb2 import (
     ListTablesResponse,
     RaiseRevisionRequest,
     RaiseRevisionResponse,
+    SetRetentionRequest,
+    SetRetentionResponse,
     TableInfo,
+    UndeleteTableRequest,
+    UndeleteTableResponse,
 )
 from regatta.server.api import response_sizes
 from regatta.server.api.call_context import Context
 from regatta.server.api.service import Policy
-from regatta.tables.engine import Engine
+from regatta.tables.engine import HISTORY_OFF, Engine, Moment, Timeline
+from regatta.tables.rollback.rolling_back import Requester, undelete
 
 if TYPE_CHECKING:  # only follower clusters load the gRPC client
     from regatta.replication.follower_node import Follower
+
+log = logging.getLogger("regatta.history")
+
+ALL_REVISIONS = 2**63
+TableRequest = (
+    CreateTableRequest
+    | DeleteTableRequest
+    | RaiseRevisionRequest
+    | SetRetentionRequest
+    | CompactRequest
+    | UndeleteTableRequest
+)
 
 
 class TablesService:
@@ -38,11 +60,12 @@ class TablesService:
 
     descriptor = DESCRIPTOR.services_by_name["Tables"]
     policies: ClassVar[Mapping[str, Policy]] = {
-        "Create": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
-        "Delete": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
-        "RaiseRevision": Policy(
-            limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max
+        **dict.fromkeys(
+            ("Create", "Delete", "RaiseRevision", "SetRetention", "Compact"),
+            Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
         ),
+        # Its duration depends on the table.
+        "Undelete": Policy(None, request_bytes_max=limits.short_request_bytes_max),
         "List": Policy(
             limits.read_timeout_s,
             response_sizes.of_tables,
@@ -81,7 +104,7 @@ class TablesService:
             raise Unimplemented("method Delete not implemented for follower")
         context.proposed = True
         try:
-            await self._engine.tables.delete(name, context.peer)
+            await self._engine.tables.delete(name, context.peer, context.author())
         except NotFound:
             raise InvalidArgument(TABLE_NOT_FOUND) from None
         return DeleteTableResponse()
@@ -97,6 +120,60 @@ class TablesService:
         revision = await self._engine.tables.raise_revision(name, request.above, context.peer)
         return RaiseRevisionResponse(revision=revision)
 
+    async def set_retention(
+        self, request: SetRetentionRequest, context: Context
+    ) -> SetRetentionResponse:
+        """Set how long a table's history is kept."""
+        name = name_in(request)
+        if sum(map(bool, (request.retention_ms, request.off, request.use_default))) != 1:
+            raise InvalidArgument("exactly one of retention_ms, off and use_default must be set")
+        if request.retention_ms > (most_ms := 1000 * limits.history_retention_s_max):
+            raise InvalidArgument(f"retention_ms must be at most {most_ms} (100 years)")
+        self._check_is_local(name, "set the retention")
+        self._engine.require_history()
+        context.proposed = True
+        retention_ms = HISTORY_OFF if request.off else request.retention_ms
+        await self._engine.tables.set_retention(name, retention_ms)
+        return SetRetentionResponse()
+
+    async def compact(self, request: CompactRequest, context: Context) -> CompactResponse:
+        """Drop the history of a table before a revision, on all nodes."""
+        name, engine = name_in(request), self._engine
+        moment = Moment(request.revision, request.time_ms).checked()
+        engine.require_history()
+        await engine.catch_up(name)
+        with engine.snapshot() as snapshot:
+            timeline = Timeline(snapshot, name)
+            if timeline.table is None and timeline.deleted is None:
+                raise NotFound(TABLE_NOT_FOUND)
+            revision = timeline.bound(moment, ALL_REVISIONS)
+        context.proposed = True
+        await engine.tables.compact(name, revision)
+        log.info("compacted the history of table %s for %s", table_name(name), context.caller_name)
+        with engine.snapshot() as snapshot:
+            timeline = Timeline(snapshot, name)
+            has_history = timeline.current or timeline.deleted
+            return CompactResponse(oldest_revision=timeline.oldest.floor if has_history else 0)
+
+    async def undelete(
+        self, request: UndeleteTableRequest, context: Context
+    ) -> UndeleteTableResponse:
+        """Create a deleted table again, with the keys that it had."""
+        name = name_in(request)
+        if name in self._read_only:
+            raise InvalidArgument(TABLE_READ_ONLY)
+        self._check_is_local(name, "undelete the table")
+        self._engine.require_history()
+        context.proposed = True
+        requester = Requester(context.client, context.peer, context.author())
+        done = await undelete(self._engine, requester, name)
+        revision = done.header.revision or done.revision
+        return UndeleteTableResponse(revision=revision, key_count=done.created)
+
+    def _check_is_local(self, name: bytes, action: str) -> None:
+        if self._follower is not None and not self._follower.is_local(name):
+            raise FailedPrecondition(f"this is a follower cluster: {action} on the leader cluster")
+
     async def list(self, request: ListTablesRequest, context: Context) -> ListTablesResponse:
         """Return all tables that the caller may see, sorted by name."""
         await self._engine.tables.refresh(limits.learn_tables_s_max)
@@ -106,7 +183,7 @@ class TablesService:
         return await asyncio.to_thread(list_response, tables)
 
 
-def name_in(request: CreateTableRequest | DeleteTableRequest | RaiseRevisionRequest) -> bytes:
+def name_in(request: TableRequest) -> bytes:
     """Return the table's name in a request. Raises InvalidArgument if it is missing."""
     if not request.name:
         raise InvalidArgument("name must be set")

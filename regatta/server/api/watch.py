@@ -8,7 +8,13 @@ from regatta.base import clock, limits
 from regatta.base.errors import InvalidArgument, too_long
 from regatta.base.http2 import Call
 from regatta.base.measure import CallCounts
-from regatta.pb.regatta_pb2 import DESCRIPTOR, WatchRequest
+from regatta.pb.regatta_pb2 import (
+    DESCRIPTOR,
+    ChangesRequest,
+    DiffRequest,
+    RollbackRequest,
+    WatchRequest,
+)
 from regatta.server.api.call_context import Context
 from regatta.server.api.resuming import Resuming
 from regatta.server.api.router import CallDispatcher, GrpcExchange
@@ -19,6 +25,8 @@ if TYPE_CHECKING:  # only follower clusters load the gRPC client
     from regatta.replication.follower_node import Follower
 
 EVERY_KEY = (b"\0", b"\0")  # key and range_end that select all keys
+# Requests that select all keys unless they have a key.
+KeysRequest = WatchRequest | ChangesRequest | DiffRequest | RollbackRequest
 
 
 class WatchOptions(NamedTuple):
@@ -98,6 +106,8 @@ class Watch:
             *(context.call, WatchOptions(common.SerializeToString(), authorization)),
             *(request.key, request.range_end),
             keys_only=request.keys_only,
+            prev_kv=request.prev_kv,
+            every_key=request.every_key,
             interval_ms=request.progress_interval_ms,
             begun_ns=int(context.begun_s * 1e9),
             told_ns=int(told_s * 1e9),
@@ -173,19 +183,24 @@ class WatchContinuer:
         return self._method.counts
 
 
-def selected(request: WatchRequest) -> tuple[bytes, bytes]:
+def selected(request: KeysRequest) -> tuple[bytes, bytes]:
     """Return the key and range_end that a request selects, as in a RangeRequest."""
     return (request.key, request.range_end) if request.key else EVERY_KEY
 
 
 def check(request: WatchRequest) -> None:
     """Raise the error for an invalid request."""
+    check_selection(request)
+    if len(request.incarnation) not in (0, 16):
+        raise InvalidArgument("incarnation must be the 16 bytes from an earlier response")
+
+
+def check_selection(request: KeysRequest) -> None:
+    """Raise the error for an invalid table, key or range."""
     if not request.table:
         raise InvalidArgument("table must be set")
     if request.range_end and not request.key:
         raise InvalidArgument("key must be set if range_end is set")
-    if len(request.incarnation) not in (0, 16):
-        raise InvalidArgument("incarnation must be the 16 bytes from an earlier response")
     for field in ("key", "range_end"):
         size = len(getattr(request, field))
         if size > limits.key_bytes_max:

@@ -78,13 +78,23 @@ def may_run(rights: Rights, request: Any) -> bool:
 
 
 def may_administer(rights: Rights, request: Any) -> bool:
-    """Check a call that creates or deletes a table."""
+    """Check a call that manages a table."""
     return rights.allows(ADMIN, request.name.encode(), *ALL_KEYS)
 
 
 def may_watch(rights: Rights, request: Any) -> bool:
-    """Check a Watch, which needs the same permissions as a Range over its keys."""
+    """Check a Watch or a read of the history, which need the same permissions as a Range over its keys."""
     return rights.allows(READ, request.table, *selected(request))
+
+
+def may_roll_back(rights: Rights, request: Any) -> bool:
+    """Check a Rollback, which returns the keys that it writes."""
+    return may_watch(rights, request) and rights.allows(WRITE, request.table, *selected(request))
+
+
+def may_see_history(rights: Rights, request: Any) -> bool:
+    """Check a request for the status of one table's history, or of all visible tables."""
+    return not request.name or rights.concerns(request.name.encode())
 
 
 def may_back_up(rights: Rights, request: Any) -> bool:
@@ -138,6 +148,7 @@ def call_txn(method: Method, request: Any, context: Context) -> Any:
 
 
 READS = Rule(may_read, "read these keys")
+SELECTED_READS = Rule(may_watch, "read these keys")
 INCREMENTS = Rule(may_increment, "read and write this key")
 WHOLE_TABLE = Rule(may_back_up, "read the whole table")
 WHOLE_AT_POSITION = Rule(
@@ -162,9 +173,16 @@ RULES = {
     "/regatta.v1.KV/Txn": Rule(
         may_run, "perform all reads and writes of this transaction", call=call_txn
     ),
-    "/regatta.v1.Watch/Watch": Rule(may_watch, "read these keys"),
+    "/regatta.v1.Watch/Watch": SELECTED_READS,
     "/regatta.v1.Tables/Create": TABLES,
     "/regatta.v1.Tables/Delete": TABLES,
+    "/regatta.v1.Tables/SetRetention": TABLES,
+    "/regatta.v1.Tables/Compact": TABLES,
+    "/regatta.v1.Tables/Undelete": TABLES,
+    "/regatta.v1.History/Changes": SELECTED_READS,
+    "/regatta.v1.History/Diff": SELECTED_READS,
+    "/regatta.v1.History/Rollback": Rule(may_roll_back, "read and write these keys"),
+    "/regatta.v1.History/Status": Rule(may_see_history, "access this table"),
     # Their responses omit tables on which the caller has no permissions.
     "/regatta.v1.Tables/List": KNOWN,
     "/regatta.v1.Cluster/Status": KNOWN,
@@ -210,7 +228,6 @@ class Authorizer:
             return method
         rule = RULES.get(method.path, NODE)
         what = method.path[1:]
-        is_endless = method.streams_answers and method.policy.timeout_s is None
 
         def check(request: Any, context: Context) -> None:
             try:
@@ -232,7 +249,7 @@ class Authorizer:
             if rule.is_act:
                 log.info("%s calls %s%s", context.caller_name, what, request_text(request))
             answers = rule.call(method, request, context)
-            return checked(answers, request, context) if is_endless else answers
+            return checked(answers, request, context) if method.streams_answers else answers
 
         return replace(method, handler=handler)
 

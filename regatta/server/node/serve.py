@@ -29,6 +29,7 @@ from regatta.server.api.cluster import ClusterService
 from regatta.server.api.follower_kv import FollowerKV
 from regatta.server.api.go_replication import original_services
 from regatta.server.api.health import HealthService
+from regatta.server.api.history import HistoryService
 from regatta.server.api.kv import KV
 from regatta.server.api.maintenance import Maintenance
 from regatta.server.api.members import Members
@@ -61,7 +62,7 @@ from regatta.server.node.service_manager import notify
 from regatta.server.node.shutdown import FAILED, Shutdown
 from regatta.storage.opening import Stores, open_stores
 from regatta.storage.recovery_mark import check_ended
-from regatta.tables.engine import Engine
+from regatta.tables.engine import Engine, HistoryBounds
 from regatta.tables.kv.table_limit import TableLimit
 
 if TYPE_CHECKING:
@@ -215,6 +216,7 @@ class Node:
             local_tables=following.local_tables,
             copies_max=following.copies_max,
             copy_bytes_per_s=following.copy_bytes_per_s,
+            name=settings.memberlist.cluster_name,
         )
         self._exit_stack.push_async_callback(follower.close)
         replication = Replication(engine, follower, settings.followers_bytes_per_s)
@@ -278,6 +280,7 @@ async def open_engine(
             log_bounds_of(settings.raft),
             replace(cluster, joins=True) if joins else cluster,
             stop.retire,
+            HistoryBounds(settings.history.retention_s, settings.history.max_bytes),
         )
 
 
@@ -387,6 +390,7 @@ def build_router(
         Watch(engine, follower),
         replication,
         replication.leader,
+        HistoryService(engine, read_only, follower, age_s_max),
         *original_services(engine, replication.leader.offers),
     ]
     if settings.tables.enabled:

@@ -2,11 +2,17 @@
 
 from regatta.cluster.replica.replica import Applied, Replica
 from regatta.storage import META_GROUP, Position, RangeScan, ReadSnapshot, ReadTxn
+from regatta.storage._diff import DiffScan
 from regatta.storage._expiry_reader import due_keys
+from regatta.storage._history_reads import names_with_ended_eras
+from regatta.storage.eras import HISTORY_OFF
 from regatta.tables.engine.engine import Engine, patience_s
 from regatta.tables.engine.local_tables import check_table_name, is_table_name
 from regatta.tables.engine.status import TableFigures
+from regatta.tables.history.change_pages import ChangeCursor, ChangePage, KeySelection
 from regatta.tables.history.revisions import RevisionMap, readable
+from regatta.tables.history.timeline import Moment, Timeline
+from regatta.tables.history.trimmer import HistoryBounds
 from regatta.tables.kv._node_handler import NodeHandler
 from regatta.tables.kv._txn_request import TxnBytes, check_fields, delete_answer, txn_answer
 from regatta.tables.kv._write_request import SingleWrite
@@ -16,9 +22,16 @@ from regatta.tables.watch.resume_tokens import WatchPosition, parse_token, posit
 from regatta.tables.watch.watching import TableWatch
 
 __all__ = [
+    "HISTORY_OFF",
     "META_GROUP",
     "Applied",
+    "ChangeCursor",
+    "ChangePage",
+    "DiffScan",
     "Engine",
+    "HistoryBounds",
+    "KeySelection",
+    "Moment",
     "NodeHandler",
     "Position",
     "ProgressTimer",
@@ -31,6 +44,7 @@ __all__ = [
     "SingleWrite",
     "TableFigures",
     "TableWatch",
+    "Timeline",
     "TxnBytes",
     "WatchPosition",
     "check_fields",
@@ -38,6 +52,7 @@ __all__ = [
     "delete_answer",
     "due_keys",
     "is_table_name",
+    "names_with_ended_eras",
     "parse_token",
     "patience_s",
     "position_of",

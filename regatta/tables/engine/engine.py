@@ -8,6 +8,7 @@ from regatta.base import limits
 from regatta.base.errors import (
     NO_DEADLINES,
     NO_FOLLOWING,
+    NO_HISTORY,
     TABLE_NOT_FOUND,
     FailedPrecondition,
     NotFound,
@@ -19,7 +20,7 @@ from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.format6 import downgrade
 from regatta.cluster.replica.replica import Applied, Replica
 from regatta.cluster.replica.retention import LogBounds
-from regatta.pb.members_pb2 import ADDED_TTLS, DEADLINES, FOLLOWING, TABLE_META
+from regatta.pb.members_pb2 import ADDED_TTLS, DEADLINES, FOLLOWING, HISTORY, TABLE_META
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.regatta_pb2 import WatchRequest
 from regatta.storage import BatchReader, Position, ReadSnapshot
@@ -30,6 +31,7 @@ from regatta.tables.engine.peer_messages import Peers
 from regatta.tables.engine.status import EngineStatus
 from regatta.tables.expiry import Expirer
 from regatta.tables.history.revisions import RevisionMap, wait_for_origin
+from regatta.tables.history.trimmer import HistoryBounds, HistoryTrimmer
 from regatta.tables.kv._node_handler import NodeHandler
 from regatta.tables.kv._permissions import Access
 from regatta.tables.kv._read import ReadHandler
@@ -59,6 +61,7 @@ class Engine:
         log_bounds: LogBounds | None = None,
         cluster: ClusterConfig | None = None,
         on_removed: Callable[[str], None] | None = None,
+        history_bounds: HistoryBounds | None = None,
     ) -> None:
         """Open the tables and apply their logs, blocking until done.
 
@@ -71,6 +74,10 @@ class Engine:
         self.txn_operations_max = txn_operations_max
         self.data = stores.data
         self._driver = Driver(stores, node, on_failure, log_bounds, cluster)
+        self.history = HistoryTrimmer(
+            *(stores.data, self._driver.storage.machine, self._driver.admission.room.data),
+            *(self._driver.clock.stamp_ms, history_bounds or HistoryBounds()),
+        )
         self._driver.storage.start()
         self.leaders = self._driver.leaders  # the leader of each group, as known to this node
         self.tables = Tables(stores, self._driver, table_limit or TableLimit(), self.encode)
@@ -94,9 +101,14 @@ class Engine:
         """Accept writes on *loop*, and start the scrubber."""
         self.tables.attach(loop)
         self._driver.attach(loop)
-        self._driver.on_applied = self.expirer.look_soon
+        self._driver.on_applied = self._on_applied
         self.expirer.start(loop)
+        self.history.start(loop, list(self.tables.groups()))
         self.scrubber.start()
+
+    def _on_applied(self) -> None:
+        self.expirer.look_soon()
+        self.history.look_soon()
 
     async def hand_over(self) -> None:
         """Transfer the leadership of all groups to other nodes, before this one stops."""
@@ -105,6 +117,7 @@ class Engine:
     async def close(self) -> bool:
         """Finish in-flight writes and stop the storage threads; return False if one is stuck."""
         await self.expirer.close()
+        await self.history.close()
         await self.peers.close()
         await asyncio.to_thread(self.scrubber.close)
         await self.snapshots.close()
@@ -171,7 +184,23 @@ class Engine:
             raise NotFound(TABLE_NOT_FOUND)
         if not replica.done:  # no watch could resume at revision 0, which means "from now on"
             await self._driver.wait_until_latest(replica)
+        if request.prev_kv or request.every_key:
+            self._check_history_is_on(request)
         return TableWatch(replica, self.data, self._driver.storage.log, request)
+
+    def _check_history_is_on(self, request: WatchRequest) -> None:
+        with self.snapshot() as snapshot:
+            table = snapshot.find(request.table)
+        if table is not None and self.history.is_off(table):
+            raise FailedPrecondition(
+                f"{'prev_kv' if request.prev_kv else 'every_key'}: the table's history is off: "
+                "set a retention with `regatta tables`"
+            )
+
+    def require_history(self) -> None:
+        """Raise FailedPrecondition unless all members keep a history."""
+        if not self.peers.all_have(HISTORY):
+            raise FailedPrecondition(NO_HISTORY)
 
     def positions(self, table: bytes) -> list[Position]:
         """Return a table's Kafka positions, or none if the table does not exist. Thread-safe.
@@ -262,7 +291,7 @@ class Engine:
         return self.propose(group, self.encode(command), adds_data=False)
 
     def propose(
-        self, group: Replica, command: bytes, *, adds_data: bool
+        self, group: Replica, command: bytes, *, adds_data: bool, author: bytes = b""
     ) -> asyncio.Future[Applied]:
         """Propose an encoded Command, and return a future for the result of applying it.
 
@@ -271,7 +300,7 @@ class Engine:
         proposed.
         """
         work_us = command_work_us(command)
-        applied = self._driver.propose(group, command, work_us, adds_data=adds_data)
+        applied = self._driver.propose(group, command, work_us, adds_data=adds_data, author=author)
         if self.tables.damaged:
             applied.add_done_callback(lambda _: self.tables.recheck(group))
         return applied
@@ -288,14 +317,14 @@ class Engine:
         if has_deadlines:
             self.time_ms()  # raises unless all nodes support TTLs
         group = await self.tables.for_write(table, is_topic=True)
-        return self.propose(group, command, adds_data=True)
+        return self.propose(group, command, adds_data=True, author=b"kafka:" + table)
 
-    async def empty_table(self, name: bytes, client: str = "") -> None:
+    async def empty_table(self, name: bytes, client: str = "", author: bytes = b"") -> None:
         """Delete all keys of a table and give it a new incarnation. *client* is logged."""
         group = await self.tables.for_write(name, adds_data=False, empties=True, client=client)
-        await self.propose(group, reset_command(), adds_data=False)
+        await self.propose(group, reset_command(), adds_data=False, author=author)
 
-    async def empty_all_tables(self, client: str = "") -> None:
+    async def empty_all_tables(self, client: str = "", author: bytes = b"") -> None:
         """Delete all keys of all tables except followed ones. *client* is logged."""
         encoded = reset_command()
         tables = self.tables.intact | self.tables.damaged
@@ -307,7 +336,7 @@ class Engine:
             for begin in range(0, len(groups), limits.reset_tables_together_max):
                 some = groups[begin : begin + limits.reset_tables_together_max]
                 await asyncio.gather(
-                    *[self.propose(group, encoded, adds_data=False) for group in some]
+                    *[self.propose(one, encoded, adds_data=False, author=author) for one in some]
                 )
 
 

@@ -27,7 +27,7 @@ from regatta.base.printable import client_name, table_name
 from regatta.cluster.members.members_record import key as members_key
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.replica import Applied, Replica, Result
-from regatta.cluster.replica.table_commands import Encode
+from regatta.cluster.replica.table_commands import Encode, retention_command
 from regatta.pb.mvcc_pb2 import Command, KeyValue, TableMeta
 from regatta.raft import Entry
 from regatta.storage import META_GROUP, ReadSnapshot, TableState
@@ -200,7 +200,7 @@ class Tables:
                     self._close(command.kv.key, Deletion.unpack(command.kv.value)[0])
                 elif command.kv.key == cluster_id_key:
                     self._note_cluster_id(command.kv.value[incarnation_bytes:])
-                else:
+                elif command.type != Command.COMPACT_HISTORY:
                     self._unopened[command.kv.key] = None
         if not entries:
             self._match_catalogue()
@@ -353,7 +353,7 @@ class Tables:
         log.info("created table %s as group %d for %s", table_name(name), replica.id, creator)
         return replica
 
-    async def delete(self, name: bytes, client: str = "") -> None:
+    async def delete(self, name: bytes, client: str = "", author: bytes = b"") -> None:
         """Delete a table and its keys. *client* is logged.
 
         One entry closes the table's log, so that all nodes agree on its last index. A catalogue
@@ -367,7 +367,7 @@ class Tables:
             raise NotFound(TABLE_NOT_FOUND)
         closed = await self._propose(replica, Command(type=Command.CLOSE_TABLE))
         deleted = KeyValue(key=name, value=Deletion.pack(replica.id, closed.revision))
-        await self._propose(self.catalogue, Command(type=Command.DELETE, kv=deleted))
+        await self._propose(self.catalogue, Command(type=Command.DELETE, kv=deleted, author=author))
         log.info(
             "deleted table %s (group %d) for %s",
             *(table_name(name), replica.id, client_name(client)),
@@ -388,6 +388,21 @@ class Tables:
                 *(table_name(name), applied.revision, floor, client_name(client)),
             )
         return max(applied.revision, floor)
+
+    async def set_retention(self, name: bytes, retention_ms: int) -> None:
+        """Set a table's option history_retention_ms. Raises NotFound, and write errors."""
+        replica = await self.for_write(name, adds_data=False)
+        with ReadSnapshot(self._stores.data) as snapshot:
+            options = snapshot.table_meta(replica.id).options
+        await self._propose(replica, retention_command(options, retention_ms))
+
+    async def compact(self, name: bytes, revision: int) -> None:
+        """Drop the history before *revision* on all nodes, even if the table is deleted."""
+        command = Command(type=Command.COMPACT_HISTORY, compact_revision=revision)
+        replica = self.intact.get(name) or self.damaged.get(name)
+        if replica is None:
+            replica, command.kv.key = self.catalogue, name
+        await self._propose(replica, command)
 
     def _propose(
         self, replica: Replica, command: Command, *, adds_data: bool = False

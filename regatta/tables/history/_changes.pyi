@@ -1,5 +1,15 @@
+from typing import final
+
 from regatta.raft import Entry
 from regatta.storage import RaftLog, ReadSnapshot, TableState
+
+@final
+class DeleteListing:
+    """Remembers where the listing of a large range delete has paused."""
+
+    @property
+    def position(self) -> tuple[int, int]:
+        """The revision of the last pause, and the number of its changes before the pause."""
 
 def encode_changes(
     snapshot: ReadSnapshot,
@@ -13,6 +23,8 @@ def encode_changes(
     leader_revision: int = 0,
     incarnation: bytes = b"",
     resumed: tuple[int, int] = (0, 0),
+    prev_kv: bool = False,
+    listing: DeleteListing | None = None,
 ) -> tuple[list[bytes], int, int]:
     """Return the changes that *entries* made to the selected keys, as encoded WatchResponses.
 
@@ -24,6 +36,9 @@ def encode_changes(
     With an *incarnation*, the responses have resume tokens. *resumed* is a revision and the number
     of its selected changes that the reader already has. Raises DataLoss if an outcome or a page is
     damaged.
+
+    With a *listing*, every key of a range delete is listed; the call may pause within an entry,
+    which the next call must begin with. Raises OutOfRange if that or *prev_kv* lacks the history.
     """
 
 def read_changes(
@@ -40,6 +55,8 @@ def read_changes(
     leader_revision: int = 0,
     incarnation: bytes = b"",
     resumed: tuple[int, int] = (0, 0),
+    prev_kv: bool = False,
+    listing: DeleteListing | None = None,
 ) -> tuple[list[bytes], int, int]:
     """Return the same as `encode_changes`, for the stored entries after the index *after*.
 

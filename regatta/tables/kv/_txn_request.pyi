@@ -32,6 +32,14 @@ class TxnBytes:
     def serializable(self) -> bool:
         """Whether a read-only transaction may be served from the local replica."""
     @property
+    def revision(self) -> int: ...
+    @property
+    def time_ms(self) -> int: ...
+    @property
+    def forwarded_for(self) -> bytes: ...
+    @property
+    def forwarded_by(self) -> bytes: ...
+    @property
     def adds_data(self) -> bool:
         """Whether it may increase the size of the data."""
     @property

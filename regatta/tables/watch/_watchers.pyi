@@ -52,6 +52,8 @@ class Watchers:
         interval_ms: int,
         begun_ns: int,
         told_ns: int,
+        prev_kv: bool = False,
+        every_key: bool = False,
     ) -> bool:
         """Take over the stream of *call* to wait for changes. Call `move_to` first.
 

@@ -14,7 +14,7 @@ from regatta.pb.regatta_pb2 import RangeRequest, WatchRequest, WatchResponse
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._env import Environment
 from regatta.storage._raftlog import RaftLog
-from regatta.tables.history._changes import encode_changes, read_changes
+from regatta.tables.history._changes import DeleteListing, encode_changes, read_changes
 from regatta.tables.history.entry_batches import PromotionGap, check_no_promotion_gap
 from regatta.tables.history.reading import ReadCursor, next_part, pairs_from
 from regatta.tables.history.revisions import RevisionMap, history_begin, readable
@@ -44,6 +44,7 @@ class TableWatch:
         self.is_followed = False  # the entries after that index come from a leader cluster
         # The last key sent, while the state is being sent; otherwise None.
         self._last_key: bytes | None = None
+        self._listing = DeleteListing() if request.every_key else None
         self._state_token = b""  # the encoded field, for all responses of an incomplete state
 
     async def next(self) -> list[bytes]:
@@ -78,7 +79,7 @@ class TableWatch:
 
     def _place(self) -> WatchResponse:
         """Return a response that only reports the client's position."""
-        revision, count = self._resumed if any(self._resumed) else (self._revision, 0)
+        revision, count = self._resumed if all(self._resumed) else (self._revision, 0)
         token = WatchPosition(revision, self.incarnation, count).token
         return WatchResponse(revision=revision, more=count > 0, resume_token=token)
 
@@ -116,7 +117,9 @@ class TableWatch:
 
     def _greeting(self) -> bytes:
         """Return the extra encoded fields of the first response, and of one that begins a state."""
-        return WatchResponse(incarnation=self.incarnation, clock_ms=clock_ms()).SerializeToString()
+        greeting = WatchResponse(incarnation=self.incarnation, clock_ms=clock_ms())
+        greeting.uses_history = self._request.prev_kv or self._request.every_key
+        return greeting.SerializeToString()
 
     def _begin_at(self, table: TableState) -> None:
         """Position the watch at the applied index of *table*."""
@@ -133,7 +136,7 @@ class TableWatch:
         token = WatchPosition(floor, table.incarnation, needs_state=True).token
         self._state_token = WatchResponse(resume_token=token).SerializeToString()
         self._index, self._revision, self._last_key, self._resumed = 0, 0, b"", (0, 0)
-        self.incarnation = table.incarnation
+        self.incarnation, self._listing = table.incarnation, self._listing and DeleteListing()
         head = WatchResponse(state_begin=True).SerializeToString()
         return head + self._greeting() + self._state_token
 
@@ -242,11 +245,15 @@ class TableWatch:
             "leader_revision": self._revision if self.is_followed else 0,
             "incarnation": self.incarnation if self._last_key is None else b"",
             "resumed": self._resumed,
+            "prev_kv": self._request.prev_kv,
+            "listing": self._listing,
         }
 
     def _advance(self, found: list[bytes], index: int, revision: int) -> list[bytes]:
         """Record that the changes up to an entry were encoded, and return their responses."""
         self._index, self._revision = index, revision
+        if self._listing is not None:
+            self._resumed = max(self._resumed, self._listing.position)
         if revision >= self._resumed[0]:
             self._resumed = (0, 0)
         return found if self._last_key is None else [one + self._state_token for one in found]

@@ -402,7 +402,7 @@ class Difference(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., before: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ..., after: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ...) -> None: ...
 
 class RollbackRequest(_message.Message):
-    __slots__ = ("table", "key", "range_end", "to_revision", "to_time_ms", "dry_run", "unchanged_since", "forwarded_for", "forwarded_by")
+    __slots__ = ("table", "key", "range_end", "to_revision", "to_time_ms", "dry_run", "unchanged_since", "refuse_staging", "forwarded_for", "forwarded_by")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
@@ -410,6 +410,7 @@ class RollbackRequest(_message.Message):
     TO_TIME_MS_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     UNCHANGED_SINCE_FIELD_NUMBER: _ClassVar[int]
+    REFUSE_STAGING_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
     table: bytes
@@ -419,9 +420,10 @@ class RollbackRequest(_message.Message):
     to_time_ms: int
     dry_run: bool
     unchanged_since: int
+    refuse_staging: bool
     forwarded_for: bytes
     forwarded_by: bytes
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., to_revision: _Optional[int] = ..., to_time_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ..., unchanged_since: _Optional[int] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., to_revision: _Optional[int] = ..., to_time_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ..., unchanged_since: _Optional[int] = ..., refuse_staging: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
 
 class RollbackResponse(_message.Message):
     __slots__ = ("header", "to_revision", "revision", "created", "changed", "deleted", "expired", "differences", "is_staged")

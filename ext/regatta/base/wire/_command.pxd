@@ -30,6 +30,8 @@ cdef enum:
     COMMAND_CREATE_TABLE = 115
     COMMAND_INCREMENT_WITH_TTL = 116
     COMMAND_ADD_TTL = 117
+    COMMAND_COMPACT_HISTORY = 118
+    COMMAND_STAGE_KEYS = 119
     # The two steps of a promotion in format 6. Only the decoder produces these types.
     COMMAND_NOTE_PROMOTION = -1
     COMMAND_END_FOLLOWING = -2
@@ -46,6 +48,9 @@ cdef enum:
     COMMAND_BY_FIELD = 108
     COMMAND_COMPARISON_FIELD = 106
     COMMAND_POSITIONS_FIELD = 115
+    COMMAND_AUTHOR_FIELD = 116
+    COMMAND_WRITTEN_FIELD = 117
+    COMMAND_COMPACT_FIELD = 118
     RESULT_REVISION_FIELD = 2
     RESULT_MORE_FIELD = 100
     RESULT_NUMBER_FIELD = 101
@@ -115,6 +120,9 @@ cdef struct Command:
     uint64_t previous_revision  # the upstream revision that the table must have
     uint64_t revision_floor     # later revisions must be greater than this
     TableMeta meta
+    Slice author
+    uint64_t written_ms         # when it was proposed; 0 if an older node proposed it
+    uint64_t compact_revision   # the history before this revision is dropped
 
 cdef struct Replicated:         # metadata that the upstream cluster sends with a log entry
     uint64_t revision
@@ -171,10 +179,17 @@ cdef inline bint changes_pairs(int type) noexcept nogil:
             or type == COMMAND_INCREMENT_WITH_TTL or type == COMMAND_ADD_TTL)
 
 
+# Return whether a command deletes all keys at once, by giving the table a new id.
+cdef inline bint empties_table(const Command *command) noexcept nogil:
+    return (command.type == COMMAND_DELETE and not command.prev_kvs
+            and command.kv.key.size == 1 and command.kv.key.data[0] == 0
+            and command.range_end.size == 1 and command.range_end.data[0] == 0)
+
+
 # Return whether this version can apply commands of this type.
 cdef inline bint is_known(int type) noexcept nogil:
     return (COMMAND_END_FOLLOWING <= type <= COMMAND_SEQUENCE
-            or COMMAND_TOUCH <= type <= COMMAND_ADD_TTL)
+            or COMMAND_TOUCH <= type <= COMMAND_STAGE_KEYS)
 
 
 # Return the revision in an encoded CommandResult of the entry *index*.

@@ -71,6 +71,8 @@ cdef int _fields_decode(Slice message, Command *command) noexcept nogil:
         if field.kind == KIND_VARINT:
             if field.number == 2:
                 command.type = <int>field.value
+            elif field.number == COMMAND_WRITTEN_FIELD:
+                command.written_ms = field.value
             elif field.number == 9:
                 command.prev_kvs = field.value != 0
             elif field.number == 11:
@@ -89,6 +91,8 @@ cdef int _fields_decode(Slice message, Command *command) noexcept nogil:
                 command.previous_revision = field.value
             elif field.number == 114:
                 command.revision_floor = field.value
+            elif field.number == COMMAND_COMPACT_FIELD:
+                command.compact_revision = field.value
         elif field.kind == KIND_BYTES:
             if field.number == 3:
                 if _pair_merge(field.bytes, &command.kv) < 0:
@@ -107,6 +111,8 @@ cdef int _fields_decode(Slice message, Command *command) noexcept nogil:
                     return -1
             elif field.number == COMMAND_COMPARISON_FIELD:
                 command.comparison = field.bytes
+            elif field.number == COMMAND_AUTHOR_FIELD:
+                command.author = field.bytes
             elif field.number == 112:
                 if meta_merge(field.bytes, &command.meta) < 0:
                     return -1

@@ -39,5 +39,10 @@ cdef struct TableMeta:          # stored verbatim, little-endian; has no padding
 cdef inline bint is_awaited(const TableMeta *meta) noexcept nogil:
     return meta.role == ROLE_FOLLOWED and meta.upstream.revision == 0
 
+# Return whether a table keeps no history. *is_on_by_default* is the node's setting.
+cdef inline bint is_history_off(const TableOptions *options, bint is_on_by_default) noexcept nogil:
+    return options.history_retention_ms == <uint64_t>-1 or not (
+        options.history_retention_ms or is_on_by_default)
+
 # Merge an encoded TableMeta into *meta*. Returns -1 if it is malformed.
 cdef int meta_merge(Slice message, TableMeta *meta) noexcept nogil

@@ -1,5 +1,5 @@
 from libc.stdint cimport uint8_t
-from libc.string cimport memmove
+from libc.string cimport memcpy, memmove
 
 from regatta.base.wire._buffer cimport buffer_reserve
 from regatta.base.wire._varint cimport varint_size, varint_write
@@ -13,6 +13,18 @@ cdef int write_varint(Buffer *buffer, uint32_t number, uint64_t value) noexcept 
         return -1
     at = varint_write(buffer.data + buffer.size, <uint64_t>number << 3)
     buffer.size = varint_write(at, value) - buffer.data
+    return 0
+
+
+cdef int write_bytes(Buffer *buffer, uint32_t number, Slice content) noexcept nogil:
+    cdef uint8_t *at
+    if content.size == 0:
+        return 0
+    if buffer_reserve(buffer, 15 + content.size) < 0:
+        return -1
+    at = varint_write(varint_write(buffer.data + buffer.size, <uint64_t>number << 3 | 2), content.size)
+    memcpy(at, content.data, content.size)
+    buffer.size = at + content.size - buffer.data
     return 0
 
 

@@ -11,3 +11,6 @@ cdef class ClusterClock:
 
     cdef inline uint64_t now_ms(self) noexcept nogil:
         return <uint64_t>(boot_ns() // 1_000_000 + self.offset_ms)
+
+    # Return the time with which proposals are stamped: the wall clock until the clock is set.
+    cpdef uint64_t stamp_ms(self) noexcept

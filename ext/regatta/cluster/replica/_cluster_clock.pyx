@@ -18,3 +18,6 @@ cdef class ClusterClock:
     @property
     def machine_ms(self):
         return unix_ns() // 1_000_000
+
+    cpdef uint64_t stamp_ms(self) noexcept:
+        return self.now_ms() if self.is_set else <uint64_t>(unix_ns() // 1_000_000)

@@ -5,7 +5,8 @@ from libc.stdint cimport uint8_t, uint64_t
 from regatta.base.wire._buffer cimport Buffer
 from regatta.base.wire._command cimport Pair
 from regatta.base.wire._reader cimport Slice
-from regatta.storage._record cimport Record
+from regatta.storage._put_notes cimport PutNote
+from regatta.tables.history._event_details cimport Previous
 
 cdef enum:                      # fields of WatchResponse
     REVISION_FIELD = 1
@@ -16,21 +17,24 @@ cdef enum:                      # fields of WatchResponse
     # Size limit of a response. Only a response with a single change may exceed it.
     RESPONSE_BYTES_MAX = 1 << 20
 
-cdef struct Selection:          # the watched keys, and whether their values are sent
+cdef struct Selection:          # the watched keys, and what is sent of them
     Slice key
     Slice range_end             # empty: exactly key; one zero byte: no end
     bint keys_only
+    bint prev_kv
+    bint every_key
 
 cdef bint selects(const Selection *selection, Slice key) noexcept nogil
 # Clip a deleted range to the selection. Returns False if they do not overlap. A single key has an
 # empty range_end.
 cdef bint select_range(const Selection *selection, Slice *key, Slice *range_end) noexcept nogil
+# Return the size of the previous value in a change. *previous* is only read if it is selected.
+cdef size_t previous_size(const Selection *selection, const Previous *previous) noexcept nogil
 # Append a change to a WatchResponse. Both return -1 if memory runs out.
-# *now* is the key's current record, or zeroes if the key no longer exists.
-cdef int put_append(Buffer *out, const Pair *pair, bint keys_only, const Record *now,
-                    uint64_t revision) noexcept nogil
-cdef int delete_append(Buffer *out, Slice key, Slice range_end, uint64_t revision,
-                       bint expired) noexcept nogil
+cdef int put_append(Buffer *out, const Selection *selection, const Pair *pair, const PutNote *note,
+                    const Previous *previous) noexcept nogil
+cdef int delete_append(Buffer *out, const Selection *selection, Slice key, Slice range_end,
+                       uint64_t revision, bint expired, const Previous *previous) noexcept nogil
 # Write the last fields of a WatchResponse, and return the address after them. If *revision*
 # continues in the next response, *sent_count* is the number of its changes so far; otherwise it is
 # 0. The resume token (see `regatta.tables.watch.resume_tokens`) is omitted if *incarnation* is

@@ -1,3 +1,4 @@
+cimport cython
 from libc.errno cimport ENOMEM
 from libc.stdlib cimport calloc, free
 from libc.string cimport memcpy, memmove, memset
@@ -6,9 +7,7 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 
 from regatta.base.wire._buffer cimport buffer_free, buffer_reserve
 from regatta.base.wire._checksum cimport crc32c
-from regatta.base.wire._command cimport (
-    COMMAND_DELETE, COMMAND_PUT, DEADLINE_FIELD, Command, Pair, command_decode,
-)
+from regatta.base.wire._command cimport DEADLINE_FIELD
 from regatta.base.wire._reader cimport Field, field_next
 from regatta.base.wire._sized cimport (
     bytes_size, bytes_write, far_number_size, far_number_write, head_write, message_field_size,
@@ -16,20 +15,20 @@ from regatta.base.wire._sized cimport (
 )
 from regatta.raft._message cimport Entry
 from regatta.storage._catalogue cimport INCARNATION_SIZE
-from regatta.storage._env cimport get
-from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_dbi, MDB_txn, MDB_val
+from regatta.storage._lmdb_h cimport MDB_NOTFOUND
 from regatta.storage._log_reader cimport (
     ENTRY_DAMAGED, ENTRY_MISSING, LogReader, StoredEntry, log_begin, log_end, log_next,
 )
-from regatta.storage._lookup cimport (
-    LOOKUP_STEPS, Lookup, Pages, lookup_advance, lookup_begin, lookup_finish, pages_load,
-)
 from regatta.storage._outcomes cimport OutcomeReader, outcomes_begin, outcomes_end, outcomes_next
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
-from regatta.storage._record cimport STORED_KEY_MAX, USER_KEY_MAX, Record, record_parse, stored_key
+from regatta.storage._record cimport TABLE_ID_SIZE, USER_KEY_MAX
 from regatta.storage._replay cimport COMMAND_UNKNOWN, MARKS_DAMAGED, Sink, tell_entry
 from regatta.storage._scan cimport compare_bytes
 from regatta.storage._writer_thread cimport BatchWriter
+from regatta.tables.history._event_details cimport (
+    HISTORY_GONE, DeletedKeys, Details, deleted_keys_begin, deleted_keys_end, deleted_keys_next,
+    details_begin, details_end, details_of_put, previous_load,
+)
 
 from regatta.base.errors import DataLoss, OutOfRange
 
@@ -39,27 +38,28 @@ cdef enum:
     RANGE_END_FIELD = 3
     CHANGE_REVISION_FIELD = 4
     EXPIRED_FIELD = 5
-    AHEAD_MAX = 32              # number of entries to read ahead
+    PREVIOUS_FIELD = 6
+    LISTED_KEYS_MAX = 2000      # keys of large range deletes that one call lists
+    LISTING_PAUSED = -25        # distinct from LMDB's codes: it has listed that many
     # Size limit of a response with newest_only. It fits a few large values that overwrite each
     # other, and is below the 4 MiB that gRPC clients accept by default.
     NEWEST_BYTES_MAX = 3 << 20
     PROBES_MAX = 32             # hash slots probed per key; limits the cost of collisions
 
-cdef struct Ahead:              # an entry that was read ahead
-    StoredEntry entry
-    bint has_one_key
-    Lookup lookup               # lookup of the entry's single key
-    uint8_t[STORED_KEY_MAX] key
+cdef struct Place:              # where the listing of a large range delete has paused
+    uint64_t revision           # 0 for nowhere
+    uint64_t first_count        # changes of that revision before the range
+    uint64_t count              # and before the next key
+    size_t key_size
+    uint8_t[USER_KEY_MAX] key
 
 cdef struct Encoding:           # state for encoding a table's changes for one reader
     Sink sink
     const Selection *selection
     bint newest_only
-    MDB_txn *txn
-    MDB_dbi data
-    uint64_t table_id
-    Pages pages
-    Lookup *found               # prefetched lookup of the current entry's single key, or NULL
+    Details details
+    Place *place
+    size_t listed_count         # keys of large range deletes visited so far
     OutcomeReader outcomes      # reads the outcomes of the entries in log order
     const uint8_t *incarnation  # for resume tokens, or NULL
     Buffer changes              # encoded changes that are not in a response yet
@@ -75,6 +75,17 @@ cdef struct Encoding:           # state for encoding a table's changes for one r
     bint is_followed
     void *responses             # list of finished responses
     bint has_responses
+
+
+@cython.final
+cdef class DeleteListing:
+    """Remembers where the listing of a large range delete has paused."""
+
+    cdef Place place
+
+    @property
+    def position(self):
+        return self.place.revision, self.place.count
 
 
 cdef inline Slice slice_of(bytes content) noexcept:
@@ -117,39 +128,61 @@ cdef bint select_range(const Selection *selection, Slice *key, Slice *range_end)
 
 # Encoding changes.
 
-cdef int put_append(Buffer *out, const Pair *pair, bint keys_only, const Record *now,
-                    uint64_t revision) noexcept nogil:
-    cdef Slice value = Slice(NULL, 0) if keys_only else pair.value
-    # Ignore the current record's metadata if it comes from a later write to the key.
-    cdef uint64_t created = now.create_revision if now.create_revision <= revision else 0
-    cdef uint64_t kept_ms = now.deadline_ms if now.mod_revision == revision else 0
-    cdef uint64_t deadline_ms = kept_ms if pair.keeps_deadline else pair.deadline_ms
-    cdef size_t size = (bytes_size(pair.key.size) + number_size(created) + number_size(revision)
-                        + bytes_size(value.size) + far_number_size(deadline_ms))
-    cdef size_t change = message_field_size(size)
+cdef inline size_t tail_size(const Selection *selection, const Previous *previous) noexcept nogil:
+    return previous.record.revisions_size if selection.keys_only else previous.record.tail.size
+
+
+cdef inline size_t previous_pair_size(const Selection *selection, const Previous *previous) noexcept nogil:
+    return bytes_size(previous.key.mv_size - TABLE_ID_SIZE) + tail_size(selection, previous)
+
+
+cdef size_t previous_size(const Selection *selection, const Previous *previous) noexcept nogil:
+    if not (selection.prev_kv and previous.exists):
+        return 0
+    return message_field_size(previous_pair_size(selection, previous))
+
+
+cdef inline uint8_t *previous_write(uint8_t *at, const Selection *selection,
+                                    const Previous *previous) noexcept nogil:
+    if not (selection.prev_kv and previous.exists):
+        return at
+    at = head_write(at, PREVIOUS_FIELD, previous_pair_size(selection, previous))
+    at = bytes_write(at, 1, previous.room + TABLE_ID_SIZE, previous.key.mv_size - TABLE_ID_SIZE)
+    memcpy(at, previous.record.tail.data, tail_size(selection, previous))
+    return at + tail_size(selection, previous)
+
+
+cdef int put_append(Buffer *out, const Selection *selection, const Pair *pair, const PutNote *note,
+                    const Previous *previous) noexcept nogil:
+    cdef Slice value = Slice(NULL, 0) if selection.keys_only else pair.value
+    cdef uint64_t deadline_ms = note.kept_deadline_ms if pair.keeps_deadline else pair.deadline_ms
+    cdef size_t size = (bytes_size(pair.key.size) + number_size(note.create_revision)
+                        + number_size(note.revision) + bytes_size(value.size)
+                        + far_number_size(deadline_ms))
+    cdef size_t change = message_field_size(size) + previous_size(selection, previous)
     cdef uint8_t *at
     if buffer_reserve(out, message_field_size(change)) < 0:
         return -1
     at = head_write(out.data + out.size, CHANGES_FIELD, change)
     at = bytes_write(head_write(at, PUT_FIELD, size), 1, pair.key.data, pair.key.size)
-    at = number_write(number_write(at, 2, created), 3, revision)
-    at = bytes_write(at, 4, value.data, value.size)
-    out.size = far_number_write(at, DEADLINE_FIELD, deadline_ms) - out.data
+    at = number_write(number_write(at, 2, note.create_revision), 3, note.revision)
+    at = far_number_write(bytes_write(at, 4, value.data, value.size), DEADLINE_FIELD, deadline_ms)
+    out.size = previous_write(at, selection, previous) - out.data
     return 0
 
 
-cdef int delete_append(Buffer *out, Slice key, Slice range_end, uint64_t revision,
-                       bint expired) noexcept nogil:
+cdef int delete_append(Buffer *out, const Selection *selection, Slice key, Slice range_end,
+                       uint64_t revision, bint expired, const Previous *previous) noexcept nogil:
     cdef size_t change = (bytes_size(key.size) + bytes_size(range_end.size) + number_size(revision)
-                          + number_size(expired))
+                          + number_size(expired) + previous_size(selection, previous))
     cdef uint8_t *at
     if buffer_reserve(out, message_field_size(change)) < 0:
         return -1
     at = head_write(out.data + out.size, CHANGES_FIELD, change)
     at = bytes_write(at, DELETED_FIELD, key.data, key.size)
     at = bytes_write(at, RANGE_END_FIELD, range_end.data, range_end.size)
-    at = number_write(at, CHANGE_REVISION_FIELD, revision)
-    out.size = number_write(at, EXPIRED_FIELD, expired) - out.data
+    at = number_write(number_write(at, CHANGE_REVISION_FIELD, revision), EXPIRED_FIELD, expired)
+    out.size = previous_write(at, selection, previous) - out.data
     return 0
 
 
@@ -266,15 +299,16 @@ cdef Slice *slot_of(Slice *slots, size_t slot_count, Slice key) noexcept nogil:
 def encode_changes(ReadSnapshot snapshot not None, table not None, list entries not None,
                    bytes key not None, bytes range_end not None, *, bint keys_only=False,
                    bint newest_only=False, uint64_t leader_revision=0,
-                   bytes incarnation not None=b"", tuple resumed not None=(0, 0)):
-    cdef Selection selection = [slice_of(key), slice_of(range_end), keys_only]
+                   bytes incarnation not None=b"", tuple resumed not None=(0, 0),
+                   bint prev_kv=False, DeleteListing listing=None):
+    cdef Selection selection = [slice_of(key), slice_of(range_end), keys_only, prev_kv, listing is not None]
     cdef Encoding encoding
     cdef Entry entry
     cdef list responses = []
     cdef uint64_t first = (<Entry>entries[0]).index if entries else 1
     cdef int code = _begin(&encoding, snapshot, table, first, leader_revision, responses)
     try:
-        _set_options(&encoding, &selection, newest_only, incarnation, resumed)
+        _set_options(&encoding, &selection, newest_only, incarnation, resumed, listing)
         for entry in entries:
             if code != 0:
                 break
@@ -288,15 +322,16 @@ def encode_changes(ReadSnapshot snapshot not None, table not None, list entries 
 def read_changes(ReadSnapshot snapshot not None, BatchWriter log not None, table not None,
                  uint64_t after, uint64_t bytes_max, bytes key not None, bytes range_end not None,
                  *, bint keys_only=False, bint newest_only=False, uint64_t leader_revision=0,
-                 bytes incarnation not None=b"", tuple resumed not None=(0, 0)):
-    cdef Selection selection = [slice_of(key), slice_of(range_end), keys_only]
+                 bytes incarnation not None=b"", tuple resumed not None=(0, 0),
+                 bint prev_kv=False, DeleteListing listing=None):
+    cdef Selection selection = [slice_of(key), slice_of(range_end), keys_only, prev_kv, listing is not None]
     cdef Encoding encoding
     cdef LogReader reader
     cdef list responses = []
     cdef uint64_t last = table.applied_index
     cdef int code = _begin(&encoding, snapshot, table, after + 1, leader_revision, responses)
     try:
-        _set_options(&encoding, &selection, newest_only, incarnation, resumed)
+        _set_options(&encoding, &selection, newest_only, incarnation, resumed, listing)
         if code == 0:
             code = log_begin(&reader, log.environment, table.group, after + 1)
             if code == 0:
@@ -316,16 +351,15 @@ cdef int _begin(Encoding *encoding, ReadSnapshot snapshot, table, uint64_t first
     encoding.index, encoding.is_followed = first - 1, leader_revision > 0
     encoding.revision_offset = table.meta.revision_offset
     encoding.sink = [_take_put, _take_delete, NULL, False,
-                     leader_revision or encoding.index + encoding.revision_offset]
-    encoding.txn, encoding.data = snapshot.txn, snapshot.environment.data
-    encoding.table_id, encoding.responses = table.table_id, <void *>responses
-    pages_load(&encoding.pages, snapshot.environment, snapshot.txn)
-    return outcomes_begin(&encoding.outcomes, snapshot.txn, snapshot.environment.meta, table.group,
-                          first)
+                     leader_revision or encoding.index + encoding.revision_offset, 0]
+    encoding.responses = <void *>responses
+    return (outcomes_begin(&encoding.outcomes, snapshot.txn, snapshot.environment.meta, table.group, first)
+            or details_begin(&encoding.details, snapshot.environment, snapshot.txn, table.group, first))
 
 
 cdef int _set_options(Encoding *encoding, const Selection *selection, bint newest_only,
-                      bytes incarnation, tuple resumed) except -1:
+                      bytes incarnation, tuple resumed, DeleteListing listing) except -1:
+    encoding.place = NULL if listing is None else &listing.place
     encoding.selection, encoding.newest_only = selection, newest_only
     encoding.response_bytes_max = <size_t>NEWEST_BYTES_MAX if newest_only else RESPONSE_BYTES_MAX
     encoding.resumed_revision, encoding.resumed_count = resumed
@@ -338,6 +372,11 @@ cdef int _end(Encoding *encoding, int code) except -1:
     """Finish the last response, or raise the exception that corresponds to *code*."""
     if code == 0:
         code = _end_complete(encoding, encoding.sink.before)
+    elif code == LISTING_PAUSED:
+        code = _split_revision(encoding)
+    if code == HISTORY_GONE:
+        raise OutOfRange(f"since_revision: the history after {encoding.sink.before} has been "
+                         "compacted: read the table again, with state set")
     if code == ENOMEM:
         raise MemoryError
     if code == MARKS_DAMAGED:
@@ -354,52 +393,23 @@ cdef int _end(Encoding *encoding, int code) except -1:
 
 cdef void _free(Encoding *encoding) noexcept:
     outcomes_end(&encoding.outcomes)
+    details_end(&encoding.details)
     buffer_free(&encoding.changes)
 
 
 cdef int _take_stored(Encoding *encoding, LogReader *reader, uint64_t last,
                       uint64_t bytes_max) noexcept nogil:
     """Process entries up to *last*, stopping after *bytes_max* bytes or a full response."""
-    cdef Ahead[AHEAD_MAX] ahead
-    cdef StoredEntry *entry
+    cdef StoredEntry entry
     cdef uint64_t size = 0
-    cdef size_t count, i
-    cdef int code = 0, taken
-    while code == 0 and encoding.index < last and size < bytes_max:
-        count = 0
-        while code == 0 and count < AHEAD_MAX and reader.index <= last and size < bytes_max:
-            code = log_next(reader, &ahead[count].entry)
-            if code == 0:
-                size += ahead[count].entry.data.size
-                count += 1
-        _look_ahead(encoding, ahead, count)
-        for i in range(count):
-            entry = &ahead[i].entry
-            encoding.found = &ahead[i].lookup if ahead[i].has_one_key else NULL
-            taken = _take_entry(encoding, entry.index, entry.kind, entry.data)
-            if taken != 0 or encoding.has_responses:
-                return taken
-    return 0 if code == MDB_NOTFOUND else code
-
-
-cdef void _look_ahead(const Encoding *encoding, Ahead *ahead, size_t count) noexcept nogil:
-    """Look up the keys of several entries together, so that their cache misses overlap."""
-    cdef Command command
-    cdef MDB_val key
-    cdef size_t i
-    for i in range(count):
-        ahead[i].has_one_key = (
-            ahead[i].entry.kind == 0 and command_decode(ahead[i].entry.data, &command) == 0
-            and (command.type == COMMAND_PUT or command.type == COMMAND_DELETE)
-            and command.range_end.size == 0 and 1 <= command.kv.key.size <= USER_KEY_MAX
-            and selects(encoding.selection, command.kv.key))
-        if ahead[i].has_one_key:
-            stored_key(ahead[i].key, encoding.table_id, command.kv.key, &key)
-            lookup_begin(&ahead[i].lookup, ahead[i].key, key.mv_size)
-    for _ in range(LOOKUP_STEPS):
-        for i in range(count):
-            if ahead[i].has_one_key:
-                lookup_advance(&ahead[i].lookup, &encoding.pages)
+    cdef int code = 0
+    while code == 0 and encoding.index < last and size < bytes_max and not encoding.has_responses:
+        code = log_next(reader, &entry)
+        if code != 0:
+            return 0 if code == MDB_NOTFOUND else code
+        size += entry.data.size
+        code = _take_entry(encoding, entry.index, entry.kind, entry.data)
+    return code
 
 
 cdef int _take_entry(Encoding *encoding, uint64_t index, int kind, Slice command) noexcept nogil:
@@ -416,56 +426,84 @@ cdef int _take_entry(Encoding *encoding, uint64_t index, int kind, Slice command
 
 cdef int _take_put(Sink *sink, const Pair *pair, uint64_t revision) noexcept nogil:
     cdef Encoding *encoding = <Encoding *>sink
-    cdef bint keys_only = encoding.selection.keys_only
-    cdef Record now
-    cdef int code
-    if not selects(encoding.selection, pair.key):
-        return 0
-    code = _begin_change(encoding, pair.key.size + (0 if keys_only else pair.value.size), revision)
+    cdef const Selection *selection = encoding.selection
+    cdef bint is_selected = selects(selection, pair.key)
+    cdef Previous previous
+    cdef PutNote note
+    cdef int code = details_of_put(&encoding.details, pair, revision, is_selected, &note)
+    if code != 0 or not is_selected:
+        return code
+    code = _load_previous(encoding, pair.key, revision, &previous) or _begin_change(
+        encoding, pair.key.size + (0 if selection.keys_only else pair.value.size)
+        + previous_size(selection, &previous), revision)
     if code != 0 or _was_sent(encoding):
         return code
-    code = _read_pair(encoding, pair.key, &now)
-    if code == 0 and put_append(&encoding.changes, pair, keys_only, &now, revision) < 0:
-        return ENOMEM
-    return code
+    return ENOMEM if put_append(&encoding.changes, selection, pair, &note, &previous) < 0 else 0
 
 
 cdef int _take_delete(Sink *sink, Slice key, Slice range_end, uint64_t revision) noexcept nogil:
     cdef Encoding *encoding = <Encoding *>sink
-    cdef int code
+    cdef bint is_range = range_end.size > 0
     if not select_range(encoding.selection, &key, &range_end):
         return 0
-    code = _begin_change(encoding, key.size + range_end.size, revision)
+    if is_range and encoding.selection.every_key:
+        return _list_deleted(encoding, key, range_end, revision)
+    return _add_delete(encoding, key, range_end, revision)
+
+
+cdef int _add_delete(Encoding *encoding, Slice key, Slice range_end, uint64_t revision) noexcept nogil:
+    cdef Previous previous
+    cdef int code = 0
+    previous.exists = False
+    if range_end.size == 0:
+        code = _load_previous(encoding, key, revision, &previous)
+    code = code or _begin_change(
+        encoding, key.size + range_end.size + previous_size(encoding.selection, &previous), revision)
     if code != 0 or _was_sent(encoding):
         return code
-    return ENOMEM if delete_append(&encoding.changes, key, range_end, revision, sink.expires) else 0
+    return ENOMEM if delete_append(&encoding.changes, encoding.selection, key, range_end, revision,
+                                   encoding.sink.expires, &previous) else 0
+
+
+cdef inline int _load_previous(Encoding *encoding, Slice key, uint64_t revision,
+                               Previous *previous) noexcept nogil:
+    return previous_load(&encoding.details, key, revision, previous) if encoding.selection.prev_kv else 0
+
+
+cdef int _list_deleted(Encoding *encoding, Slice key, Slice range_end, uint64_t revision) noexcept nogil:
+    """Add a delete for each key of a range. After LISTING_PAUSED, the next call continues here."""
+    cdef uint8_t[USER_KEY_MAX + 1] room
+    cdef Place *place = encoding.place
+    cdef DeletedKeys keys
+    cdef int code = _enter_revision(encoding, revision)
+    cdef uint64_t first_count = encoding.change_count
+    cdef bint was_listed = place.revision == revision and place.first_count > first_count
+    if range_end.size == 0:     # the watcher selects a single key
+        memcpy(room, key.data, key.size)
+        room[key.size] = 0
+        range_end = Slice(&room[0], key.size + 1)
+    if place.revision == revision and place.first_count == first_count:
+        key, encoding.change_count = Slice(&place.key[0], place.key_size), place.count
+    keys.cursor = NULL
+    code = code or deleted_keys_begin(&keys, &encoding.details, revision, key, range_end)
+    while code == 0:
+        code = deleted_keys_next(&keys, &key)
+        if code == 0 and encoding.listed_count and (
+                encoding.listed_count >= LISTED_KEYS_MAX or encoding.has_responses):
+            place.revision, place.first_count, place.count = revision, first_count, encoding.change_count
+            place.key_size, code = key.size, LISTING_PAUSED
+            memcpy(place.key, key.data, key.size)
+        elif code == 0:
+            encoding.listed_count += not was_listed
+            code = _add_delete(encoding, key, Slice(NULL, 0), revision)
+    deleted_keys_end(&keys)
+    return 0 if code == MDB_NOTFOUND else code
 
 
 cdef inline bint _was_sent(const Encoding *encoding) noexcept nogil:
     """Return whether the reader received the current change before it resumed."""
     return (encoding.revision == encoding.resumed_revision
             and encoding.change_count <= encoding.resumed_count)
-
-
-cdef int _read_pair(const Encoding *encoding, Slice key, Record *record) noexcept nogil:
-    """Read the current record of a key, or zeroes if the key does not exist."""
-    cdef uint8_t[STORED_KEY_MAX] room
-    cdef MDB_val stored, value
-    cdef Lookup begun
-    cdef Lookup *lookup = encoding.found
-    cdef int code = 0
-    stored_key(room, encoding.table_id, key, &stored)
-    if lookup == NULL:
-        lookup = &begun
-        lookup_begin(lookup, room, stored.mv_size)
-    if lookup_finish(lookup, &encoding.pages):
-        value = lookup.value
-    else:
-        code = get(encoding.txn, encoding.data, &stored, &value)
-    # A damaged record is left for reads to report: only its metadata is needed here.
-    if code != 0 or record_parse(&value, record) < 0:
-        memset(record, 0, sizeof(record[0]))
-    return 0 if code == MDB_NOTFOUND else code
 
 
 # Splitting changes into responses. A revision is split only if it exceeds a response on its own.
@@ -475,14 +513,28 @@ cdef int _begin_change(Encoding *encoding, size_t size, uint64_t revision) noexc
     cdef size_t open_size = encoding.changes.size - encoding.complete_size
     cdef int code = 0
     if revision != encoding.revision:
-        code = _complete_revision(encoding)
-        encoding.revision, encoding.before, encoding.change_count = revision, encoding.sink.before, 0
+        code = _enter_revision(encoding, revision)
     elif open_size and open_size + size > encoding.response_bytes_max:
-        code = _end_complete(encoding, encoding.before)
-        if code == 0:
-            code = _end_response(encoding, open_size, open_size, revision, encoding.change_count)
+        code = _split_revision(encoding)
     encoding.change_count += 1
     return code
+
+
+cdef inline int _enter_revision(Encoding *encoding, uint64_t revision) noexcept nogil:
+    cdef int code = 0
+    if revision != encoding.revision:
+        code = _complete_revision(encoding)
+        encoding.revision, encoding.before, encoding.change_count = revision, encoding.sink.before, 0
+    return code
+
+
+cdef int _split_revision(Encoding *encoding) noexcept nogil:
+    """Emit all changes so far, although their last revision has more."""
+    cdef size_t open_size = encoding.changes.size - encoding.complete_size
+    cdef int code = _end_complete(encoding, encoding.before)
+    if code != 0 or open_size == 0:
+        return code
+    return _end_response(encoding, open_size, open_size, encoding.revision, encoding.change_count)
 
 
 cdef int _complete_revision(Encoding *encoding) noexcept nogil:

@@ -8,12 +8,13 @@ from cpython.bytes cimport PyBytes_FromStringAndSize
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
 from regatta.base.wire._checksum cimport crc32c
 from regatta.base.wire._command cimport (
-    COMMAND_CHECKSUM_FIELD, COMMAND_DELETIONS_FIELD, COMMAND_DUMMY, COMMAND_MARKS_FIELD,
-    COMMAND_REPLICATED, COMMAND_REVISION_FIELD, COMMAND_SEQUENCE, COMMAND_SEQUENCE_FIELD, Command,
-    Replicated, changes_pairs, command_decode, is_known, next_message, replicated_decode,
+    COMMAND_CHECKSUM_FIELD, COMMAND_COMPACT_FIELD, COMMAND_DELETIONS_FIELD, COMMAND_DUMMY,
+    COMMAND_MARKS_FIELD, COMMAND_REPLICATED, COMMAND_REVISION_FIELD, COMMAND_SEQUENCE,
+    COMMAND_SEQUENCE_FIELD, Command, Replicated, changes_pairs, command_decode, is_known,
+    next_message, replicated_decode,
 )
 from regatta.base.wire._reader cimport Slice
-from regatta.base.wire._writer cimport message_begin, message_end, write_varint
+from regatta.base.wire._writer cimport message_begin, message_end, write_bytes, write_varint
 from regatta.raft._message cimport Entry
 from regatta.storage._outcomes cimport (
     MARK_NOTHING, OutcomeReader, outcomes_begin, outcomes_end, outcomes_next,
@@ -125,6 +126,7 @@ cdef int _add_own(Batch *batch, Entry entry, Slice marks, Slice deletions) excep
     cdef uint64_t term = entry.term
     cdef Command command
     cdef size_t field
+    command.compact_revision = 0
     cdef bint has_effect = _has_effect(entry, marks, &command)
     if entry.index + batch.revision_offset > batch.last:
         return 0
@@ -132,11 +134,12 @@ cdef int _add_own(Batch *batch, Entry entry, Slice marks, Slice deletions) excep
     batch.checksum = crc32c(crc32c(0, <const uint8_t *>&term, sizeof(term)), data.data, data.size)
     if message_begin(out, COMMAND_SEQUENCE_FIELD, &field) < 0:
         return ENOMEM
-    if not has_effect and write_varint(out, TYPE_FIELD, COMMAND_DUMMY) < 0:
+    if not has_effect and (write_varint(out, TYPE_FIELD, COMMAND_DUMMY) < 0
+                           or write_varint(out, COMMAND_COMPACT_FIELD, command.compact_revision) < 0):
         return ENOMEM
     if has_effect and (buffer_append(out, data.data, data.size) < 0
-                       or _write_bytes(out, COMMAND_MARKS_FIELD, marks) < 0
-                       or _write_bytes(out, COMMAND_DELETIONS_FIELD, deletions) < 0):
+                       or write_bytes(out, COMMAND_MARKS_FIELD, marks) < 0
+                       or write_bytes(out, COMMAND_DELETIONS_FIELD, deletions) < 0):
         return ENOMEM
     if (write_varint(out, COMMAND_REVISION_FIELD, batch.revision) < 0
             or write_varint(out, COMMAND_CHECKSUM_FIELD, batch.checksum) < 0
@@ -156,20 +159,11 @@ cdef int _add_replicated(Batch *batch, Entry entry, Slice marks) except -1:
         if replicated_decode(message, &found) < 0 or not batch.revision < found.revision <= batch.last:
             continue
         batch.revision, batch.checksum = found.revision, found.checksum
-        if _write_bytes(&batch.entries, COMMAND_SEQUENCE_FIELD, message) < 0:
+        if write_bytes(&batch.entries, COMMAND_SEQUENCE_FIELD, message) < 0:
             return ENOMEM
         if command_decode(message, &command) == 0 and command.range_end.size:
             _end_batch(batch)
     return 0
-
-
-cdef int _write_bytes(Buffer *out, uint32_t number, Slice content) noexcept nogil:
-    cdef size_t field
-    if content.size == 0:
-        return 0
-    if message_begin(out, number, &field) < 0 or buffer_append(out, content.data, content.size) < 0:
-        return -1
-    return message_end(out, field)
 
 
 cdef int _end_batch(Batch *batch) except -1:

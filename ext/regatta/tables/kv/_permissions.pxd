@@ -19,6 +19,7 @@ cdef struct Grant:              # permissions on a key range in one or more tabl
 cdef class Rights:
     """The permissions of a subject: the union of its grants."""
     cdef readonly str subject
+    cdef bytes author           # the subject, encoded
     cdef list texts             # owns the bytes of the grants
     cdef Grant *grants          # sorted by their first keys
     cdef size_t count

@@ -102,7 +102,7 @@ cdef class Rights:
         cdef int rights
         cdef bint is_prefix
         cdef list in_order = sorted(grants, key=lambda grant: grant[3])
-        self.subject, self.texts = subject, []
+        self.subject, self.author, self.texts = subject, subject.encode(errors="replace"), []
         self.grants = <Grant *>calloc(max(len(in_order), 1), sizeof(Grant))
         if self.grants == NULL:
             raise MemoryError

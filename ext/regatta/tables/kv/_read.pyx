@@ -15,7 +15,9 @@ from regatta.base.http2._stream cimport PREFIX_BYTES, Stream
 from regatta.base.measure._native_counters cimport NATIVE_CALLS_NUMBERS, NativeCalls
 from regatta.base.wire._buffer cimport Buffer
 from regatta.base.wire._reader cimport Slice
-from regatta.base.wire._sized cimport head_write, message_field_size, number_size, number_write
+from regatta.base.wire._sized cimport (
+    far_number_write, head_write, message_field_size, number_size, number_write,
+)
 from regatta.base.wire._varint cimport varint_size, varint_write
 from regatta.cluster.replica._leaders cimport Leader, Leaders
 from regatta.storage._batch_reader cimport BatchReader
@@ -27,7 +29,10 @@ from regatta.storage._lookup cimport (
 )
 from regatta.storage._names cimport Named
 from regatta.storage._record cimport STORED_KEY_MAX, TABLE_ID_SIZE, Record, record_open, stored_key
-from regatta.storage._scan cimport SCAN_END, Query, Scan, Work, passes, scan_begin, scan_step
+from regatta.storage._scan cimport (
+    SCAN_END, Query, Scan, Work, passes, scan_begin, scan_end, scan_look_back, scan_step,
+)
+from regatta.storage._undo cimport Past, past_find
 from regatta.tables.kv._header cimport HEADER_SIZE_MAX, header_write
 from regatta.tables.kv._permissions cimport READ, Access
 from regatta.tables.kv._request cimport (
@@ -41,16 +46,18 @@ cdef enum:
     RANGE_PATH_SIZE = 20
     ITERATE_PATH_SIZE = 27
     TXN_PATH_SIZE = 18
-    FIXED_SIZE = 32             # bytes of a response apart from its header, keys and records
+    FIXED_SIZE = 48             # bytes of a response apart from its header, keys and records
     # Only one in this many batches is timed, since reading the clock twice takes 3 % of the time of
     # a batch with one request. Must be a power of two.
     TIMED_EVERY = 4
     BATCHED_MAX = 128         # requests per batch whose keys are looked up together
     BATCHED_KEY_MAX = 120     # size of a stored key; longer keys are looked up immediately
+    VERSIONS_MAX = 100          # undo records that one request may read
     RENEWED_MAX = 1024          # groups in renewed_ns
     KVS = 3                     # fields of RangeResponse
     MORE = 4
     COUNT = 5
+    REVISION = 100              # also in TxnResponse
     SUCCEEDED = 2               # fields of TxnResponse
     RESPONSES = 3
     OP_RANGE = 1                # fields of ResponseOp and ResponseOp.Range
@@ -84,6 +91,7 @@ cdef struct KeyCall:            # a single-key read that is deferred to the end 
     Lookup lookup
     Query query                 # its key is *key* below
     const Named *table          # valid for the current snapshot
+    uint64_t revision           # as in the request
     bint iterates
     uint8_t[BATCHED_KEY_MAX] key      # the stored key
 
@@ -235,31 +243,36 @@ cdef class ReadHandler(NativeHandler):
             return self.on_txn(encoded, reply)
         if request_decode(encoded, &request) < 0 or not request_is_sound(&request):
             return FALLBACK     # the router returns the error
+        if request.needs_node:
+            return FALLBACK
         if self.access is not None and not self.access.allow(
                 reply, READ, request.table, request.query.key, request.query.range_end):
             return FALLBACK     # the router returns the error
         if self.open_snapshot() != 0:
             return FALLBACK     # the router will get the same error, and return it
-        code = self.view.find(request.table.data, request.table.size, &table)
+        code = self.view.find_with_revisions(request.table.data, request.table.size, &table)
         if code == MDB_NOTFOUND:
-            if self.may_lag(META_GROUP):
-                return FALLBACK     # another node may have created the table
+            if self.may_lag(META_GROUP) or request.revision:
+                return FALLBACK     # another node may have created the table, or it was deleted
             return self.refuse(reply, iterates, NOT_FOUND, NO_TABLE)
         if code != 0:
             return FALLBACK
-        if request.linearizable and self.may_lag(table.id):
+        if request.revision:
+            if not table.floor <= request.revision <= table.revision:
+                return FALLBACK     # the router looks in former tables, or waits
+        elif request.linearizable and self.may_lag(table.id):
             if self.confirm is None or iterates or request.query.range_end.size or reply.timeout_ns == 0:
                 return FALLBACK
             with gil:
                 return self.answer_when_confirmed(table.id, message[:message_size], reply)
-        if self.age_ns_max != 0 and self.may_be_old(table.id, encoded):
+        elif self.age_ns_max != 0 and self.may_be_old(table.id, encoded):
             return FALLBACK     # the router asks the leader first
         if request.query.range_end.size == 0:
-            if self.add_to_batch(table, &request.query, iterates, reply):
+            if self.add_to_batch(table, &request, iterates, reply):
                 return BATCHED
             stored_key(key_bytes, table.table_id, request.query.key, &key)
-            return self.answer_key(table, &request.query, &key, iterates, reply)
-        return self.answer_range(table, &request.query, iterates, reply)
+            return self.answer_key(table, &request.query, request.revision, &key, iterates, reply)
+        return self.answer_range(table, &request.query, request.revision, iterates, reply)
 
     cdef bint find_incarnation(self, uint64_t group, uint8_t *incarnation) noexcept nogil:
         cdef bint was_live = self.view.live
@@ -295,7 +308,7 @@ cdef class ReadHandler(NativeHandler):
             return FALLBACK
         begun_ns = clock_ns()
         if (self.open_snapshot() != 0
-                or self.view.find(request.table.data, request.table.size, &table) != 0
+                or self.view.find_with_revisions(request.table.data, request.table.size, &table) != 0
                 or request.linearizable and self.may_lag(table.id)
                 or self.age_ns_max != 0 and not self.is_current(table.id)):
             return FALLBACK
@@ -336,6 +349,7 @@ cdef class ReadHandler(NativeHandler):
             if code == 0:
                 at = write_key(at, &query, &record, OP_KVS, OP_COUNT)
             reply.size = at - reply.data
+        reply.size = far_number_write(reply.data + reply.size, REVISION, table.revision) - reply.data
         return 0
 
     cdef bint charge(self, size_t size, const Reply *reply) noexcept nogil:
@@ -386,12 +400,12 @@ cdef class ReadHandler(NativeHandler):
         reply.is_grpc = read.stream.grpc
         request_decode(encoded, &request)
         if self.view.renew() == 0:
-            code = self.view.find(request.table.data, request.table.size, &table)
+            code = self.view.find_with_revisions(request.table.data, request.table.size, &table)
             if code == MDB_NOTFOUND:
                 reply.status, reply.message, state = NOT_FOUND, NO_TABLE, ANSWERED
             elif code == 0:
                 stored_key(key_bytes, table.table_id, request.query.key, &key)
-                state = self.answer_key(table, &request.query, &key, False, &reply)
+                state = self.answer_key(table, &request.query, 0, &key, False, &reply)
         if state != ANSWERED:
             reply.status, reply.message = DATA_LOSS, DAMAGED
         read.end(reply.data, reply.size, reply.status, reply.message)
@@ -443,16 +457,18 @@ cdef class ReadHandler(NativeHandler):
                 raise MemoryError
         return 0
 
-    cdef bint add_to_batch(self, const Named *table, const Query *query, bint iterates,
+    cdef bint add_to_batch(self, const Named *table, const Request *request, bint iterates,
                            Reply *reply) noexcept nogil:
         """Start a key lookup and advance earlier lookups. Returns False if it cannot be batched."""
         cdef KeyCall *call = &self.batched[self.batched_count]
+        cdef const Query *query = &request.query
         cdef MDB_val key
         if (self.batched_count == BATCHED_MAX
                 or TABLE_ID_SIZE + query.key.size > BATCHED_KEY_MAX):
             return False
         stored_key(call.key, table.table_id, query.key, &key)
         call.query, call.table, call.iterates = query[0], table, iterates
+        call.revision = request.revision
         call.query.key.data = call.key + TABLE_ID_SIZE
         lookup_begin(&call.lookup, call.key, key.mv_size)
         reply.batch_index = self.batches * BATCHED_MAX + self.batched_count
@@ -477,26 +493,46 @@ cdef class ReadHandler(NativeHandler):
         self.advance(min(i + LOOKUP_STEPS, self.batched_count))
         key.mv_data, key.mv_size = call.key, call.lookup.key_size
         if lookup_finish(&call.lookup, &self.view.pages):
-            return self.answer_found(call.table, &call.query, &key, &call.lookup.value,
+            return self.answer_found(call.table, &call.query, call.revision, &key, call.lookup.value,
                                      call.iterates, reply)
-        return self.answer_key(call.table, &call.query, &key, call.iterates, reply)
+        return self.answer_key(call.table, &call.query, call.revision, &key, call.iterates, reply)
 
-    cdef int answer_key(self, const Named *table, const Query *query, MDB_val *key, bint iterates,
-                        Reply *reply) except -1 nogil:
+    cdef int answer_key(self, const Named *table, const Query *query, uint64_t revision, MDB_val *key,
+                        bint iterates, Reply *reply) except -1 nogil:
         cdef MDB_val value
         cdef int code = get(self.view.txn, self.view.environment.data, key, &value)
-        if code != 0 and code != MDB_NOTFOUND:
+        if code == MDB_NOTFOUND:
+            value.mv_data = NULL
+        elif code != 0:
             return FALLBACK
-        return self.answer_found(table, query, key, NULL if code == MDB_NOTFOUND else &value,
-                                 iterates, reply)
+        return self.answer_found(table, query, revision, key, value, iterates, reply)
 
-    cdef int answer_found(self, const Named *table, const Query *query, const MDB_val *key,
-                          const MDB_val *value, bint iterates, Reply *reply) except -1 nogil:
-        """Respond to a single-key read. *value* is the stored record, or NULL if there is none."""
+    cdef inline Past past_of(self, const Named *table, uint64_t revision) noexcept nogil:
+        """Return the state for reading at *revision*; its revision is 0 if nothing has changed since."""
+        return Past(self.view.txn, self.view.environment.history, table.table_id,
+                    revision if revision < table.changed else 0, 0)
+
+    cdef int find_version(self, const Named *table, uint64_t revision, const MDB_val *key,
+                          MDB_val *value) noexcept nogil:
+        """Replace a key's current record with its version at *revision*. Returns 0 on success."""
+        cdef Past past = self.past_of(table, revision)
+        cdef uint64_t allowed = min(self.budget.pairs_left, <uint64_t>VERSIONS_MAX), left = allowed
+        cdef int code = past_find(&past, key, value, &left)
+        self.budget.pairs_left -= allowed - left
+        if code == MDB_NOTFOUND:
+            value.mv_data, code = NULL, 0
+        return code
+
+    cdef int answer_found(self, const Named *table, const Query *query, uint64_t revision,
+                          const MDB_val *key, MDB_val value, bint iterates, Reply *reply) except -1 nogil:
+        """Respond to a single-key read. *value* is the current record, with NULL data for none."""
         cdef Record record
-        cdef bint found = value != NULL
+        cdef uint8_t *at
+        if 0 < revision < table.changed and self.find_version(table, revision, key, &value) != 0:
+            return FALLBACK
+        cdef bint found = value.mv_data != NULL
         record.tail.data, record.tail.size = NULL, 0
-        if found and record_open(key, value, &record) < 0:
+        if found and record_open(key, &value, &record) < 0:
             return FALLBACK     # the router also detects the damage, and logs it
         if found and not passes(query, &record):
             found, record.tail.size = False, 0
@@ -504,13 +540,15 @@ cdef class ReadHandler(NativeHandler):
             record.tail.size = record.revisions_size
         self.reserve(reply, iterates,
                      HEADER_SIZE_MAX + FIXED_SIZE + query.key.size + record.tail.size)
-        reply.size = self.write_header(reply.data, table.id)
+        at = reply.data + self.write_header(reply.data, table.id)
         if found:
-            reply.size = write_key(reply.data + reply.size, query, &record, KVS, COUNT) - reply.data
+            at = write_key(at, query, &record, KVS, COUNT)
+        reply.size = far_number_write(at, REVISION, revision or table.revision) - reply.data
         return self.take(reply.is_grpc, iterates, OK)
 
-    cdef int answer_range(self, const Named *table, const Query *query, bint iterates,
-                          Reply *reply) except -1 nogil:
+    cdef int answer_range(self, const Named *table, const Query *query, uint64_t revision,
+                          bint iterates, Reply *reply) except -1 nogil:
+        cdef Past past = self.past_of(table, revision)
         cdef MDB_cursor *cursor = NULL
         cdef Scan scan
         cdef uint8_t *at
@@ -518,6 +556,7 @@ cdef class ReadHandler(NativeHandler):
                 or self.view.pairs(&cursor) != 0):
             return FALLBACK
         scan_begin(&scan, query, table.table_id, cursor)
+        scan_look_back(&scan, &past)
         self.reserve(reply, iterates, HEADER_SIZE_MAX + FIXED_SIZE)
         reply.size = self.write_header(reply.data, table.id)
         if self.scan_whole(&scan, reply) < 0:
@@ -528,7 +567,7 @@ cdef class ReadHandler(NativeHandler):
         # The last page of a stream never sets *more*, even if the limit was reached.
         at = number_write(at, MORE, scan.more and not iterates)
         at = number_write(at, COUNT, scan.count)
-        reply.size = at - reply.data
+        reply.size = far_number_write(at, REVISION, revision or table.revision) - reply.data
         return self.take(reply.is_grpc, iterates, OK)
 
     cdef int scan_whole(self, Scan *scan, Reply *reply) noexcept nogil:
@@ -544,6 +583,7 @@ cdef class ReadHandler(NativeHandler):
         reply_lend(reply, &out)
         # Charge the larger of the bytes read and written, since keys alone can be long.
         state = scan_step(scan, &out, KVS, pairs + 1, size + 1)
+        scan_end(scan)
         reply_take_back(reply, &out)
         scan.work = NULL
         self.budget.pairs_left -= pairs - work.pairs_left

@@ -1,4 +1,6 @@
 """Decodes read-only requests."""
+from libc.stdint cimport uint64_t
+
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._record cimport USER_KEY_MAX
 from regatta.storage._scan cimport Query
@@ -7,6 +9,8 @@ cdef struct Request:            # borrows the message's bytes
     Slice table
     Query query
     bint linearizable           # must include all writes that any node has acknowledged
+    uint64_t revision           # 0 for the newest
+    bint needs_node             # it asks for a time or a hold, which the native handler cannot serve
 
 cdef struct KeysRequest:        # a TxnRequest that only reads single keys; borrows its bytes
     Slice table

@@ -9,6 +9,11 @@ cdef enum:                      # fields of TxnRequest
     TXN_SUCCESS = 3
     TXN_SERIALIZABLE = 100
 
+cdef enum:                      # fields of RangeRequest
+    RANGE_REVISION = 100
+    RANGE_TIME = 101
+    RANGE_HOLD = 102
+
 
 cdef bint keys_decode(Slice message, KeysRequest *request) noexcept nogil:
     cdef Field field
@@ -65,6 +70,10 @@ cdef int request_decode(Slice message, Request *request) noexcept nogil:
                 request.query.range_end = field.bytes
         elif field.kind == KIND_VARINT and field.number == 5:
             request.linearizable = field.value != 0
+        elif field.kind == KIND_VARINT and field.number == RANGE_REVISION:
+            request.revision = field.value
+        elif field.kind == KIND_VARINT and (field.number == RANGE_TIME or field.number == RANGE_HOLD):
+            request.needs_node |= field.value != 0
         elif field.kind == KIND_VARINT:
             set_number(&request.query, field.number, <int64_t>field.value)
 

@@ -15,7 +15,7 @@ from regatta.base.wire._reader cimport (
     KIND_BYTES, KIND_GROUP, KIND_GROUP_END, Field, Slice, field_next, fields_left, read_field,
 )
 from regatta.tables.kv._write_request cimport (
-    NO_TABLE, SOUND, WRITE_TXN, Fault, Write, encode_command, encode_txn, error_of,
+    NO_TABLE, SOUND, WRITE_TXN, Fault, Write, bytes_of, encode_command, encode_txn, error_of,
     fault_of_comparison, fault_of_operation, slice_of, write_decode,
 )
 
@@ -118,6 +118,22 @@ cdef class TxnBytes:
     @property
     def serializable(self):
         return self.write.serializable
+
+    @property
+    def revision(self):
+        return self.write.read_revision
+
+    @property
+    def time_ms(self):
+        return self.write.read_time_ms
+
+    @property
+    def forwarded_for(self):
+        return bytes_of(self.write.forwarded_for)
+
+    @property
+    def forwarded_by(self):
+        return bytes_of(self.write.forwarded_by)
 
     @property
     def adds_data(self):

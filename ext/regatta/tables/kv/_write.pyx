@@ -17,16 +17,17 @@ from regatta.base.wire._command cimport (
 )
 from regatta.base.wire._reader cimport KIND_VARINT, Field, Slice, field_next, fields_left
 from regatta.base.wire._sized cimport number_write
+from regatta.base.wire._stamps cimport author_of
 from regatta.base.wire._writer cimport message_begin, message_end
 from regatta.cluster.replica._cluster_clock cimport ClusterClock
 from regatta.cluster.replica._leaders cimport Leaders
 from regatta.cluster.replica._pending cimport OVER, WAITS, BUSY, NO_ROOM, Backlog, PendingWrite
 from regatta.tables.kv._header cimport HEADER_SIZE_MAX, header_write
-from regatta.tables.kv._permissions cimport READ, WRITE, Access
+from regatta.tables.kv._permissions cimport READ, WRITE, Access, Rights
 from regatta.tables.kv._work cimport WORK_SINGLE_US, txn_work_us
 from regatta.tables.kv._write_request cimport (
     WRITE_DELETE, WRITE_INCREMENT, WRITE_INCREMENT_WITH_TTL, WRITE_PUT, WRITE_TOUCH, WRITE_TXN,
-    Write, encode_command, write_decode, write_is_sound,
+    Write, bytes_of, encode_command, slice_of, write_decode, write_is_sound,
 )
 
 from regatta.base import limits
@@ -224,6 +225,7 @@ cdef class WriteHandler(NativeHandler):
     cdef Leaders leaders
     cdef object last_group      # the last group that was scheduled in this batch
     cdef int64_t batch_begun_ns         # 0 before the batch's first request
+    cdef uint64_t batch_begun_ms        # the same moment, for the stamps of commands
     cdef size_t txn_operations_max
     cdef ClusterClock clock
     cdef NativeCalls puts
@@ -315,14 +317,14 @@ cdef class WriteHandler(NativeHandler):
             return False        # the response reveals the new value
         return self.access.allow(reply, WRITE, write.table, write.key, write.range_end)
 
-    cdef int propose(self, const Write *write, Reply *reply) except -1:
+    cdef int propose(self, Write *write, Reply *reply) except -1:
         """Add a write to its group's proposals, reject it, or fall back to the router."""
         cdef NativeCalls calls = self.calls_of(write.kind) if reply.is_grpc else self.unreported
         cdef bytes name = write.table.data[:write.table.size]
         cdef object group = self.groups.get(name)
         cdef SessionWrite kept
         cdef Backlog share
-        cdef bytes command
+        cdef bytes command, author
         cdef int64_t work_us = write_work_us(write)
         cdef int taken
         if name in self.read_only or self.followed and name in self.followed or not self.backlog.is_open:
@@ -332,7 +334,9 @@ cdef class WriteHandler(NativeHandler):
         if group is None:
             return self.decline_new(name, write.adds_data, calls, reply)
         if self.batch_begun_ns == 0:
-            self.batch_begun_ns = clock_ns()
+            self.batch_begun_ns, self.batch_begun_ms = clock_ns(), self.clock.stamp_ms()
+        author = self.author_of(write, reply)
+        write.written_ms, write.author = self.batch_begun_ms, slice_of(author)
         command = encode_command(write)
         share = <Backlog?>group.backlog
         taken = self.backlog.take(share, len(command), work_us, write.adds_data, 1, True)
@@ -361,6 +365,13 @@ cdef class WriteHandler(NativeHandler):
         reply.slot = &kept.stream
         calls.begin_pending()
         return PENDING
+
+    cdef inline bytes author_of(self, const Write *write, const Reply *reply):
+        """Return the author of a write that is allowed."""
+        cdef bytes subject = b"" if self.access is None else (<Rights>self.access.rights_of(reply)).author
+        if write.forwarded_for.size or write.forwarded_by.size:
+            return author_of(subject, bytes_of(write.forwarded_for), bytes_of(write.forwarded_by))
+        return subject
 
     cdef int decline_new(self, bytes name, bint adds_data, NativeCalls calls,
                          Reply *reply) except -1:

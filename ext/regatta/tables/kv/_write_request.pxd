@@ -54,9 +54,16 @@ cdef struct Write:              # a request; borrows the message's bytes
     Slice message               # for a transaction: the whole request
     size_t txn_size             # size of the encoded Txn
     uint64_t answer_bytes_max   # for a transaction: response size limit; 0 for the default
+    uint64_t read_revision      # for a transaction: the revision or time to read, or 0
+    int64_t read_time_ms
+    Slice forwarded_for
+    Slice forwarded_by
+    uint64_t written_ms         # the command's stamp; set by the caller
+    Slice author
 
 # Return a slice that borrows the bytes.
 cdef Slice slice_of(bytes data) noexcept
+cdef bytes bytes_of(Slice content)
 # Decode a request of the given kind. Returns -1 if it is malformed.
 cdef int write_decode(Slice message, int kind, Write *write) noexcept nogil
 # Return whether a request is a valid write. Does not check that the table exists. Returns False for

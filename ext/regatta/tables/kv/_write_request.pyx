@@ -17,6 +17,7 @@ from regatta.base.wire._sized cimport (
     bytes_size, bytes_write, far_number_size, far_number_write, head_write, message_field_size,
     number_size, number_write,
 )
+from regatta.base.wire._stamps cimport stamp_size, stamp_write
 from regatta.storage._record cimport USER_KEY_MAX
 
 from regatta.base import limits
@@ -27,7 +28,11 @@ cdef enum:
     KEEP_TTL_FIELD = 101
     CREATE_REVISION_FIELD = 101     # in TouchRequest
     ADD_TTL_FIELD = 102         # in TouchRequest
-    SERIALIZABLE_FIELD = 100    # in TxnRequest
+    SERIALIZABLE_FIELD = 100    # in TxnRequest, like the next two
+    REVISION_FIELD = 101
+    TIME_FIELD = 102
+    FORWARDED_FOR_FIELD = 120
+    FORWARDED_BY_FIELD = 121
 
 cdef size_t value_bytes_max = limits.value_bytes_max
 cdef uint64_t ttl_ms_max = limits.ttl_ms_max
@@ -39,6 +44,10 @@ cdef Slice slice_of(bytes data) noexcept:
     cdef Slice found
     found.data, found.size = <const uint8_t *>PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data)
     return found
+
+
+cdef bytes bytes_of(Slice content):
+    return PyBytes_FromStringAndSize(<const char *>content.data, content.size)
 
 
 cdef int write_decode(Slice message, int kind, Write *write) noexcept nogil:
@@ -70,6 +79,8 @@ cdef int _single_decode(Slice message, Write *write) noexcept nogil:
                 write.range_end = field.bytes
             elif field.number == 3 and write.kind == WRITE_PUT:
                 write.value = field.bytes
+            else:
+                _take_forwarding(&field, write)
         elif field.kind == KIND_VARINT and write.kind >= WRITE_TOUCH:
             if field.number == 3:
                 write.by = <int64_t>field.value
@@ -90,6 +101,13 @@ cdef int _single_decode(Slice message, Write *write) noexcept nogil:
                 write.keeps_ttl = field.value != 0
 
 
+cdef inline void _take_forwarding(const Field *field, Write *write) noexcept nogil:
+    if field.number == FORWARDED_FOR_FIELD:
+        write.forwarded_for = field.bytes
+    elif field.number == FORWARDED_BY_FIELD:
+        write.forwarded_by = field.bytes
+
+
 cdef int _txn_decode(Slice message, Write *write) noexcept nogil:
     """Store the table, the size of the Txn, and what its operations may do.
 
@@ -106,6 +124,10 @@ cdef int _txn_decode(Slice message, Write *write) noexcept nogil:
             return code
         if field.kind == KIND_VARINT and field.number == SERIALIZABLE_FIELD:
             write.serializable = field.value != 0
+        elif field.kind == KIND_VARINT and field.number == REVISION_FIELD:
+            write.read_revision = field.value
+        elif field.kind == KIND_VARINT and field.number == TIME_FIELD:
+            write.read_time_ms = <int64_t>field.value
         if field.kind != KIND_BYTES:
             continue
         if field.number == 1:
@@ -117,6 +139,8 @@ cdef int _txn_decode(Slice message, Write *write) noexcept nogil:
                 _add_comparison(field.bytes, write)
             elif _add_operation(field.bytes, write) < 0:
                 return -1
+        else:
+            _take_forwarding(&field, write)
 
 
 cdef void _add_comparison(Slice message, Write *write) noexcept nogil:
@@ -146,7 +170,8 @@ cdef int _add_operation(Slice message, Write *write) noexcept nogil:
 cdef bint write_is_sound(const Write *write) noexcept nogil:
     cdef int _value
     if write.kind == WRITE_TXN:
-        return write.table.size > 0 and write.changes and _txn_is_sound(write.message)
+        return (write.table.size > 0 and write.changes and not (write.read_revision or write.read_time_ms)
+                and _txn_is_sound(write.message))
     return fault_of_write(write, &_value) == SOUND
 
 
@@ -276,8 +301,9 @@ cdef bytes encode_command(const Write *write):
         size += far_number_size(write.answer_bytes_max) + far_number_size(txn_time(write))
     else:
         size += _single_size(write)
-    command = PyBytes_FromStringAndSize(NULL, size)
+    command = PyBytes_FromStringAndSize(NULL, size + stamp_size(write.written_ms, write.author))
     at = <uint8_t *>PyBytes_AS_STRING(command)
+    stamp_write(at + size, write.written_ms, write.author)
     at = bytes_write(at, 1, write.table.data, write.table.size)
     if write.kind == WRITE_TXN:
         at = number_write(at, 2, COMMAND_TXN)

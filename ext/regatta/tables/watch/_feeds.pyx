@@ -49,7 +49,8 @@ cdef Feed *feeds_get(Feeds *feeds, const Selection *selection) noexcept nogil:
     cdef uint32_t hash = hash_of(selection.key, is_prefix)
     cdef Feed *feed = first_in_bucket(feeds, hash)
     while feed != NULL:
-        if (feed.selection.keys_only == selection.keys_only
+        if (feed.selection.keys_only == selection.keys_only and feed.selection.prev_kv == selection.prev_kv
+                and feed.selection.every_key == selection.every_key
                 and equal(feed.selection.key, selection.key)
                 and equal(feed.selection.range_end, selection.range_end)):
             return feed

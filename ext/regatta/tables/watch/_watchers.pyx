@@ -32,14 +32,17 @@ from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._varint cimport varint_write
 from regatta.raft._message cimport Entry
 from regatta.storage._catalogue cimport INCARNATION_SIZE
-from regatta.storage._env cimport Environment, get
-from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn, MDB_val
+from regatta.storage._env cimport Environment
 from regatta.storage._outcomes cimport OutcomeReader, outcomes_begin, outcomes_end, outcomes_next
+from regatta.storage._put_notes cimport PutNote
 from regatta.storage._read_snapshot cimport ReadSnapshot
-from regatta.storage._record cimport STORED_KEY_MAX, Record, record_parse, stored_key
 from regatta.storage._replay cimport Sink, tell_entry
 from regatta.tables.history._changes cimport (
-    ENDING_BYTES_MAX, Selection, delete_append, ending_write, put_append, select_range,
+    ENDING_BYTES_MAX, Selection, delete_append, ending_write, previous_size, put_append,
+    select_range,
+)
+from regatta.tables.history._event_details cimport (
+    Details, Previous, details_begin, details_end, details_of_put, previous_load,
 )
 from regatta.tables.watch._feeds cimport (
     Feed, Feeds, feed_begin, feed_clear, feed_end, feed_end_message, feeds_free, feeds_get,
@@ -51,6 +54,7 @@ from regatta.base.errors import Code
 
 cdef enum:
     TABLE_REPLACED = -17        # distinct from LMDB's codes; Python must reload the table's state
+    MUST_LIST_KEYS = -26        # likewise; Python must list the keys of a large range delete
     LAG_TAG = 0x40              # tag of WatchResponse.lag_ms, which is written even if it is 0
     CLOCK_TAG = 0x50            # tag of clock_ms, which is also always written
     PROGRESS_BYTES_MAX = ENDING_BYTES_MAX + 32
@@ -81,9 +85,7 @@ cdef struct Delivery:           # state for distributing the changes of log entr
     Sink sink
     Feeds *feeds
     Feeds *sleeping
-    MDB_txn *txn
-    MDB_dbi data
-    uint64_t table_id
+    Details *details
 
 
 cdef inline Slice slice_of(bytes content) noexcept:
@@ -118,7 +120,6 @@ cdef class Watchers:
     cdef bint is_notified       # on_work was called, and there is still work
     cdef dict options
     cdef uint64_t group
-    cdef uint64_t table_id
     cdef uint64_t revision_offset
     cdef bint is_followed
     cdef uint64_t index         # index of the last entry; valid while watchers or sleepers wait
@@ -154,15 +155,15 @@ cdef class Watchers:
         if (self.feeds.count or self.sleeping.count) and revision != self.revision:
             return False
         self.index, self.revision, self.is_followed = index, revision, is_followed
-        self.table_id, self.revision_offset = table.table_id, table.meta.revision_offset
+        self.revision_offset = table.meta.revision_offset
         memcpy(self.feeds.incarnation, PyBytes_AS_STRING(incarnation),
                min(len(incarnation), <Py_ssize_t>INCARNATION_SIZE))
         return True
 
     def add(self, Call call not None, object options not None, bytes key not None,
             bytes range_end not None, *, bint keys_only, uint64_t interval_ms, int64_t begun_ns,
-            int64_t told_ns):
-        cdef Selection selection = [slice_of(key), slice_of(range_end), keys_only]
+            int64_t told_ns, bint prev_kv=False, bint every_key=False):
+        cdef Selection selection = [slice_of(key), slice_of(range_end), keys_only, prev_kv, every_key]
         cdef Streams streams = call.streams
         cdef Watcher *watcher
         cdef Feed *feed
@@ -237,7 +238,7 @@ cdef class Watchers:
     # Sleepers.
 
     def add_sleeper(self, bytes key not None, bytes range_end not None, on_wake not None):
-        cdef Selection selection = [slice_of(key), slice_of(range_end), False]
+        cdef Selection selection = [slice_of(key), slice_of(range_end), False, False, False]
         cdef Sleeper sleeper = Sleeper()
         sleeper.feed, sleeper.on_wake = feeds_get(&self.sleeping, &selection), on_wake
         if sleeper.feed == NULL:
@@ -321,19 +322,21 @@ cdef class Watchers:
     cdef bint encode(self, list entries) except -1:
         """Add the changes of entries to the feeds. Returns False if that failed."""
         cdef ReadSnapshot snapshot = ReadSnapshot(self.data)
+        cdef Details details
         cdef Delivery delivery = [
-            [take_put, take_delete, NULL, False, self.revision], &self.feeds, &self.sleeping,
-            snapshot.txn, self.data.data, self.table_id]
+            [take_put, take_delete, NULL, False, self.revision, 0], &self.feeds, &self.sleeping, &details]
         cdef OutcomeReader outcomes
         cdef Entry entry = <Entry>entries[0]
         cdef int code = outcomes_begin(
             &outcomes, snapshot.txn, self.data.meta, self.group, entry.index)
+        code = details_begin(&details, self.data, snapshot.txn, self.group, entry.index) or code
         self.drop_laggards()
         for entry in entries:
             if code != 0:
                 break
             code = add_entry(&delivery, &outcomes, entry, self.is_followed, self.revision_offset)
         outcomes_end(&outcomes)
+        details_end(&details)
         snapshot.end()
         # Sleepers read these entries themselves, so wake them before the position advances.
         while not link_alone(&self.sleeping.pending):
@@ -521,50 +524,75 @@ cdef int add_entry(Delivery *delivery, OutcomeReader *outcomes, Entry entry,
 cdef int take_put(Sink *sink, const Pair *pair, uint64_t revision) noexcept nogil:
     cdef Delivery *delivery = <Delivery *>sink
     cdef Feed *feed = feeds_match(delivery.feeds, pair.key)
-    cdef bint keys_only
-    cdef Record now
+    cdef Previous previous
+    cdef PutNote note
+    cdef size_t size
+    cdef int code = (details_of_put(delivery.details, pair, revision, feed != NULL, &note)
+                     or load_previous(delivery, feed, pair.key, revision, &previous))
     match_sleepers(delivery.sleeping, pair.key, Slice(NULL, 0))
-    if feed != NULL:
-        read_pair(delivery, pair.key, &now)
-    while feed != NULL:
-        keys_only = feed.selection.keys_only
-        if (feed_begin(delivery.feeds, feed, pair.key.size + (0 if keys_only else pair.value.size),
+    while code == 0 and feed != NULL:
+        size = pair.key.size + (0 if feed.selection.keys_only else pair.value.size)
+        if (feed_begin(delivery.feeds, feed, size + previous_size(&feed.selection, &previous),
                        revision, sink.before) < 0
-                or put_append(&feed.messages, pair, keys_only, &now, revision) < 0):
+                or put_append(&feed.messages, &feed.selection, pair, &note, &previous) < 0):
             return ENOMEM
         feed = feed.matched
-    return 0
+    return code
+
+
+cdef int load_previous(Delivery *delivery, const Feed *feed, Slice key, uint64_t revision,
+                       Previous *previous) noexcept nogil:
+    """Load a key's previous value, if any of the matched feeds from *feed* on needs it."""
+    while feed != NULL and not feed.selection.prev_kv:
+        feed = feed.matched
+    return 0 if feed == NULL else previous_load(delivery.details, key, revision, previous)
 
 
 cdef int take_delete(Sink *sink, Slice key, Slice range_end, uint64_t revision) noexcept nogil:
     cdef Delivery *delivery = <Delivery *>sink
+    cdef Previous previous
     cdef Feed *feed
     cdef size_t i
+    cdef int code = 0
     match_sleepers(delivery.sleeping, key, range_end)
     if range_end.size == 0:
         feed = feeds_match(delivery.feeds, key)
-        while feed != NULL:
-            if append_delete(delivery, feed, key, range_end, revision) < 0:
-                return ENOMEM
+        code = load_previous(delivery, feed, key, revision, &previous)
+        while code == 0 and feed != NULL:
+            code = append_delete(delivery, feed, key, range_end, revision, &previous)
             feed = feed.matched
-        return 0
+        return code
     for i in range(delivery.feeds.bucket_count):
         feed = delivery.feeds.buckets[i]
-        while feed != NULL:
-            if append_delete(delivery, feed, key, range_end, revision) < 0:
-                return ENOMEM
+        while code == 0 and feed != NULL:
+            code = append_range(delivery, feed, key, range_end, revision)
             feed = feed.next
-    return 0
+    return code
 
 
-cdef int append_delete(Delivery *delivery, Feed *feed, Slice key, Slice range_end,
-                       uint64_t revision) noexcept nogil:
+cdef int append_range(Delivery *delivery, Feed *feed, Slice key, Slice range_end,
+                      uint64_t revision) noexcept nogil:
     """Add the selected part of a deleted range to a feed."""
+    cdef Previous previous
+    cdef int code = 0
     if not select_range(&feed.selection, &key, &range_end):
         return 0
-    if feed_begin(delivery.feeds, feed, key.size + range_end.size, revision, delivery.sink.before) < 0:
-        return -1
-    return delete_append(&feed.messages, key, range_end, revision, delivery.sink.expires)
+    if feed.selection.every_key:
+        return MUST_LIST_KEYS
+    previous.exists = False
+    if feed.selection.prev_kv and range_end.size == 0:
+        code = previous_load(delivery.details, key, revision, &previous)
+    return code or append_delete(delivery, feed, key, range_end, revision, &previous)
+
+
+cdef int append_delete(Delivery *delivery, Feed *feed, Slice key, Slice range_end, uint64_t revision,
+                       const Previous *previous) noexcept nogil:
+    cdef size_t size = key.size + range_end.size + previous_size(&feed.selection, previous)
+    if (feed_begin(delivery.feeds, feed, size, revision, delivery.sink.before) < 0
+            or delete_append(&feed.messages, &feed.selection, key, range_end, revision,
+                             delivery.sink.expires, previous) < 0):
+        return ENOMEM
+    return 0
 
 
 cdef void match_sleepers(Feeds *sleeping, Slice key, Slice range_end) noexcept nogil:
@@ -587,15 +615,6 @@ cdef void match_sleepers(Feeds *sleeping, Slice key, Slice range_end) noexcept n
             if select_range(&feed.selection, &selected_key, &selected_end):
                 link_append(&sleeping.pending, &feed.pending)
             feed = feed.next
-
-
-cdef void read_pair(const Delivery *delivery, Slice key, Record *record) noexcept nogil:
-    """Read the current record of a key, or zeroes if the key does not exist."""
-    cdef uint8_t[STORED_KEY_MAX] room
-    cdef MDB_val stored, value
-    stored_key(room, delivery.table_id, key, &stored)
-    if get(delivery.txn, delivery.data, &stored, &value) != 0 or record_parse(&value, record) < 0:
-        memset(record, 0, sizeof(record[0]))
 
 
 # Stream callbacks.

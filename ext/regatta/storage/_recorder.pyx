@@ -1,0 +1,136 @@
+from libc.errno cimport ENOMEM
+from libc.stdint cimport uint8_t
+
+from regatta.base.clock cimport unix_ns
+from regatta.base.wire._buffer cimport buffer_append, buffer_free, buffer_recycle
+from regatta.storage._env cimport cursor_close, cursor_open, cursor_put
+from regatta.storage._lmdb_h cimport (
+    MDB_CORRUPTED, MDB_CURRENT, MDB_KEYEXIST, MDB_NOOVERWRITE, MDB_PAGE_NOTFOUND, MDB_RESERVE,
+)
+from regatta.storage._undo cimport (
+    AUTHOR_SIZE_MAX, TOMBSTONE_SIZE, UNDO_DAMAGED, UNDO_DELETED, UNDO_EXPIRED, UNDO_KEY_MAX, Undo,
+    record_cost, tombstone_open, tombstone_write, undo_key, undo_open, undo_size, undo_write,
+    user_key,
+)
+
+cdef enum:
+    # Nodes stamp their own proposals, so times can run backwards slightly. After a larger step, the
+    # earlier time came from a wrong clock.
+    REORDERED_MS_MAX = 60_000
+
+
+cdef uint64_t wall_ms() noexcept nogil:
+    return <uint64_t>(unix_ns() // 1_000_000)
+
+
+cdef int history_checked(Recorder *recorder, int code) noexcept nogil:
+    if code == MDB_CORRUPTED or code == MDB_PAGE_NOTFOUND or code == UNDO_DAMAGED:
+        recorder.met_damage = True
+    return code
+
+
+cdef int recorder_open(Recorder *recorder, MDB_txn *txn) noexcept nogil:
+    cdef int code = 0
+    if recorder.undos == NULL:
+        code = cursor_open(txn, recorder.history, &recorder.undos)
+    if code == 0 and recorder.tombstones == NULL:
+        code = cursor_open(txn, recorder.history, &recorder.tombstones)
+    return history_checked(recorder, code)
+
+
+cdef void recorder_close(Recorder *recorder) noexcept nogil:
+    if recorder.undos != NULL:
+        cursor_close(recorder.undos)
+    if recorder.tombstones != NULL:
+        cursor_close(recorder.tombstones)
+    recorder.undos = recorder.tombstones = NULL
+
+
+cdef void recorder_reset(Recorder *recorder) noexcept nogil:
+    recorder.undos = recorder.tombstones = NULL     # LMDB frees them with a write transaction
+    buffer_recycle(&recorder.notes.bytes)
+    buffer_recycle(&recorder.old)
+
+
+cdef void recorder_free(Recorder *recorder) noexcept nogil:
+    buffer_free(&recorder.notes.bytes)
+    buffer_free(&recorder.old)
+
+
+cdef void recorder_stamp(Recorder *recorder, uint64_t revision, uint64_t time_ms,
+                         Slice author) noexcept nogil:
+    recorder.revision, recorder.time_ms = revision, time_ms or wall_ms()
+    recorder.author = Slice(author.data, min(author.size, <size_t>AUTHOR_SIZE_MAX))
+    if recorder.time_ms < recorder.era.changed_ms <= recorder.time_ms + REORDERED_MS_MAX:
+        recorder.time_ms = recorder.era.changed_ms
+
+
+cdef void record_loss(Recorder *recorder) noexcept nogil:
+    cdef Era *era = recorder.era
+    era.floor = era.changed = max(era.changed, recorder.revision)
+    era.floor_ms = era.changed_ms = recorder.time_ms
+
+
+cdef int record_change(Recorder *recorder, const MDB_val *key, const MDB_val *old,
+                       bint deletes) noexcept nogil:
+    cdef Undo undo = Undo(0, recorder.time_ms, 0, recorder.author, MDB_val(0, NULL))
+    cdef int code = 0
+    if not is_recording(recorder):
+        record_loss(recorder)
+        return 0
+    recorder.era.changed, recorder.era.changed_ms = recorder.revision, recorder.time_ms
+    if old != NULL and _set_old(recorder, &undo, old) < 0:
+        return ENOMEM
+    if deletes:
+        undo.flags = UNDO_DELETED | (UNDO_EXPIRED if recorder.expires else 0)
+        code = _store_tombstone(recorder, key, &undo.previous_delete)
+    if code == 0 and undo.previous_delete != recorder.revision:     # else it has its record
+        code = _store_undo(recorder, user_key(key), &undo)
+    return history_checked(recorder, code)
+
+
+cdef inline int _set_old(Recorder *recorder, Undo *undo, const MDB_val *old) noexcept nogil:
+    """Copy a record into *undo*, since the next write may spill or change the record's page."""
+    recorder.old.size = 0
+    if buffer_append(&recorder.old, old.mv_data, old.mv_size) < 0:
+        return -1
+    undo.old = MDB_val(old.mv_size, recorder.old.data)
+    return 0
+
+
+cdef int _store_tombstone(Recorder *recorder, const MDB_val *key, uint64_t *previous) noexcept nogil:
+    cdef MDB_val stored = key[0], room = MDB_val(TOMBSTONE_SIZE, NULL)
+    cdef int code = cursor_put(recorder.tombstones, &stored, &room, MDB_NOOVERWRITE | MDB_RESERVE)
+    if code == 0:
+        recorder.era.byte_count += record_cost(key.mv_size, TOMBSTONE_SIZE)
+    elif code == MDB_KEYEXIST:
+        code = tombstone_open(key, &room, previous)
+        if code == 0:
+            code = cursor_put(recorder.tombstones, &stored, &room, MDB_CURRENT | MDB_RESERVE)
+    if code == 0:
+        tombstone_write(key, &room, recorder.revision)
+    return code
+
+
+cdef int _store_undo(Recorder *recorder, Slice key, Undo *undo) noexcept nogil:
+    """Store an undo record. If the entry changes a key twice, the first old record is kept."""
+    cdef uint8_t[UNDO_KEY_MAX] key_bytes
+    cdef MDB_val stored, room = MDB_val(undo_size(undo), NULL)
+    cdef Undo first
+    undo_key(key_bytes, recorder.table, recorder.revision, key, &stored)
+    cdef int code = cursor_put(recorder.undos, &stored, &room, MDB_NOOVERWRITE | MDB_RESERVE)
+    if code == MDB_KEYEXIST:
+        if not undo.flags & UNDO_DELETED:
+            return 0
+        code = undo_open(&stored, &room, &first)
+        if code != 0:
+            return code
+        if _set_old(recorder, undo, &first.old) < 0:
+            return ENOMEM
+        recorder.era.byte_count -= record_cost(stored.mv_size, room.mv_size)
+        room = MDB_val(undo_size(undo), NULL)
+        code = cursor_put(recorder.undos, &stored, &room, MDB_CURRENT | MDB_RESERVE)
+    if code == 0:
+        undo_write(&stored, &room, undo)
+        recorder.era.byte_count += record_cost(stored.mv_size, room.mv_size)
+    return code

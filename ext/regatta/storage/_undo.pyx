@@ -1,0 +1,167 @@
+from libc.stdint cimport uint32_t
+
+from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, get
+from regatta.storage._lmdb_h cimport MDB_LAST, MDB_NOTFOUND, MDB_PREV, MDB_SET_RANGE, MDB_cursor
+from regatta.storage._record cimport (
+    CHECKSUM_SIZE, Record, checksum_matches, record_open, record_parse, stored_checksum,
+)
+
+cdef enum:
+    NODE_COST = 10              # LMDB's overhead for each record
+    NODE_SIZE_MAX = 2038        # a larger record takes whole pages
+    PAGE_SIZE = 4096
+    PAGE_HEAD = 16
+
+
+cdef uint64_t record_cost(size_t key_size, size_t value_size) noexcept nogil:
+    if NODE_COST + key_size + value_size > NODE_SIZE_MAX:
+        value_size = (PAGE_HEAD + value_size + PAGE_SIZE - 1) // PAGE_SIZE * PAGE_SIZE
+    return NODE_COST + key_size + value_size
+
+
+cdef inline void seal(const MDB_val *key, MDB_val *room) noexcept nogil:
+    cdef uint32_t checksum = stored_checksum(key, room)
+    memcpy(room.mv_data, &checksum, CHECKSUM_SIZE)
+
+
+# Undo records.
+
+cdef size_t undo_size(const Undo *undo) noexcept nogil:
+    return UNDO_HEAD + (8 if undo.flags & UNDO_DELETED else 0) + undo.author.size + undo.old.mv_size
+
+
+cdef void undo_write(const MDB_val *key, MDB_val *room, const Undo *undo) noexcept nogil:
+    cdef uint8_t *at = <uint8_t *>room.mv_data + CHECKSUM_SIZE
+    at[0], at[1] = <uint8_t>undo.flags, <uint8_t>undo.author.size
+    memcpy(at + 2, &undo.time_ms, 8)
+    at += UNDO_HEAD - CHECKSUM_SIZE
+    if undo.flags & UNDO_DELETED:
+        memcpy(at, &undo.previous_delete, 8)
+        at += 8
+    if undo.author.size:
+        memcpy(at, undo.author.data, undo.author.size)
+    if undo.old.mv_size:
+        memcpy(at + undo.author.size, undo.old.mv_data, undo.old.mv_size)
+    seal(key, room)
+
+
+cdef int undo_parse(const MDB_val *value, Undo *undo) noexcept nogil:
+    cdef const uint8_t *at = <const uint8_t *>value.mv_data
+    cdef size_t head
+    if value.mv_size < UNDO_HEAD:
+        return UNDO_DAMAGED
+    undo.flags, undo.author.size = at[CHECKSUM_SIZE], at[CHECKSUM_SIZE + 1]
+    undo.previous_delete = undo.old.mv_size = 0
+    head = undo_size(undo)
+    if value.mv_size < head:
+        return UNDO_DAMAGED
+    memcpy(&undo.time_ms, at + CHECKSUM_SIZE + 2, 8)
+    if undo.flags & UNDO_DELETED:
+        memcpy(&undo.previous_delete, at + UNDO_HEAD, 8)
+    undo.author.data = at + head - undo.author.size
+    undo.old.mv_data, undo.old.mv_size = <void *>(at + head), value.mv_size - head
+    return 0
+
+
+cdef int undo_open(const MDB_val *key, const MDB_val *value, Undo *undo) noexcept nogil:
+    return undo_parse(value, undo) if checksum_matches(key, value) else UNDO_DAMAGED
+
+
+cdef int undo_load(MDB_txn *txn, MDB_dbi history, uint64_t table, uint64_t revision, Slice key,
+                   Undo *undo) noexcept nogil:
+    cdef uint8_t[UNDO_KEY_MAX] room
+    cdef MDB_val stored, value
+    undo_key(room, table, revision, key, &stored)
+    cdef int code = get(txn, history, &stored, &value)
+    return undo_open(&stored, &value, undo) if code == 0 else code
+
+
+cdef int change_up_to(MDB_txn *txn, MDB_dbi history, uint64_t table, uint64_t *revision,
+                      uint64_t *time_ms) noexcept nogil:
+    cdef uint8_t[UNDO_KEY_MAX] room
+    cdef MDB_cursor *cursor = NULL
+    cdef MDB_val key, value
+    cdef Slice changed_key
+    cdef Undo undo
+    cdef int code = cursor_open(txn, history, &cursor)
+    if code != 0:
+        return code
+    undo_key(room, table, revision[0] + 1, Slice(NULL, 0), &key)
+    revision[0] = time_ms[0] = 0
+    code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+    if code == 0 or code == MDB_NOTFOUND:
+        code = cursor_get(cursor, &key, &value, MDB_PREV if code == 0 else MDB_LAST)
+    if code == 0 and undo_key_parse(&key, table, revision, &changed_key):
+        code = undo_open(&key, &value, &undo)
+        time_ms[0] = undo.time_ms if code == 0 else 0
+    cursor_close(cursor)
+    return 0 if code == MDB_NOTFOUND else code
+
+
+# Tombstones.
+
+cdef void tombstone_write(const MDB_val *key, MDB_val *room, uint64_t revision) noexcept nogil:
+    memcpy(<uint8_t *>room.mv_data + CHECKSUM_SIZE, &revision, 8)
+    seal(key, room)
+
+
+cdef int tombstone_open(const MDB_val *key, const MDB_val *value, uint64_t *revision) noexcept nogil:
+    if value.mv_size != TOMBSTONE_SIZE or not checksum_matches(key, value):
+        return UNDO_DAMAGED
+    memcpy(revision, <const uint8_t *>value.mv_data + CHECKSUM_SIZE, 8)
+    return 0
+
+
+# Earlier versions.
+
+cdef int past_begin(Past *past, const MDB_val *key, MDB_val *value,
+                    const uint64_t *deleted) noexcept nogil:
+    cdef MDB_val tombstone
+    cdef Record record
+    cdef int code
+    if value.mv_data != NULL:
+        # The caller verifies the record that it gets.
+        if record_parse(value, &record) == 0 and record.mod_revision <= past.revision:
+            return 0
+        if record_open(key, value, &record) < 0:
+            return UNDO_DAMAGED
+        if record.create_revision <= past.revision:
+            past.next = record.mod_revision
+            return PAST_WALKING
+    past.next = 0 if deleted == NULL else deleted[0]
+    if deleted == NULL:
+        code = get(past.txn, past.history, <MDB_val *>key, &tombstone)
+        if code == 0:
+            code = tombstone_open(key, &tombstone, &past.next)
+        if code != 0:
+            return code
+    return PAST_WALKING if past.next > past.revision else MDB_NOTFOUND
+
+
+cdef int past_step(Past *past, const MDB_val *key, MDB_val *value) noexcept nogil:
+    cdef uint64_t revision = past.next
+    cdef Record record
+    cdef Undo undo
+    cdef int code = undo_load(past.txn, past.history, past.table, revision, user_key(key), &undo)
+    if code != 0:
+        return UNDO_DAMAGED if code == MDB_NOTFOUND else code
+    if undo.old.mv_size and record_open(key, &undo.old, &record) < 0:
+        return UNDO_DAMAGED     # it was damaged before it was replaced
+    if undo.old.mv_size == 0 or record.create_revision > past.revision:
+        past.next = undo.previous_delete
+    elif record.mod_revision > past.revision:
+        past.next = record.mod_revision
+    else:
+        value[0] = undo.old
+        return 0
+    if past.next >= revision:
+        return UNDO_DAMAGED
+    return PAST_WALKING if past.next > past.revision else MDB_NOTFOUND
+
+
+cdef int past_find(Past *past, const MDB_val *key, MDB_val *value, uint64_t *steps) noexcept nogil:
+    cdef int code = past_begin(past, key, value, NULL)
+    while code == PAST_WALKING and steps[0] > 0:
+        steps[0] -= 1
+        code = past_step(past, key, value)
+    return code

@@ -1,0 +1,104 @@
+"""Reads the pages of a range, for Range and IterateRange."""
+
+from collections.abc import AsyncGenerator
+from functools import partial
+from typing import NamedTuple
+
+from regatta.base import limits
+from regatta.base.errors import OutOfRange, ResourceExhausted, too_long
+from regatta.pb.regatta_pb2 import RangeRequest
+from regatta.server.api.call_context import Context
+from regatta.tables.engine import Engine, Moment, RangeScan, ReadSnapshot, Timeline
+
+
+class RangePage(NamedTuple):
+    """The keys of one response."""
+
+    group: int
+    revision: int
+    pairs: bytes  # encoded as the field `kvs`
+    pair_count: int
+    more: bool  # the range has more keys, within the limit or beyond it
+    next_key: bytes | None  # where the next page begins; None at the end, or at the limit
+
+
+class RangeReader:
+    """Serves the reads of one request. Each page has its own read snapshot."""
+
+    def __init__(self, engine: Engine, request: RangeRequest, context: Context) -> None:
+        self._engine, self._request, self._context = engine, request, context
+
+    async def first_page(self) -> RangePage:
+        """Return the first page, and hold its revision for the next one if that is requested."""
+        request, holds = self._request, self._engine.history.holds
+        if not (request.hold and request.range_end):
+            return self._short_page() or await self._long_page()
+        async with holds.hold(request.table):
+            page = self._short_page() or await self._long_page()
+            if page.more:
+                holds.lease(request.table, page.revision)
+        return page
+
+    async def all_pages(self) -> AsyncGenerator[RangePage]:
+        """Yield all pages at one revision. Only the last one has no `more`."""
+        request, count = self._request, 0
+        page = self._short_page()
+        if page is not None and page.next_key is None:
+            yield page._replace(more=False)
+            return
+        async with self._engine.history.holds.hold(request.table) as hold:
+            page = await self._long_page(limits.scan_visits_max)
+            hold.revision = request.revision = page.revision
+            request.time_ms = 0
+            while page.next_key is not None and not 0 < request.limit == page.pair_count:
+                request.key, request.limit = page.next_key, max(request.limit - page.pair_count, 0)
+                if request.count_only:
+                    count += page.pair_count
+                elif page.pair_count:
+                    yield page
+                page = await self._later_page()
+        yield page._replace(more=False, pair_count=count + page.pair_count)
+
+    async def _later_page(self) -> RangePage:
+        try:
+            return await self._long_page(limits.scan_visits_max)
+        except OutOfRange as error:
+            raise ResourceExhausted(
+                f"snapshot expired: {error}. The table was compacted or replaced during the scan, "
+                "or more was written than --history.max-bytes allows: scan it again"
+            ) from None
+
+    def _short_page(self) -> RangePage | None:
+        """Read a page immediately, or return None if that would block the event loop."""
+        with self._engine.snapshot() as snapshot:
+            head, scan = self._scan(0, snapshot)
+            return page_of(head, scan) if scan.step() else None
+
+    async def _long_page(self, visits_max: int = 0) -> RangePage:
+        async with self._engine.reading(self._context.client) as reading:
+            return page_of(*await reading.begin(partial(self._scan, visits_max)))
+
+    def _scan(self, visits_max: int, snapshot: ReadSnapshot) -> tuple[tuple[int, int], RangeScan]:
+        request = self._request
+        timeline = Timeline(snapshot, request.table)
+        view = timeline.view(Moment(request.revision, request.time_ms))
+        check_lengths(request)
+        incarnation = timeline.table.incarnation if timeline.table else b""
+        self._context.table_read = view.revision, incarnation
+        scan = snapshot.scan(view.table_id, request, revision=view.past)
+        if visits_max:
+            scan.end_page_after(visits_max)
+        return (timeline.group, view.revision), scan
+
+
+def page_of(head: tuple[int, int], scan: RangeScan) -> RangePage:
+    """Return the page that a scan has read; *head* is its group and revision."""
+    return RangePage(*head, *scan.take_page(), scan.next_key)
+
+
+def check_lengths(request: RangeRequest) -> None:
+    """Raise FailedPrecondition for a key that is too long."""
+    for field in ("key", "range_end"):
+        size = len(getattr(request, field))
+        if size > limits.key_bytes_max:
+            raise too_long(field, size)

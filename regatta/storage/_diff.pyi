@@ -1,0 +1,49 @@
+from typing import final
+
+from regatta.storage._read_snapshot import ReadSnapshot
+
+@final
+class DiffScan:
+    """Reads one page of the differences between two states of a table, in time slices."""
+
+    def __new__(
+        cls,
+        snapshot: ReadSnapshot,
+        before: tuple[int, int],
+        after: tuple[int, int],
+        key: bytes,
+        range_end: bytes,
+        *,
+        number: int,
+        listed_max: int,
+        changes_max: int,
+        keys_only: bool = False,
+        now_ms: int = 0,
+    ) -> DiffScan:
+        """*before* and *after* are a table id and a revision of its era, or 0 for its newest.
+
+        The page ends after *changes_max* differences, of which the first *listed_max* are encoded
+        as the field *number*. With *now_ms*, the page also has the writes that lead from *before*
+        to *after* at that time.
+        """
+
+    @property
+    def snapshot(self) -> ReadSnapshot: ...
+    @property
+    def created(self) -> int: ...
+    @property
+    def changed(self) -> int: ...
+    @property
+    def deleted(self) -> int: ...
+    @property
+    def expired(self) -> int:
+        """The number of keys that count as missing in *after*, since they expire by *now_ms*."""
+
+    def work(self, slice_ns: int) -> bool:
+        """Continue for *slice_ns*, without the GIL. Returns True at the end, or when cancelled."""
+
+    def take(self) -> tuple[bytes, bytes, bytes, bytes | None]:
+        """Return the Differences, the puts, the deletes, and the first key of the next page.
+
+        Puts and deletes are the field `batch` of a Command, with each key's mod_revision *before*.
+        """

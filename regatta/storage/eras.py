@@ -1,0 +1,41 @@
+"""The eras of a table's history. A new era begins whenever the table is emptied or replaced."""
+
+from typing import NamedTuple
+
+HISTORY_OFF = 2**64 - 1  # as a table's history_retention_ms
+
+
+class Era(NamedTuple):
+    """The history of one table id."""
+
+    floor: int = 0  # the oldest revision that can be read
+    floor_ms: int = 0  # the oldest time that can be read
+    changed: int = 0  # the revision of the last change; at least `floor`
+    changed_ms: int = 0  # the time of that change; 0 if unknown
+    byte_count: int = 0  # disk space of the undo records and tombstones
+
+
+class EndedEra(NamedTuple):
+    """The former contents of a table, with their history."""
+
+    table_id: int
+    era: Era
+    key_count: int
+    last: int  # the last revision that can be read
+    end: int  # the revision that ended the era; above last + 1 if revisions are unknown
+    end_ms: int
+    cause: int  # a regatta.v1.HistoryChange.Kind
+    author: bytes
+    retention_ms: int  # the table's option at that time
+
+
+class HistoryUsage(NamedTuple):
+    """The disk space that the history of a table name takes."""
+
+    byte_count: int
+    # The time of the oldest change that can be trimmed, and the revision that it makes unreadable.
+    # Both are 0 if records that can no longer be read are left.
+    oldest_ms: int
+    oldest_revision: int
+    # Trimming this many bytes drops a large former table, which frees much more.
+    step_bytes: int

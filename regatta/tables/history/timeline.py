@@ -1,0 +1,167 @@
+"""Finds the table id and the undo records that hold a table's state at a revision or a time."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import cached_property
+from typing import NamedTuple
+
+from regatta.base.errors import TABLE_NOT_FOUND, InvalidArgument, NotFound, OutOfRange
+from regatta.pb.regatta_pb2 import HistoryChange
+from regatta.storage import ReadSnapshot
+from regatta.storage._history_reads import era_before, era_from, history_usage, revision_at
+from regatta.storage.eras import EndedEra, Era
+from regatta.tables.history.revisions import RevisionMap, readable
+
+
+class Moment(NamedTuple):
+    """A revision or a time in a request. The default selects the newest revision."""
+
+    revision: int = 0
+    time_ms: int = 0
+
+    def checked(self, prefix: str = "") -> "Moment":
+        """Return the moment, or raise InvalidArgument. Its fields' names begin with *prefix*."""
+        if self.time_ms < 0:
+            raise InvalidArgument(f"{prefix}time_ms must not be negative")
+        if self.revision and self.time_ms:
+            raise InvalidArgument(
+                f"{prefix}revision and {prefix}time_ms must not be set at the same time"
+            )
+        return self
+
+
+NEWEST = Moment()
+
+
+class View(NamedTuple):
+    """Where a table's state at one revision is stored."""
+
+    revision: int
+    table_id: int
+    past: int  # the revision for scans of that table id; 0 if no key has changed since
+
+    @classmethod
+    def of(cls, revision: int, table_id: int, era: Era) -> "View":
+        """Return the view of a revision within an era."""
+        return cls(revision, table_id, revision if revision < era.changed else 0)
+
+
+class Timeline:
+    """The history of a table name in one read snapshot. The table may have been deleted."""
+
+    def __init__(self, snapshot: ReadSnapshot, name: bytes) -> None:
+        self.snapshot, self.name = snapshot, name
+        self.table = snapshot.find(name)
+        # The table, unless it is deleted or awaits its initial copy.
+        self.current = None if self.table is None or self.table.meta.is_awaited else self.table
+
+    @property
+    def group(self) -> int:
+        """The table's group; 0 if it is deleted."""
+        return self.table.group if self.table else 0
+
+    @property
+    def newest(self) -> int:
+        """The table's revision, or that of its deletion. Raises NotFound without any history."""
+        if self.current is not None:
+            return RevisionMap(self.current).newest
+        return self.deleted.end if self.deleted else RevisionMap(readable(self.table)).newest
+
+    @cached_property
+    def deleted(self) -> EndedEra | None:
+        """The last era of a deleted table."""
+        return era_before(self.snapshot, self.name) if self.table is None else None
+
+    @property
+    def retention_option(self) -> int:
+        """The table's history_retention_ms, as it is stored."""
+        if self.table is not None:
+            return self.table.meta.options.history_retention_ms
+        return self.deleted.retention_ms if self.deleted else 0
+
+    @property
+    def byte_count(self) -> int:
+        """The disk space that the history takes."""
+        usage = history_usage(self.snapshot, self.name)
+        return usage.byte_count if usage else 0
+
+    @property
+    def oldest(self) -> Era:
+        """The oldest era, whose floor is the oldest revision that can be read."""
+        ended = era_from(self.snapshot, self.name, 0)
+        return ended.era if ended else readable(self.table).era
+
+    def view(self, moment: Moment = NEWEST) -> View:
+        """Return the state at *moment*. Raises NotFound, and OutOfRange if it cannot be read."""
+        revision = self.revision_at(moment.time_ms) if moment.time_ms else moment.revision
+        if not revision:
+            table = readable(self.table)
+            return View(RevisionMap(table).newest, table.table_id, 0)
+        if revision > self.newest and self.current is not None:
+            raise OutOfRange(
+                f"revision {revision} is in the future: the table's revision is {self.newest}"
+            )
+        if self.current is not None and revision >= self.current.era.floor:
+            return View.of(revision, self.current.table_id, self.current.era)
+        ended = era_from(self.snapshot, self.name, revision)
+        if ended is None or revision < ended.era.floor:
+            raise compacted(f"revision {revision}", self._era_of(ended))
+        self.snapshot.check_intact(ended.table_id)
+        return View.of(revision, ended.table_id, ended.era)
+
+    def bound(self, moment: Moment, default: int | None = None) -> int:
+        """Return the revision of one end of a list of changes, which need not be readable.
+
+        Without a *default*, a missing *moment* stands for the newest revision.
+        """
+        if not any(moment):
+            return self.newest if default is None else default
+        if moment.revision > self.newest:
+            self.view(moment)  # raises
+        if moment.revision:
+            return moment.revision
+        with suppress(OutOfRange, NotFound):
+            return self.revision_at(moment.time_ms)
+        before = era_before(self.snapshot, self.name, time_ms=moment.time_ms)
+        if before is None:
+            return 0
+        return before.end if moment.time_ms >= before.end_ms else before.last
+
+    def revision_at(self, time_ms: int) -> int:
+        """Return the revision of the last change up to a time. Raises the errors of `view`."""
+        table = self.current
+        if table is not None and time_ms >= table.era.floor_ms:
+            # Revision 0, at which the first table of a cluster begins, would mean the newest.
+            return revision_at(self.snapshot, table.table_id, table.era, time_ms) or 1
+        ended = era_before(self.snapshot, self.name, time_ms=time_ms)
+        if ended is not None and covers(ended, time_ms):
+            found = revision_at(self.snapshot, ended.table_id, ended.era, time_ms) or 1
+            return min(found, ended.last)
+        following = era_from(self.snapshot, self.name, ended.last + 1 if ended else 0)
+        raise compacted(f"time {time_ms}", self._era_of(following))
+
+    def ended_eras(self, revision: int) -> Iterator[EndedEra]:
+        """Yield the ended eras that began before *revision*, newest first."""
+        ended = era_from(self.snapshot, self.name, revision) or era_before(self.snapshot, self.name)
+        while ended is not None:
+            yield ended
+            ended = era_before(self.snapshot, self.name, ended.last)
+
+    def _era_of(self, ended: EndedEra | None) -> Era:
+        if ended is None and self.table is None:
+            raise NotFound(TABLE_NOT_FOUND)
+        return ended.era if ended else readable(self.table).era
+
+
+def covers(ended: EndedEra, time_ms: int) -> bool:
+    """Return whether an era that began by a time is known to have lasted until then."""
+    if ended.cause == HistoryChange.TABLE_COPIED:  # the leader's next change has an unknown time
+        return time_ms <= ended.era.changed_ms
+    return time_ms < ended.end_ms
+
+
+def compacted(what: str, oldest: Era) -> OutOfRange:
+    """Return the error for a revision or a time before the era *oldest*."""
+    return OutOfRange(
+        f"{what} has been compacted: the oldest available revision is {max(oldest.floor, 1)}"
+    )

@@ -1,0 +1,1 @@
+"""Returns keys to their earlier values, and brings deleted tables back."""

@@ -1,0 +1,167 @@
+"""Rolls keys back through the table's log, and undeletes tables.
+
+One node reads its history, and proposes the result as ordinary writes, so the replicas need none.
+"""
+
+import asyncio
+import logging
+from collections.abc import Hashable
+from dataclasses import dataclass
+
+from regatta.base import limits
+from regatta.base.errors import (
+    TABLE_READ_ONLY,
+    Aborted,
+    FailedPrecondition,
+    InvalidArgument,
+    NotFound,
+    PermissionDenied,
+    RegattaError,
+)
+from regatta.base.printable import client_name, table_name
+from regatta.pb.regatta_pb2 import HistoryChange, RollbackResponse
+from regatta.storage._history_reads import era_before
+from regatta.storage.eras import EndedEra
+from regatta.storage.table_meta import TableRole
+from regatta.tables.engine import Engine, readable
+from regatta.tables.history.change_pages import KeySelection
+from regatta.tables.history.timeline import Moment, Timeline
+from regatta.tables.rollback.planning import RollbackPlan, Writes, keys_changed, transaction
+from regatta.tables.rollback.staging import StagedRollback
+
+log = logging.getLogger("regatta.history")
+
+ALL_KEYS = KeySelection(b"\0", b"\0")
+
+
+@dataclass(frozen=True, slots=True)
+class Requester:
+    """Who asks for a rollback."""
+
+    client: Hashable  # for the limits of long reads
+    peer: str  # for the log
+    author: bytes
+
+
+async def roll_back(
+    engine: Engine,
+    requester: Requester,
+    name: bytes,
+    keys: KeySelection,
+    to: Moment,
+    *,
+    unchanged_since: int = 0,
+    dry_run: bool = False,
+    may_stage: bool = True,
+) -> RollbackResponse:
+    """Return the selected keys to their state at *to*. The header has only the revision."""
+    await engine.catch_up(name)
+    async with engine.history.holds.hold(name) as hold:
+        plan = plan_of(engine, requester, name, keys, to)
+        hold.revision = min(plan.to_revision, unchanged_since or plan.to_revision)
+        if unchanged_since:
+            await plan.check_unchanged(unchanged_since)
+        response, command = await survey(plan)
+        if response.is_staged and not may_stage:
+            raise PermissionDenied(
+                "a rollback of this size replaces the table, which needs read and write "
+                "permission on all its keys: select fewer keys, or ask an administrator"
+            )
+        if not dry_run and change_count(response):
+            response.header.revision = await apply(plan, command, requester.author)
+            log.info(
+                "rolled back %d keys of table %s to revision %d for %s",
+                *(change_count(response), table_name(name), plan.to_revision),
+                client_name(requester.peer),
+            )
+    return response
+
+
+def plan_of(
+    engine: Engine, requester: Requester, name: bytes, keys: KeySelection, to: Moment
+) -> RollbackPlan:
+    """Return the plan of a rollback from the newest revision."""
+    with engine.snapshot() as snapshot:
+        timeline = Timeline(snapshot, name)
+        if readable(timeline.table).meta.role == TableRole.KAFKA:
+            raise InvalidArgument(TABLE_READ_ONLY)
+        revisions = timeline.newest, timeline.view(to).revision
+    return RollbackPlan(engine, requester.client, name, keys, *revisions, engine.time_ms())
+
+
+def change_count(response: RollbackResponse) -> int:
+    """Return the number of keys that a rollback writes or deletes."""
+    return response.created + response.changed + response.deleted
+
+
+async def survey(plan: RollbackPlan) -> tuple[RollbackResponse, bytes]:
+    """Return what a rollback changes, and its transaction unless it must be staged."""
+    response = RollbackResponse(revision=plan.revision, to_revision=plan.to_revision)
+    count_max = min(plan.engine.txn_operations_max, limits.txn_compare_pairs_max)
+    kept: list[Writes] = []
+    size = 0
+    async for writes in plan.writes(limits.rollback_listed_max):
+        if response.ByteSize() < limits.history_page_bytes:
+            response.differences.extend(writes.summary.differences)
+        for field in ("created", "changed", "deleted", "expired"):
+            setattr(response, field, getattr(response, field) + getattr(writes.summary, field))
+        size += len(writes.puts) + len(writes.deletes)
+        response.is_staged = size > limits.request_bytes_max or change_count(response) > count_max
+        if not response.is_staged:
+            kept.append(writes)
+    if response.is_staged:
+        return response, b""
+    command = await asyncio.to_thread(transaction, plan.name, kept, plan.now_ms)
+    response.is_staged = len(command) > limits.request_bytes_max
+    return response, b"" if response.is_staged else command
+
+
+async def apply(plan: RollbackPlan, command: bytes, author: bytes) -> int:
+    """Propose a rollback's transaction, or else stage it. Returns its revision."""
+    replica = await plan.engine.tables.for_write(plan.name, adds_data=False)
+    if not command:
+        return await StagedRollback(plan, replica, author).run()
+    await plan.check_unchanged(plan.revision)
+    applied = await plan.engine.propose(replica, command, adds_data=True, author=author)
+    if applied.failure_branch:
+        raise keys_changed()
+    return applied.revision
+
+
+async def undelete(engine: Engine, requester: Requester, name: bytes) -> RollbackResponse:
+    """Create a deleted table again, and roll it back to its last revision."""
+    await engine.tables.refresh()
+    async with engine.history.holds.hold(name):
+        deleted = last_deletion(engine, name)
+        advice = f"run `regatta rollback` on it with --to {deleted.last}"
+        if engine.tables.has(name):
+            raise FailedPrecondition(
+                f"the table exists again: to replace its keys with the deleted ones, {advice}"
+            )
+        await engine.tables.for_write(name, is_explicit=True, client=requester.peer)
+        try:
+            if deleted.retention_ms:
+                await engine.tables.set_retention(name, deleted.retention_ms)
+            with engine.snapshot() as snapshot:
+                created = readable(snapshot.find(name)).first_index - 1
+            return await roll_back(
+                engine, requester, name, ALL_KEYS, Moment(deleted.last), unchanged_since=created
+            )
+        except RegattaError as error:
+            reason = "it was written meanwhile" if isinstance(error, Aborted) else str(error)
+            raise type(error)(
+                f"the table was created, but its keys were not restored ({reason}): {advice}"
+            ) from None
+
+
+def last_deletion(engine: Engine, name: bytes) -> EndedEra:
+    """Return the era that the last deletion of a table has ended. Raises NotFound."""
+    with engine.snapshot() as snapshot:
+        ended = era_before(snapshot, name)
+    if ended is not None and ended.cause == HistoryChange.TABLE_DELETED:
+        return ended
+    if engine.tables.has(name):
+        raise FailedPrecondition("the table exists: there is nothing to undelete")
+    raise NotFound(
+        "table not found in the history of this node: try another node, or restore a backup"
+    )
