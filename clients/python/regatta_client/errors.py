@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from regatta_client._calls import Call
 
 OLDEST = re.compile("no longer known, the oldest is ([0-9]+)")  # matches the node's message
-COMPACTED = re.compile("has been compacted: the oldest available revision is ([0-9]+)")
+AVAILABLE = re.compile("the oldest available revision is ([0-9]+)")
 
 
 class RegattaError(Exception):
@@ -93,7 +93,7 @@ class OutOfRange(RegattaError):
     @property
     def oldest(self) -> int | None:
         """The oldest revision that a watch can start from; None if the table was replaced."""
-        found = OLDEST.search(self.text) or COMPACTED.search(self.text)
+        found = OLDEST.search(self.text) or AVAILABLE.search(self.text)
         return int(found[1]) if found else None
 
 
@@ -102,7 +102,7 @@ class Compacted(OutOfRange):
 
     @property
     def oldest_revision(self) -> int:
-        """The oldest revision that one of these nodes can read."""
+        """The oldest revision that one of these nodes can read; 0 if the error does not say."""
         return self.oldest or 0
 
 
@@ -342,7 +342,7 @@ def error_for(code: str, text: str | None, address: str, proxy: str = "") -> Reg
     text = text or "no reason was given"
     if error := transport_error(code, text, address):
         return error
-    if code == "OUT_OF_RANGE" and COMPACTED.search(text):
+    if code == "OUT_OF_RANGE" and "has been compacted" in text:
         return Compacted(text, address)
     if code != "UNAVAILABLE":
         return BY_CODE.get(code, RegattaError)(text, address)

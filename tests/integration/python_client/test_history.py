@@ -295,6 +295,9 @@ def test_watch_has_previous_values(table: Table) -> None:
     ]
     assert changes == others
     assert others[0].previous is None
+    table.compact()
+    with pytest.raises(Compacted):
+        next(table.watch(since=good, previous=True))
 
 
 @pytest.mark.long

@@ -11,6 +11,7 @@ from regatta_client import (
     Client,
     Compacted,
     DeadlineExceeded,
+    ResourceExhausted,
     Snapshot,
     Table,
     Unavailable,
@@ -112,14 +113,35 @@ def test_compacted_revision_is_read_at_another_node(nodes: list[Daemon]) -> None
         db.table("uneven").get("a", at=good)
     assert {name: read(table(), good) for name, read in READS.items()} == expected
     assert [one.key for one in table().diff(good)] == [b"a"]
-    assert [one.key for one in table().history(since=good)] == [b"a"]
     assert table().rollback(good).changed == 1
-    oldest = table().compact(good + 1)
+    table().compact(good + 1)
     with pytest.raises(Compacted) as caught:
         table().get("a", at=good)
-    assert caught.value.oldest_revision == oldest
+    assert caught.value.oldest_revision == good + 1
     for db in clients:
         db.close()
+
+
+@pytest.mark.long
+def test_history_includes_write_to_another_node(nodes: list[Daemon]) -> None:
+    with client(nodes[0], nodes[0].port) as writer, client(nodes[2], nodes[2].port) as reader:
+        for number in range(50):
+            revision = writer.table("fresh").put("a", str(number)).revision
+            assert next(reader.table("fresh").history(limit=1)).revision == revision
+
+
+@pytest.mark.long
+def test_scan_fails_if_its_revision_is_compacted(db: Client) -> None:
+    table = db.table("compacted")
+    table.update(LARGE)
+    plain, strict = table.scan(), table.scan(at=Snapshot())
+    assert next(plain) == next(strict)
+    table.put("47", "changed")
+    table.compact()
+    with pytest.raises(ResourceExhausted, match="snapshot expired"):
+        list(plain)
+    with pytest.raises(Compacted):
+        list(strict)
 
 
 @pytest.mark.long

@@ -8,7 +8,7 @@ from pathlib import Path
 from regatta_client import backup_files
 from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.arguments import listed_names
-from regatta_client.backup_files import File, FileEnd, SavedTable, files_of
+from regatta_client.backup_files import File, FileEnd, SavedTable, check_files, files_of
 from regatta_client.errors import (
     Aborted,
     FailedPrecondition,
@@ -117,9 +117,7 @@ class AsyncBackup:
     async def _is_whole(self, table: SavedTable) -> bool:
         """Return whether all files of a table exist and are intact."""
         try:
-            await asyncio.to_thread(
-                backup_files.check_files, self._directory, table.name, table.files
-            )
+            await asyncio.to_thread(check_files, self._directory, table.name, table.files)
         except (ValueError, OSError) as error:
             self._listener.note(f"{error}: taking a full backup")
             return False

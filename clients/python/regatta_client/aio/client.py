@@ -31,6 +31,8 @@ from regatta_client.revisions import Revisions
 from regatta_client.settings import Settings, parse_addresses
 
 if TYPE_CHECKING:
+    from datetime import datetime
+
     from regatta_client.listener import BackupListener, CopiedTable
 
 hash_timeout_s = 60.0
@@ -242,16 +244,22 @@ class AsyncClient:
         directory: str | Path,
         *,
         tables: Iterable[str] | None = None,
+        to: int | datetime | None = None,
+        as_name: str | None = None,
         listener: BackupListener | None = None,
         watcher: BackupListener | None = None,
     ) -> list[CopiedTable]:
         """Restore tables, by default all, from a backup. Each table is replaced atomically.
 
+        *to* stops inside an incremental backup, at a revision of one table or at a time. *as_name*
+        restores one table under another name.
+
         If no node is reachable, the restore is retried for a minute. After an interruption, the
         same call resumes where it stopped. *watcher* is the old name of *listener*.
 
         Raises LookupError if the backup has no such table, OSError if a file cannot be read, and
-        ValueError if a file is damaged, in each case before the table is changed.
+        ValueError if a file is damaged or the backup does not cover *to*, in each case before the
+        table is changed.
         """
         from regatta_client.aio.restore import AsyncRestore
         from regatta_client.backup_files import chosen_tables
@@ -261,19 +269,23 @@ class AsyncClient:
         restore = AsyncRestore(
             self._nodes, Path(directory), listener or watcher or BackupListener()
         )
-        return [await restore.run(table) for table in chosen]
+        return await restore.run(chosen, to, as_name)
 
     async def give_up_restore(
-        self, directory: str | Path, *, tables: Iterable[str] | None = None
+        self,
+        directory: str | Path,
+        *,
+        tables: Iterable[str] | None = None,
+        as_name: str | None = None,
     ) -> list[str]:
         """Abandon unfinished restores of a backup's tables to free disk space; return the names.
 
         Raises the same errors as restore().
         """
-        from regatta_client.aio.restore import give_up
+        from regatta_client.aio.restore import give_up, restored_names
         from regatta_client.backup_files import chosen_tables
 
-        names = [table.name for table in chosen_tables(Path(directory), tables)]
+        names = restored_names(chosen_tables(Path(directory), tables), as_name)
         for name in names:
             await give_up(self._nodes, name)
         return names

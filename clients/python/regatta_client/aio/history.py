@@ -37,7 +37,7 @@ class AsyncPast:
     """The methods of a table that concern its history.
 
     A point in the history is a revision, a datetime or a Snapshot. Select one *key*, or a range as
-    in scan(); the default is all keys. If no node has a point any more, Compacted is raised.
+    in scan(); the default is all keys. Reading a point that is gone raises Compacted.
     """
 
     _nodes: AsyncNodes
@@ -59,7 +59,8 @@ class AsyncPast:
     ) -> AsyncIterator[HistoryChange]:
         """Yield the changes after *since* and up to *until*, newest first.
 
-        The default is all changes that the node has. A *limit* of 0 means no limit.
+        The list ends where the node's history begins, even if *since* is earlier. A *limit* of 0
+        means no limit.
         """
         check_count("limit", limit)
         if limit and limit < 0:
@@ -71,7 +72,7 @@ class AsyncPast:
         request.to_revision, request.to_time_ms = to_snapshot(until, self.name, "until")._moment
         # The pages of one request must have the same limit.
         request.limit = min(limit or page_changes, page_changes)
-        affinity, count = Affinity(), 0
+        affinity, count = await self._fresh_node(request.key), 0
         while True:
             page = await self._page("Changes", request, pb.ChangesResponse, affinity)
             for change in page.changes:
@@ -100,7 +101,7 @@ class AsyncPast:
         older, newer = self._past(since, "since"), to_snapshot(until, self.name, "until")
         request = pb.DiffRequest(table=self.name, keys_only=keys_only)
         request.key, request.range_end = watched_range(key, prefix, start, end)
-        affinity = Affinity()
+        affinity = await self._fresh_node(request.key)
         while True:
             request.from_revision, request.from_time_ms = older._moment
             request.to_revision, request.to_time_ms = newer._moment
@@ -198,6 +199,10 @@ class AsyncPast:
             if table.name.encode() == self.name:
                 return table
         raise NotFound("table not found")
+
+    async def _fresh_node(self, key: bytes) -> Affinity:
+        """Return a node that is as up to date as reads must be: history comes from its replica."""
+        raise NotImplementedError
 
     def _past(self, at: At | None, name: str) -> Snapshot:
         """Convert an argument that cannot stand for the present."""

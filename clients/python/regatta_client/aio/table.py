@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import AsyncIterator, Iterable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar, overload
 
@@ -29,6 +30,7 @@ from regatta_client.errors import (
     Compacted,
     DeadlineExceeded,
     KeyNotFound,
+    NotFound,
     PermissionDenied,
     RegattaError,
     RevisionMissing,
@@ -231,6 +233,7 @@ class AsyncTable(AsyncPast):
         request = pb.RangeRequest(
             table=self.name, key=key, range_end=range_end, limit=limit, keys_only=keys_only
         )
+        request.hold = True  # so that a broken scan can resume if the history is off
         request.linearizable, needs = self._recency(linearizable, max_age_s)
         scanning = AsyncScanning(self._nodes, request, snapshot, timeout_s)
         try:
@@ -375,6 +378,13 @@ class AsyncTable(AsyncPast):
             if not answer.more or (start := behind(answer.kvs[-1].key)) == ZERO:
                 return
             request.key, page_at = start, answer.revision or None  # old nodes report none
+
+    async def _fresh_node(self, key: bytes) -> Affinity:
+        affinity = Affinity()
+        if self._settings.linearizable or self._settings.read_your_writes:
+            with suppress(NotFound):  # a deleted table has a history, too
+                await self._range(pb.RangeRequest(key=key, count_only=True), affinity=affinity)
+        return affinity
 
     async def _range(
         self,

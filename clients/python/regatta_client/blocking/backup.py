@@ -7,7 +7,7 @@ from pathlib import Path
 
 from regatta_client import backup_files, clock
 from regatta_client.arguments import listed_names
-from regatta_client.backup_files import File, FileEnd, SavedTable, files_of
+from regatta_client.backup_files import File, FileEnd, SavedTable, check_files, files_of
 from regatta_client.blocking.nodes import Nodes
 from regatta_client.errors import (
     Aborted,
@@ -117,7 +117,7 @@ class Backup:
     def _is_whole(self, table: SavedTable) -> bool:
         """Return whether all files of a table exist and are intact."""
         try:
-            asyncio.to_thread(backup_files.check_files, self._directory, table.name, table.files)
+            check_files(self._directory, table.name, table.files)
         except (ValueError, OSError) as error:
             self._listener.note(f"{error}: taking a full backup")
             return False

@@ -6,8 +6,8 @@ from datetime import datetime
 from functools import partial
 from pathlib import Path
 
-from regatta_client import backup_files, clock
-from regatta_client.backup_files import SavedTable, name_of
+from regatta_client import clock
+from regatta_client.backup_files import SavedTable, check_restorable, name_of
 from regatta_client.blocking.nodes import Nodes
 from regatta_client.errors import DeadlineExceeded, Unavailable, Unimplemented, about
 from regatta_client.features import RESTORED_TTLS
@@ -32,11 +32,7 @@ class Restore:
         self._directory = directory
         self._listener = listener
 
-    def run(self, table: SavedTable) -> CopiedTable:
-        """Restore one whole table."""
-        return (self.run_all([table], None, None))[0]
-
-    def run_all(
+    def run(
         self, tables: list[SavedTable], to: int | datetime | None, as_name: str | None
     ) -> list[CopiedTable]:
         """Restore *tables*, as they were at *to* if it is given. Raises ValueError or OSError.
@@ -61,7 +57,7 @@ class Restore:
             )
 
     def _restore(self, name: str, point: RestorePoint) -> CopiedTable:
-        asyncio.to_thread(backup_files.check_restorable, self._directory, point.table, point.files)
+        check_restorable(self._directory, point.table, point.files)
         with about(name):
             answer = self._insist(name, point)
         if answer.index < raised_revision_min:

@@ -8,13 +8,21 @@ from collections.abc import Iterator
 
 from regatta_client import clock, pb
 from regatta_client.blocking.nodes import Nodes
-from regatta_client.errors import Compacted, DeadlineExceeded, Unavailable, Unimplemented
+from regatta_client.errors import (
+    Compacted,
+    DeadlineExceeded,
+    RegattaError,
+    ResourceExhausted,
+    Unavailable,
+    Unimplemented,
+)
 from regatta_client.features import Feature
 from regatta_client.settings import Metadata
 from regatta_client.snapshot import Snapshot
 from regatta_client.values import ZERO, behind, includes
 
 SCAN = "/regatta.v1.KV/IterateRange"
+EXPIRED = "snapshot expired"  # begins the error of a node that loses the revision during a scan
 first_page_s = 600.0  # the timeout of a call's first response, if the scan has no timeout
 futile_calls_max = 5  # consecutive calls that break before their first key
 
@@ -30,7 +38,7 @@ class Scanning:
         timeout_s: float,
     ) -> None:
         self._nodes, self._request = nodes, request
-        self._needs_revision = snapshot is not None
+        self._is_dated = self._needs_revision = snapshot is not None
         self._snapshot = snapshot or Snapshot()
         self._until_s = clock.monotonic() + timeout_s
         self._is_complete = False
@@ -40,7 +48,7 @@ class Scanning:
         self, needs: Metadata = (), feature: Feature | None = None
     ) -> Iterator[pb.RangeResponse]:
         """Yield the remaining pages. *needs* and *feature* apply until the revision is known."""
-        broken: Exception | None = None
+        broken: RegattaError | None = None
         while not self._is_complete:
             revision = 0  # of this call; old nodes report none
             try:
@@ -54,9 +62,11 @@ class Scanning:
                     return
             except Unimplemented as error:
                 raise (broken or error) from None
-            except (Unavailable, DeadlineExceeded, Compacted) as error:
+            except Compacted as error:
+                raise (broken if broken and not self._is_dated else error) from None
+            except (Unavailable, DeadlineExceeded, ResourceExhausted) as error:
                 self._futile_calls += 1
-                if not self._is_complete and not (revision and self._may_resume()):
+                if not (revision and (self._is_complete or self._may_resume(error))):
                     raise
                 broken = error
             needs, feature, self._needs_revision = (), None, True
@@ -73,7 +83,9 @@ class Scanning:
             is_endless=is_endless,
         )
 
-    def _may_resume(self) -> bool:
+    def _may_resume(self, error: RegattaError) -> bool:
+        if isinstance(error, ResourceExhausted) and not error.text.startswith(EXPIRED):
+            return False
         return self._futile_calls <= futile_calls_max and clock.monotonic() < self._until_s
 
     def _advance(self, page: pb.RangeResponse) -> None:
