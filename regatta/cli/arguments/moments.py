@@ -21,11 +21,12 @@ TIME_OF_DAY = r"([0-9]{1,2})(:[0-9]{2}(?::[0-9]{2}(?:\.[0-9]+)?)?)"
 DATE = r"[0-9]{4}-[0-9]{2}-[0-9]{2}(?:[Tt ].+)?"
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 revision_max = (1 << 63) - 1
+ahead_s_max = 60.0  # a time that a node has printed may be ahead of this machine's clock
 
 
 def add_flag(parser: ArgumentParser, name: str, text: str, **settings: Any) -> None:
-    """Add a flag that takes a revision or a time; *text* is its help."""
-    parser.add_argument(name, type=parse_moment, metavar=METAVAR, help=text, **settings)
+    """Add a flag that takes a revision or a past time; *text* is its help."""
+    parser.add_argument(name, type=past_moment, metavar=METAVAR, help=text, **settings)
 
 
 def check_order(since: Moment | None, until: Moment | None) -> None:
@@ -35,6 +36,15 @@ def check_order(since: Moment | None, until: Moment | None) -> None:
     if since > until:  # type: ignore[operator]
         problem = f"--from ({moment_text(since)}) is after --to ({moment_text(until)})"
         raise StartError(problem, "Give the earlier one as --from.", usage=True)
+
+
+def past_moment(text: str) -> Moment:
+    """Parse like parse_moment(), but reject a future time, which nodes take for the present."""
+    found = parse_moment(text)
+    if isinstance(found, datetime) and found.timestamp() > clock.unix_time() + ahead_s_max:
+        now = time_text(int(clock.unix_time() * 1000))
+        raise ArgumentTypeError(f"{text!r} is in the future; the local time is {now}")
+    return found
 
 
 def parse_moment(text: str) -> Moment:

@@ -14,7 +14,7 @@ from regatta.cli.client.lazy import import_lazily
 from regatta.cli.client.target import Target
 from regatta.cli.exits import DENIED, FAILED, NO_ANSWER, NOT_FOUND, WRONG_USAGE, CommandError
 from regatta.cli.formats.encoding import escape, from_text
-from regatta.cli.output.text import print_notice
+from regatta.cli.output.text import print_notice, time_text
 
 if TYPE_CHECKING:
     from regatta.cli.client.probes import Probes
@@ -35,10 +35,12 @@ REMEDIES = {
     "PERMISSION_DENIED": "Ask an administrator for permission, or use another --token or --cert.",
     "UNIMPLEMENTED": "The node runs an older version, or was started without this service.",
 }
-# The client names its own arguments when a node is too old for them.
+# Fields and client arguments in error messages, and the flags that set them.
 FLAGS_OF = {
     "time (at)": "time (--at, --revision-file)",
     "watch (previous, every_key)": "watch (--previous, --every-key)",
+    "prev_kv: the table's history": "--previous: the table's history",
+    "every_key: the table's history": "--every-key: the table's history",
 }
 
 
@@ -152,12 +154,13 @@ def explained(error: "RegattaError", table: str = "", found: Target | None = Non
     if error.text == TABLE_NOT_FOUND and table:
         remedy = "Run `regatta tables` to list the tables. The table name comes before the key."
         return CommandError(f"{error.text}: {table}", remedy, exit_code=NOT_FOUND)
-    if error.text.endswith(TABLE_NOT_FOUND):  # multi-table commands prefix the table name
+    # Multi-table commands prefix the table name, and undelete adds where the node has looked.
+    if error.text.endswith(TABLE_NOT_FOUND) or f"{TABLE_NOT_FOUND} in the history" in error.text:
         return CommandError(error.text, exit_code=NOT_FOUND)
     if error.code == "OUT_OF_RANGE":
         if re.search("has been compacted|is in the future", error.text):
             remedy = "`regatta history TABLE` shows the revisions and times that can be read."
-            return CommandError(as_flags(error.text), remedy)
+            return CommandError(with_local_time(as_flags(error.text)), remedy)
         problem, _, remedy = as_flags(error.text).rpartition(": ")
         if not problem:
             return CommandError(remedy)
@@ -169,6 +172,11 @@ def explained(error: "RegattaError", table: str = "", found: Target | None = Non
     if is_list and error.address:
         text = f"{text} (from {error.address})"
     return CommandError(text, remedy, exit_code=EXIT_CODES.get(error.code, FAILED))
+
+
+def with_local_time(text: str) -> str:
+    """Replace the Unix milliseconds in a node's message about a time with a local time."""
+    return re.sub(r"\btime ([0-9]{1,15})\b", lambda found: time_text(int(found[1])), text)
 
 
 def error_of_nodes(faults: "Mapping[str, RegattaError]", found: Target) -> CommandError:
@@ -226,5 +234,4 @@ def refused_argument(error: Exception) -> CommandError | None:
 def as_flags(text: str) -> str:
     """Replace API argument names in an error message with the corresponding flags."""
     text = text.removeprefix("since_revision: ").replace("since_revision", "--since")
-    text = text.replace("unchanged_since: ", "")
     return re.sub(r"`(ca|cert|key|token)`", r"--\1", text.replace("state set", "--state"))

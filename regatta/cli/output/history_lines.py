@@ -29,9 +29,14 @@ def event_of(change: "HistoryChange") -> str:
     return "expired" if change.kind == "expire" else change.kind
 
 
+def undo_revision(change: "HistoryChange") -> int | None:
+    """Return the revision just before a change, if a rollback to it undoes the change."""
+    return None if change.kind == "expire" else change.revision - 1 or None
+
+
 def undo_flag(change: "HistoryChange") -> str:
-    """Return the flag of a rollback to just before a change; empty for a table's first revision."""
-    return f"--to={change.revision - 1}" if change.revision > 1 else ""
+    """Return the flag of the rollback that undoes a change; empty if there is none."""
+    return f"--to={revision}" if (revision := undo_revision(change)) else ""
 
 
 def as_columns(change: "HistoryChange", *, keys_only: bool) -> str:
@@ -45,7 +50,7 @@ def as_object(change: "HistoryChange", *, keys_only: bool) -> dict[str, object]:
     """Return the JSON fields of a change."""
     return {
         "revision": change.revision,
-        "undo_to": change.revision - 1 or None,
+        "undo_to": undo_revision(change),
         "time_ms": change.time_ms,
         "author": change.author,
         "event": event_of(change),

@@ -1,6 +1,5 @@
 """`regatta compact`: drops the history of a table."""
 
-import os
 from collections.abc import Sequence
 
 from regatta.base.printable import printable
@@ -9,6 +8,7 @@ from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS
+from regatta.cli.formats.encoding import as_utf8
 from regatta.cli.output.confirmation import is_confirmed
 from regatta.cli.output.text import print_notice, print_text
 
@@ -30,17 +30,14 @@ def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     before, name = options.before, printable(options.table)
-    what = f"the history of {name} before {moments.moment_text(before)}" if before else ""
-    question = f"Drop {what or f'all history of {name}'}? This cannot be undone."
+    what = f"all history of {name}"
+    if before is not None:
+        what = f"the history of {name} before {moments.moment_text(before)}"
     with connected(options) as client:
-        if not (options.yes or is_confirmed(question)):
+        if not (options.yes or is_confirmed(f"Drop {what}? This cannot be undone.")):
             return SUCCESS
-        oldest = client.table(os.fsencode(options.table)).compact(before)
-    print_text(
-        f"the history of {name} now begins at revision {oldest}"
-        if oldest
-        else f"{name} has no history left"
-    )
+        oldest = client.table(options.table.encode()).compact(before)
+    print_text(f"dropped {what}" + (f"; it now begins at revision {oldest}" if oldest else ""))
     print_notice(NOT_ERASURE)
     return SUCCESS
 
@@ -48,7 +45,7 @@ def run(arguments: Sequence[str]) -> int:
 def parser() -> Parser:
     """Build the argument parser."""
     found = Parser("regatta compact", USAGE, description=DESCRIPTION)
-    found.add_argument("table", metavar="TABLE", help="table name")
+    found.add_argument("table", type=as_utf8, metavar="TABLE", help="table name")
     moments.add_flag(found, "--before", "keep this revision or time, and later ones, readable")
     found.add_argument("--yes", action="store_true", help="do not ask for confirmation")
     target.add_flags(found)

@@ -17,19 +17,19 @@ from regatta.cli.output import differences, history_lines
 from regatta.cli.output.text import is_terminal, print_notice, time_text
 
 if TYPE_CHECKING:
-    from regatta_client import HistoryChange, Table
+    from regatta_client import Client, HistoryChange, Table, TableHistory
 
 shown_revisions_max, shown_keys_max = 20, 10  # on a terminal, without --limit
 
-USAGE = "TABLE [KEY | --prefix P] [--from REVISION|TIME] [--to REVISION|TIME] [--limit N] [flags]"
+USAGE = "TABLE [KEY | --prefix P] [--from A] [--to B] [--limit N] [flags]"
 DESCRIPTION = f"""\
 Print the changes of a table, a key or a prefix, newest first. Each revision is shown with the --to
 flag that makes `regatta rollback` undo it, together with all later changes of the selected keys.
 
 A terminal shows {shown_revisions_max} revisions with up to {shown_keys_max} keys each, \
-unless --limit is given; - marks an old value,
-and + a new one. In a pipe, each change is a line with the revision, the --to flag, the time, the
-author, the event, the key, and the old and the new value, separated by tabs.
+unless --limit is given; - marks an old
+value, and + a new one. In a pipe, each change is a line with the revision, the --to flag, the time,
+the author, the event, the key, and the old and the new value, separated by tabs.
 
 {moments.HELP}"""
 
@@ -56,7 +56,8 @@ def run(arguments: Sequence[str]) -> int:
         else:
             lines = (history_lines.as_columns(one, keys_only=keys_only) for one in changes)
             differences.print_lines(lines)
-        print_notice(f"regatta: {beginning(table, printable(options.table))}")
+        if status := status_of(client, table):
+            print_notice(f"regatta: {beginning(status)}")
     return SUCCESS
 
 
@@ -72,9 +73,17 @@ def show(changes: "Iterable[HistoryChange]", options: argparse.Namespace) -> Non
         print_notice(f"regatta: for earlier changes, use --to={next(rest).revision}")
 
 
-def beginning(table: "Table", name: str) -> str:
+def status_of(client: "Client", table: "Table") -> "TableHistory | None":
+    """Return the extent of a table's history. A name that is not UTF-8 can only be listed."""
+    listed = table.name.decode(errors="backslashreplace")
+    if listed.encode() == table.name:
+        return table.history_status()
+    return next((one for one in client.history_status().tables if one.name == listed), None)
+
+
+def beginning(status: "TableHistory") -> str:
     """Say where the history of a table begins."""
-    status = table.history_status()
+    name = printable(status.name)
     if not status.retention_s:
         return f"the history of {name} is off; `regatta tables set-retention` switches it on"
     time = f" ({time_text(status.oldest_time_ms)})" if status.oldest_time_ms else ""

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from regatta.cli.arguments import moments, selection
 from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.client import target
-from regatta.cli.client.connection import as_flags, connected
+from regatta.cli.client.connection import connected
 from regatta.cli.exits import CONDITION_FALSE, SUCCESS, CommandError
 from regatta.cli.formats import encoding
 from regatta.cli.formats.json_lines import to_json
@@ -72,8 +72,8 @@ def conflict_explained() -> Iterator[None]:
     try:
         yield
     except Aborted as error:
-        remedy = "Nothing was rolled back. Check the new changes with --dry-run, and try again."
-        raise CommandError(as_flags(error.text), remedy, exit_code=CONDITION_FALSE) from None
+        remedy = "`regatta history` shows the new changes."
+        raise CommandError(error.text, remedy, exit_code=CONDITION_FALSE) from None
 
 
 def applied(

@@ -13,7 +13,7 @@ from regatta.cli.arguments.times import span_s, ttl_s_max
 from regatta.cli.client import table_listing, target
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS
-from regatta.cli.formats.encoding import as_utf8, from_text
+from regatta.cli.formats.encoding import as_utf8
 from regatta.cli.output.confirmation import is_confirmed
 from regatta.cli.output.facts import add_format_flag, print_facts
 from regatta_client.errors import about
@@ -51,7 +51,7 @@ def run(arguments: Sequence[str]) -> int:
             undelete(client, options.names, options.format)
         elif options.action == RETAIN:
             kept_s = None if options.to == DEFAULT else options.to
-            change(options.names, lambda name: client.table(from_text(name)).set_retention(kept_s))
+            change(options.names, lambda name: client.table(name.encode()).set_retention(kept_s))
         elif options.action == RAISE:
             raise_revisions(client, options.names, options.above, options.format)
         elif options.yes or is_confirmed(f"Delete {', '.join(options.names)} with all keys?"):
@@ -81,7 +81,7 @@ def undelete(client: "Client", names: Sequence[str], form: str | None) -> None:
     rows = []
     for name in names:
         with about(name):
-            rows.append({"name": name, **client.undelete_table(from_text(name))._asdict()})
+            rows.append({"name": name, **client.undelete_table(name.encode())._asdict()})
     print_facts(rows, form or "table")
 
 

@@ -8,6 +8,7 @@ import pytest
 
 from regatta.cli.exits import FAILED, NOT_FOUND, SUCCESS, WRONG_USAGE
 from regatta_client import Table
+from testing.waiting import wait_until
 from tests.integration.cli.user import User, failure
 from tests.integration.cli.watching import watching
 
@@ -39,10 +40,14 @@ def test_reads_see_earlier_revision(user: User, users: Table) -> None:
 def test_reads_see_earlier_time(user: User, users: Table) -> None:
     name = users.name.decode()
     users.put("a", "1")
-    assert user.run("get", name, "a", "--at=0s ago") == (SUCCESS, b"1", "")
-    (change,) = users.history("a")
-    time = datetime.fromtimestamp(change.time_ms / 1000, UTC)
-    assert user.run("get", name, "a", f"--at={time - timedelta(hours=1)}").out == b""
+    between = datetime.now(UTC)
+    # The history groups the times of revisions by second.
+    wait_until(lambda: datetime.now(UTC) > between + timedelta(seconds=2), "a later second")
+    users.put("a", "2")
+    assert user.run("get", name, "a", f"--at={between + timedelta(seconds=1)}").out == b"1"
+    assert user.run("get", name, "a", "--at=0s ago") == (SUCCESS, b"2", "")
+    _, problem = failure(user.run("get", name, "a", "--at=2001-02-03 04:05"))
+    assert problem.startswith("2001-02-03 04:05:00 has been compacted: the oldest available")
 
 
 def test_unreadable_revision_is_error_with_remedy(user: User, users: Table) -> None:
@@ -147,9 +152,25 @@ def test_history_shows_table_events(user: User, table: str) -> None:
     assert user.run("history", "none").code == NOT_FOUND
 
 
+def test_expiry_is_not_offered_for_undo(user: User, users: Table) -> None:
+    users.put("a", "1", ttl_s=1)
+    wait_until(lambda: next(users.history("a")).kind == "expire", "the expiry")
+    _, undo, _, _, *rest = rows(user, "history", users.name.decode())[0]
+    assert (undo, rest) == ("", ["expired", "a", "1", ""])
+
+
+def test_history_accepts_table_name_that_is_not_text(user: User) -> None:
+    assert user.run("put", "no-text-\udcff", "a", "1").code == SUCCESS
+    done = user.run("history", "no-text-\udcff")
+    assert (done.code, done.out.endswith(b"\tcreated\ta\t\t1\n")) == (SUCCESS, True)
+    assert r"the history of no-text-\xff begins" in done.err
+
+
 def test_history_says_that_it_is_off(user: User, users: Table) -> None:
     users.set_retention(0)
     assert "is off; `regatta tables set-retention`" in user.run("history", users.name.decode()).err
+    _, problem = failure(user.run("watch", users.name.decode(), "--previous"))
+    assert problem.startswith("--previous: the table's history is off")
 
 
 def test_diff_shows_net_changes(user: User, users: Table) -> None:

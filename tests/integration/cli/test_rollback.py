@@ -67,7 +67,7 @@ def test_change_after_preview_prevents_rollback(user: User, users: Table) -> Non
         terminal.expect("[y/N] ")
         users.put("a", "3")
         terminal.type("y\n")
-        terminal.expect("Nothing was rolled back.")
+        terminal.expect("nothing was rolled back")
         assert terminal.exit_status() == CONDITION_FALSE
     assert users["a"] == b"3"
 
@@ -101,9 +101,10 @@ def test_compact_asks_and_keeps_later_revisions(user: User, users: Table) -> Non
     first, second, _ = (users.put("a", value).revision for value in "123")
     assert user.run("compact", name).code == WRONG_USAGE
     assert f"Drop all history of {name}?" in user.see("compact", name, typed="n\n")[1]
+    assert user.run("compact", name, "--before=9000-01-01", "--yes").code == WRONG_USAGE
     assert user.run("get", name, "a", f"--at={first}").out == b"1"
     done = user.run("compact", name, f"--before={second}", "--yes")
-    assert done.out.decode() == f"the history of {name} now begins at revision {second}\n"
+    assert done.out.decode().endswith(f"; it now begins at revision {second}\n")
     assert "not secure erasure" in done.err
     assert user.run("get", name, "a", f"--at={first}").code == FAILED
     assert user.run("get", name, "a", f"--at={second}").out == b"2"
@@ -125,7 +126,7 @@ def test_deleted_table_is_listed_apart_and_undeleted(user: User, table: str) -> 
 
 def test_compacted_table_cannot_be_undeleted(user: User, table: str) -> None:
     assert user.run("tables", "delete", table, "--yes").code == SUCCESS
-    assert user.run("compact", table, "--yes").out.decode() == f"{table} has no history left\n"
+    assert user.run("compact", table, "--yes").out.decode() == f"dropped all history of {table}\n"
     assert listed(user, table, "--deleted") is None
     assert user.run("tables", "undelete", table).code == NOT_FOUND
 
