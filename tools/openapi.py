@@ -20,8 +20,9 @@ from regatta import __version__
 from regatta.base import limits
 from regatta.config.durations import NUMBER_AND_UNIT
 from regatta.server.api import rest_lists
-from regatta.server.api.json_codec import INTEGERS, PRINTED_NAMES, TEXT
+from regatta.server.api.json_codec import INTEGERS, PRINTED_NAMES, TEXT, json_fields
 from regatta.server.api.rest_routes import KEY_PATH, KEYS_PATH, ROUTES, WATCH, Route
+from regatta.server.api.rest_urls import REVISION, TIME
 from regatta.tables.watch.resume_tokens import TOKEN
 
 Json = dict[str, Any]
@@ -57,12 +58,14 @@ KEY = STRING | {"minLength": 1, "maxLength": limits.key_bytes_max, "examples": [
 BOUND = STRING | {"maxLength": limits.key_bytes_max}
 DURATION = STRING | {"pattern": f"^({NUMBER_AND_UNIT.pattern})+$", "examples": ["30s"]}
 WAIT = STRING | {"pattern": f"^(0|({NUMBER_AND_UNIT.pattern})+)$"}
+AT = STRING | {"pattern": f"^({REVISION.pattern.decode()}|{TIME.pattern})$"}
 RESUME_TOKEN = STRING | {"pattern": f"^({TOKEN.pattern})?$"}
 VALUE = {"application/octet-stream": {"schema": STRING | {"format": "binary"}}}
 
 # Request fields, by name. All others allow any value of their type.
 REQUIRED = ("table", "key", "name", "above")
-OPTIONAL_TABLE = ("HashRequest", "ResetRequest")
+OPTIONAL_TABLE = ("HashRequest", "ResetRequest", "HistoryStatusRequest")
+OPTIONAL_KEY = ("WatchRequest", "ChangesRequest", "DiffRequest", "RollbackRequest")
 BYTES_MAX = {
     "table": limits.table_name_bytes_max,
     "key": limits.key_bytes_max,
@@ -74,7 +77,19 @@ RANGES = dict.fromkeys(("limit", *REVISION_FILTERS), (0, 2**63 - 1)) | {
     "add_ttl_ms": (0, limits.ttl_ms_max),
     "above": (1, limits.raised_revision_max),
 }
-CONFLICTS = (("keys_only", "count_only"), ("ttl_ms", "keep_ttl"))
+RANGES |= dict.fromkeys(("time_ms", "from_time_ms", "to_time_ms"), (0, 2**63 - 1))
+CONFLICTS = (
+    ("keys_only", "count_only"),
+    ("ttl_ms", "keep_ttl"),
+    *((f"{end}revision", f"{end}time_ms") for end in ("", "from_", "to_")),
+)
+# The fields of which a request sets exactly one.
+ALTERNATIVES = {
+    "TouchRequest": ("ttl_ms", "add_ttl_ms"),
+    "DiffRequest": ("from_revision", "from_time_ms"),
+    "RollbackRequest": ("to_revision", "to_time_ms"),
+    "SetRetentionRequest": ("retention_ms", "off", "use_default"),
+}
 READS = ("/v1/kv/range", "/v1/kv/txn")
 
 ERROR = {
@@ -102,6 +117,7 @@ ERRORS = {
     504: "the request timed out",
 }
 CONDITION_FAILED = {412: "a condition is false"}
+KEYS_CHANGED = {409: "a selected key has changed"}
 ENCODED_BODY = {415: "the request has a Content-Encoding"}
 
 
@@ -140,9 +156,11 @@ PARAMETERS = [
 FRESHNESS = ("regatta-min-revision", "regatta-max-age")
 CONDITIONS = ("if-match", "if-none-match")
 
+READ_REVISION = "Regatta-Read-Revision"
 HEADERS = {
     "ETag": {"description": "the key's version", "schema": STRING | {"pattern": '^".+"$'}},
     "Regatta-Revision": {"description": "the revision that last wrote the key", "schema": DIGITS},
+    READ_REVISION: {"description": "the table's revision that was read", "schema": DIGITS},
     "Regatta-Deadline-Ms": {
         "description": "the expiry time of a key with a TTL, in Unix milliseconds",
         "schema": DIGITS,
@@ -154,6 +172,7 @@ LIST_SCHEMAS = dict.fromkeys(("prefix", "start", "end"), BOUND) | {
     "key": {"type": "array", "items": KEY},
     "limit": {"type": "integer", "minimum": 0, "maximum": 10**18 - 1},
     "page_token": STRING,
+    "at": AT,
     "format": STRING | {"enum": ["json", "jsonl"]},
     "text": BOOLEAN | {"default": True},
 }
@@ -237,7 +256,7 @@ def message_of(field: FieldDescriptor) -> str:
 
 def is_required(field: FieldDescriptor) -> bool:
     """Return whether a request must set a field."""
-    if message_of(field) == "WatchRequest":
+    if message_of(field) in OPTIONAL_KEY:
         return field.name == "table"
     return field.name in REQUIRED and message_of(field) not in OPTIONAL_TABLE
 
@@ -281,8 +300,9 @@ def schema_of(field: FieldDescriptor, *, is_response: bool) -> Json:
         return bytes_schemas(field, is_response=is_response)[0]
     if field.type == field.TYPE_STRING:
         is_new = message_of(field) == "CreateTableRequest"
+        name = TABLE | ({"examples": ["orders"]} if is_new else {})
         special = {
-            "name": TABLE | ({"examples": ["orders"]} if is_new else {}),
+            "name": name if is_required(field) else STRING,
             "resume_token": RESUME_TOKEN,
         }
         return STRING if is_response else special.get(field.name, STRING)
@@ -295,7 +315,7 @@ def properties_of(page: Page, message: Descriptor, *, is_response: bool) -> dict
     """Return the schemas of a message's fields, by their names in JSON."""
     properties = {}
     meanings = page.fields(message.name)
-    for field in message.fields:
+    for field in json_fields(message):
         name = PRINTED_NAMES.get(field.full_name, field.name)
         schema = schema_of(field, is_response=is_response)
         if field.is_repeated:
@@ -324,7 +344,7 @@ def all_set(*names: str) -> Json:
 
 def rules_of(message: Descriptor) -> Iterator[Json]:
     """Yield the conditions that involve several fields of a request."""
-    for field in message.fields:
+    for field in json_fields(message):
         if field.type == field.TYPE_BYTES and is_required(field):
             yield {"oneOf": [{"required": [name]} for name in spellings(field)]}
         elif field.type == field.TYPE_BYTES:
@@ -336,8 +356,8 @@ def rules_of(message: Descriptor) -> Iterator[Json]:
     for names in CONFLICTS:
         if all(name in message.fields_by_name for name in names):
             yield {"not": all_set(*names)}
-    if "add_ttl_ms" in message.fields_by_name:
-        yield {"oneOf": [all_set("ttl_ms"), all_set("add_ttl_ms")]}
+    if message.name in ALTERNATIVES:
+        yield {"oneOf": [all_set(name) for name in ALTERNATIVES[message.name]]}
     if message.name == "RequestOp":
         yield {"anyOf": [{"required": [field.name]} for field in message.fields]}
     if message.name == "Compare":
@@ -451,7 +471,7 @@ def post_operation(page: Page, path: str, route: Route) -> Json:
         },
         "responses": {
             "200": {"description": "the response", "content": json_of(name_of(method.output_type))},
-            **errors(),
+            **errors(*(KEYS_CHANGED if method.name == "Rollback" else ())),
         },
     }
 
@@ -504,19 +524,28 @@ def key_operations(manual: str) -> Json:
         return [parameter(name, "query", one, meanings[name]) for name, one in schemas.items()]
 
     common = shared("table", "key", *CONDITIONS, "grpc-timeout")
-    version = headers(("ETag", "Regatta-Revision"), ("Regatta-Deadline-Ms",))
+    version = headers(("ETag", "Regatta-Revision", READ_REVISION), ("Regatta-Deadline-Ms",))
     get = {
         "operationId": "keysGet",
         "tags": ["Keys"],
         "description": "Returns the value of a key.",
-        "parameters": [*common, *query(wait=WAIT, linearizable=BOOLEAN), *shared(*FRESHNESS)],
+        "parameters": [
+            *common,
+            *query(wait=WAIT, linearizable=BOOLEAN, at=AT),
+            *shared(*FRESHNESS),
+        ],
         "responses": {
             "200": {"description": "the value", "headers": version, "content": VALUE},
             "304": {
                 "description": "the key has no version that is newer than If-None-Match",
-                "headers": headers(("ETag",), ("Regatta-Revision", "Regatta-Deadline-Ms")),
+                "headers": version,
             },
             **errors(*CONDITION_FAILED),
+            "404": {
+                "description": "the key or the table does not exist",
+                "headers": headers((), (READ_REVISION,)),
+                "content": json_of("Error"),
+            },
         },
     }
     same_key = {
@@ -561,20 +590,25 @@ def list_operations(manual: str) -> Json:
     meanings = parameters_in(manual, "List keys")
     meanings["key"] = "read these keys; excludes the bounds, limit, page_token and count_only"
     meanings["text"] = "false: return all keys and values as base64"
-    meanings["format"] = "jsonl: stream all keys as JSON Lines, from one read snapshot"
+    meanings["format"] = "jsonl: stream all keys as JSON Lines, at one revision"
     query = [
         parameter(name, "query", LIST_SCHEMAS.get(name, BOOLEAN), meanings[name])
         for name in rest_lists.PARAMETERS
     ]
     lines = {"schema": STRING | {"description": "one KeyValue on each line"}}
     content = json_of("KeyList") | dict.fromkeys(rest_lists.LINES_TYPES, lines)
+    found = {
+        "description": "the keys",
+        "headers": headers((READ_REVISION,), ()),
+        "content": content,
+    }
     return with_head(
         {
             "operationId": "keysList",
             "tags": ["Keys"],
             "description": "Returns a page or a stream of a table's keys, or the given keys.",
             "parameters": [*shared("table"), *query, *shared("grpc-timeout", *FRESHNESS)],
-            "responses": {"200": {"description": "the keys", "content": content}, **errors()},
+            "responses": {"200": found, **errors()},
         }
     )
 
@@ -587,7 +621,9 @@ def description() -> Json:
     paths[WATCH] = {"get": watch_operation(page)}
     responses = {
         f"Error{status}": {"description": meaning, "content": json_of("Error")}
-        for status, meaning in sorted((ERRORS | CONDITION_FAILED | ENCODED_BODY).items())
+        for status, meaning in sorted(
+            (ERRORS | KEYS_CHANGED | CONDITION_FAILED | ENCODED_BODY).items()
+        )
     }
     return {
         "openapi": "3.1.0",

@@ -93,7 +93,6 @@ GET = (
     Hint("count only_count", "count_only"),
     Hint("n max max_keys max_results page_size per_page size first top", "limit"),
     Hint("since* after_revision", "min_mod_revision"),
-    Hint("revision rev at_revision as_of", advice="a read returns the current revision"),
     Hint("max_age", advice="send the header regatta-max-age, in seconds", ignored=()),
     Hint("min_revision", advice="send the header regatta-min-revision"),
     Hint("revers* desc descend* backward*", advice=ASCENDING),
@@ -112,6 +111,14 @@ GET = (
     ),
     Hint("page page_number", advice=NEXT_PAGE, ignored=(*UNSET, 1, "1")),
 )
+REVISION_NAMES = "revision revison rev at at_revision as_of"
+PAST = (
+    Hint(REVISION_NAMES, "revision", "did you mean revision, or time_ms in Unix milliseconds?"),
+    Hint("time at_time as_of_time", "time_ms", "did you mean time_ms, in Unix milliseconds?"),
+)
+PAST_IN_OPERATION = Hint(
+    REVISION_NAMES, advice="a transaction reads one revision; set revision or time_ms at its top"
+)
 DELETE = (
     *(TABLE, KEY, *RANGE, PREVIOUS, DRY_RUN, *CONDITIONS),
     Hint("limit", advice="a delete removes the whole range; choose a range_end"),
@@ -119,13 +126,40 @@ DELETE = (
 INCREMENT = "regatta.v1.IncrementRequest"
 BY = Hint("delta amount value step add inc incr*", "by")
 WHOLE_TABLES = "a reset empties whole tables; to delete keys, use /v1/kv/deleterange"
+NAME = Hint("table table_name", "name")
+FROM = Hint(
+    "from since* after after_revision start start_revision from_time",
+    advice="use from_revision, or from_time_ms in Unix milliseconds",
+)
+TO = Hint(
+    "to until* before at revision rev end end_revision time to_time",
+    advice="use to_revision, or to_time_ms in Unix milliseconds",
+)
+HISTORY_PAGE = (
+    *(TABLE, KEY, FROM, TO, *RANGE, KEYS_ONLY),
+    Hint("n max max_results page_size per_page size", "limit"),
+    Hint("next_page_token next_token token cursor* offset page", "page_token"),
+)
+
+# Requests that reject every unknown field that is not HARMLESS.
+STRICT = (
+    "regatta.v1.RollbackRequest",
+    "regatta.v1.SetRetentionRequest",
+    "regatta.v1.CompactRequest",
+)
+# Fields whose names resemble those of unrelated fields, such as timeout_ms or schema_revision. Only
+# a hint makes an unknown name mean one of them.
+COMMON_WORDS = {
+    "regatta.v1.RangeRequest": ("revision", "time_ms", "hold"),
+    "regatta.v1.TxnRequest": ("revision", "time_ms"),
+}
 
 # Keyed by the full name of the request type. The first matching hint wins.
 HINTS: dict[str, tuple[Hint, ...]] = {
     "regatta.v1.PutRequest": PUT,
     "mvcc.v1.RequestOp.Put": PUT,
-    "regatta.v1.RangeRequest": GET,
-    "mvcc.v1.RequestOp.Range": GET,
+    "regatta.v1.RangeRequest": (*GET, *PAST),
+    "mvcc.v1.RequestOp.Range": (*GET, PAST_IN_OPERATION),
     "regatta.v1.DeleteRangeRequest": DELETE,
     "mvcc.v1.RequestOp.DeleteRange": DELETE,
     "regatta.v1.TouchRequest": (
@@ -160,7 +194,7 @@ HINTS: dict[str, tuple[Hint, ...]] = {
         Hint("initial initial_state snapshot send_initial_events with_state", "state"),
         Hint("newest latest latest_only", "newest_only"),
         Hint("progress progress_notify progress_interval heartbeat", "progress_interval_ms"),
-        Hint("prev_kv previous", advice="events do not include previous values"),
+        Hint("prev previous prev_kvs with_previous", "prev_kv"),
         Hint("filter filters", advice="a watch sends all changes of the selected keys"),
     ),
     "regatta.v1.TxnRequest": (
@@ -168,7 +202,19 @@ HINTS: dict[str, tuple[Hint, ...]] = {
         Hint("if when compares comparisons condition conditions", "compare"),
         Hint("then ops operations", "success"),
         Hint("else otherwise", "failure"),
+        *PAST,
     ),
+    "regatta.v1.ChangesRequest": HISTORY_PAGE,
+    "regatta.v1.DiffRequest": HISTORY_PAGE,
+    "regatta.v1.RollbackRequest": (TABLE, KEY, TO, *RANGE),
+    "regatta.v1.HistoryStatusRequest": (NAME,),
+    "regatta.v1.SetRetentionRequest": (
+        NAME,
+        Hint("retention", "retention_ms", "did you mean retention_ms, in milliseconds?"),
+        Hint("default", "use_default"),
+    ),
+    "regatta.v1.CompactRequest": (NAME, DRY_RUN, PAST[0]._replace(names="before rev at"), PAST[1]),
+    "regatta.v1.UndeleteTableRequest": (NAME, DRY_RUN),
     "mvcc.v1.RequestOp": (
         Hint("put set", "request_put"),
         Hint("get range scan", "request_range"),
@@ -179,9 +225,9 @@ HINTS: dict[str, tuple[Hint, ...]] = {
         Hint("revision rev version", "mod_revision", ignored=()),
         Hint("op operator how", "result"),
     ),
-    "regatta.v1.CreateTableRequest": (Hint("table table_name", "name"),),
-    "regatta.v1.DeleteTableRequest": (Hint("table table_name", "name"), DRY_RUN),
-    "regatta.v1.RaiseRevisionRequest": (Hint("table table_name", "name"), DRY_RUN),
+    "regatta.v1.CreateTableRequest": (NAME,),
+    "regatta.v1.DeleteTableRequest": (NAME, DRY_RUN),
+    "regatta.v1.RaiseRevisionRequest": (NAME, DRY_RUN),
     "regatta.v1.HashRequest": (TABLE, Hint("name", "table")),
     "regatta.v1.ResetRequest": (
         TABLE,
@@ -210,8 +256,12 @@ def is_listed(request: str, name: str) -> bool:
     """Return whether a name is known to be harmless, or has a hint that decides whether it is."""
     if len(name) > name_characters_max:
         return False
-    words = words_of(name)
-    return bool(HARMLESS.fullmatch("".join(words))) or _matches(words, _all_names(request))
+    return is_harmless(name) or _matches(words_of(name), _all_names(request))
+
+
+def is_harmless(name: str) -> bool:
+    """Return whether a name only describes the request."""
+    return len(name) <= name_characters_max and bool(HARMLESS.fullmatch("".join(words_of(name))))
 
 
 def words_of(name: str) -> list[str]:

@@ -42,12 +42,16 @@ from regatta.base.wire._json import (
 from regatta.pb.mvcc_pb2 import KeyValue, ResponseOp
 from regatta.pb.regatta_pb2 import Change, TxnResponse
 from regatta.server.api import field_hints
+from regatta.server.api.rest_urls import CACHE_BUSTER
 
 # Maps a full field name to its name in output; input accepts both.
 PRINTED_NAMES = {
     "regatta.v1.ResponseHeader.shard_id": "cluster_id",
     "regatta.v1.ResponseHeader.replica_id": "member_id",
 }
+
+# Fields that only follower clusters set, over gRPC. In JSON, these names are unknown.
+GRPC_ONLY = ("forwarded_for", "forwarded_by")
 
 # Maps an integer type to its smallest and largest value.
 INTEGERS = {
@@ -120,8 +124,9 @@ def encode_txn(encoded: bytes, form: Form) -> bytes:
     operations = [_encode_operation(operation, form) for operation in fields_in(encoded, number)]
     if not operations:
         return _dumped(shell)
-    head = _dumped(shell | {"responses": []}).removesuffix(b"]}")
-    return b"".join([head, b",".join(operations), b"]}"])
+    last = {"revision": shell.pop("revision")} if "revision" in shell else {}
+    head, _, tail = _dumped(shell | {"responses": []} | last).rpartition(b"]")
+    return b"".join([head, b",".join(operations), b"]", tail])
 
 
 def _encode_operation(operation: bytes, form: Form) -> bytes:
@@ -226,11 +231,12 @@ def check_query(message: Message, query: str) -> None:
     first = "&".join(query.split("&")[:query_names_max])
     for name, written in parse_qsl(first, keep_blank_values=True, errors="replace"):
         text = written or "true"  # as in ?recurse
-        if name in FORM_OPTIONS:
+        if name in (*FORM_OPTIONS, CACHE_BUSTER):
             continue
         if name not in names:
             problem = _problem_with(message.DESCRIPTOR, name, text, given)
             problem = problem or _resemblance(message.DESCRIPTOR, name, text, given)
+            problem = problem or _lost_condition(message.DESCRIPTOR, name, text, given)
         else:
             is_lost = names[name].field.name not in given and text not in field_hints.UNSET
             problem = f"{name} is in the URL" if is_lost else ""
@@ -309,11 +315,16 @@ class Named(NamedTuple):
     as_text: bool  # bytes given as text
 
 
+def json_fields(descriptor: Descriptor) -> list[FieldDescriptor]:
+    """Return the fields that a message has in JSON."""
+    return [field for field in descriptor.fields if field.name not in GRPC_ONLY]
+
+
 @functools.cache
 def _names(descriptor: Descriptor) -> dict[str, Named]:
     """Return all accepted names, in snake case and camel case, with their fields."""
     names = {}
-    for field in descriptor.fields:
+    for field in json_fields(descriptor):
         for name in (field.name, _printed_name(field)):
             names[name] = names[_camel_case(name)] = Named(field, as_text=False)
             if field.type == FieldDescriptor.TYPE_BYTES:
@@ -415,13 +426,14 @@ def _check_unknown(
     """Raise InvalidArgument if an unknown field must not be ignored, with the best advice."""
     if where and (name := next((name for name in TABLE_NAMES if name in unknown), None)):
         raise _wrong(where, f"unknown field {name}: a transaction has one table, set at its top")
-    for check in (_problem_with, _resemblance, _lost_value):
+    for check in (_problem_with, _resemblance, _lost_value, _lost_condition):
         for name, item in unknown.items():
             if problem := check(descriptor, name, item, given):
                 raise InvalidArgument(f"{where}: {problem}" if where else problem)
         if check is _problem_with and not where:
+            guessed = {field.name for _, field in _worded(descriptor)} - given.keys()
             names = _names(descriptor)
-            left_out = [name for name, named in names.items() if named.field.name not in given]
+            left_out = [name for name, named in names.items() if named.field.name in guessed]
             _refuse_typos(list(unknown), [name for name in left_out if name.islower()])
 
 
@@ -467,15 +479,24 @@ def _lost_value(descriptor: Any, name: str, item: Any, given: Container[str]) ->
     return f"unknown field {_shown(name)}: {advice}"
 
 
+def _lost_condition(descriptor: Any, name: str, item: Any, given: Container[str]) -> str:
+    """Return an error for a destructive request, which any unknown field may be meant to limit."""
+    if descriptor.full_name not in field_hints.STRICT or field_hints.is_harmless(name):
+        return ""
+    known = ", ".join(field.name for field in json_fields(descriptor))
+    return f"unknown field {_shown(name)}: the fields of this request are {known}"
+
+
 def _spaced(name: str) -> str:
     return f" {' '.join(field_hints.words_of(name))} "
 
 
 @functools.cache
 def _worded(descriptor: Descriptor) -> tuple[tuple[str, FieldDescriptor], ...]:
-    """Return the fields with their words, most specific name first."""
-    fields: list[Any] = sorted(descriptor.fields, key=lambda field: -len(field.name))
-    return tuple((_spaced(field.name), field) for field in fields)
+    """Return the fields that an unknown name may mean, with their words, most specific first."""
+    fields = sorted(json_fields(descriptor), key=lambda field: -len(field.name))
+    common = field_hints.COMMON_WORDS.get(descriptor.full_name, ())
+    return tuple((_spaced(field.name), field) for field in fields if field.name not in common)
 
 
 def _could_set(field: FieldDescriptor, item: Any) -> bool:

@@ -11,7 +11,7 @@ from google.protobuf.message import Message
 
 from regatta.base import limits
 from regatta.base.errors import HTTP_STATUS, Code, InvalidArgument, NotFound, Unimplemented, as_json
-from regatta.pb.regatta_pb2 import TxnResponse
+from regatta.pb.regatta_pb2 import ChangesResponse, DiffResponse, HistoryStatusResponse, TxnResponse
 from regatta.server.api import event_stream, json_codec
 from regatta.server.api._native_rest import COUNT_NUMBERS, counts_in
 from regatta.server.api.call_context import NOBODY, Context
@@ -64,6 +64,9 @@ USE_GET = "use GET, with the fields of the request in the URL"
 USE_PUT = "use GET to read a key, PUT to write it, or DELETE to delete it"
 USE_KEY = f"use GET to list keys, {KEY_PATH} to write one, or /v1/kv/deleterange to delete a range"
 NO_KEY = "key must be set; to list keys, remove the slash after keys"
+# The items of these responses are converted one by one, which is slow even if they are short.
+LONG_LISTS = (ChangesResponse, DiffResponse, HistoryStatusResponse)
+list_on_loop_bytes_max = 2 * limits.KIB
 
 
 class AlwaysWritable:
@@ -124,7 +127,8 @@ class Rest:
 
         Requests with the same *client* share its limits; without *client*, the request has its own.
         *reserve* reserves memory on the client's connection; without it, large responses only count
-        towards the process-wide limit. *on_wait* is called when a long poll begins to wait.
+        towards the process-wide limit. *on_wait* is called when a long poll begins to wait, and
+        before a method without a timeout.
         """
         if reserve is None:
             memory = MemoryBudget(limits.txn_answer_bytes_max, self.response_memory)
@@ -190,12 +194,15 @@ class Rest:
                     message, context.hint = await self._caller.convert(decode, is_large=True)
             else:
                 message, context.hint = decode()
+            if method.policy.timeout_s is None:
+                request.on_wait()
             async with reserved(method, message, request):
                 with _explaining(context):
                     response = await method.handler(message, context)
                 size = len(response) if isinstance(response, bytes) else response.ByteSize()
                 # Each operation of a transaction takes time, however short its response is.
                 has_many = is_long and method.response_class is TxnResponse
+                has_many |= size > list_on_loop_bytes_max and method.response_class in LONG_LISTS
                 return await self._caller.convert(
                     partial(_encoded, route, method, form_of(request.query), message, response),
                     is_large=size > limits.slice_bytes_max or has_many,

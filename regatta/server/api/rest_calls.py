@@ -60,7 +60,7 @@ class RestRequest:
     peer: Peer
     client: Hashable  # requests with the same client share its limits
     reserve: Reserve
-    on_wait: Callable[[], None]  # to be called before waiting for a change
+    on_wait: Callable[[], None]  # to be called before a wait that a shutdown must not wait for
     hint: str = ""  # see Context.hint
 
     @property

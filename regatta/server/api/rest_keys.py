@@ -33,7 +33,7 @@ from regatta.server.api.rest_calls import (
     StatusError,
 )
 from regatta.server.api.rest_conditions import EntityTag, Preconditions
-from regatta.server.api.rest_routes import KEY_NOT_FOUND
+from regatta.server.api.rest_routes import missing_key, read_revision_header
 from regatta.server.api.rest_urls import Parameters
 
 WATCH = "/regatta.v1.Watch/Watch"
@@ -46,7 +46,7 @@ class KeyVersion(NamedTuple):
     """The result of reading a key."""
 
     pair: KeyValue | None  # None if the key does not exist
-    table_revision: int  # as of the same read snapshot
+    table_revision: int  # that was read
     incarnation: bytes
 
     @property
@@ -71,9 +71,11 @@ class KeyRoutes:
 
     async def get(self, request: RestRequest, table: bytes, key: bytes) -> Response:
         """Return a key's value, unless the client has it; with `wait`, once it has changed."""
-        parameters = Parameters(request.query, ("wait", "linearizable"))
+        parameters = Parameters(request.query, ("wait", "linearizable", "at"))
+        parameters.exclude("at", "wait")
         wait_s = min(parameters.duration_s("wait") or 0.0, limits.call_s_max)
         message = RangeRequest(table=table, key=key, linearizable=parameters.flag("linearizable"))
+        message.revision, message.time_ms = parameters.read_point("at")
         conditions = Preconditions.of(request.headers)
         found = await self._read(message, request)
         known = conditions.none_match.tags if wait_s and conditions.none_match else ()
@@ -88,20 +90,21 @@ class KeyRoutes:
                     await self._until_changed(request, table, key, conditions)
             found = await self._read(message, request)
         if found.pair is None:
-            raise NotFound(KEY_NOT_FOUND)
+            raise missing_key(found.table_revision)
         if conditions.match is not None and not conditions.match.matches(found.tag):
             raise conditions._replace(none_match=None).failure()
         headers = [found.tag.header, ("Regatta-Revision", str(found.pair.mod_revision))]
         if found.pair.deadline_ms:
             headers.append(("Regatta-Deadline-Ms", str(found.pair.deadline_ms)))
+        headers.append(read_revision_header(found.table_revision))
         if conditions.none_match is not None and conditions.none_match.matches(found.tag):
             return 304, headers, b""
         return 200, [("Content-Type", "application/octet-stream"), *headers], found.pair.value
 
     async def _read(self, message: RangeRequest, request: RestRequest) -> KeyVersion:
         encoded, context = await self._caller.call(RANGE, message, request)
-        pairs = RangeResponse.FromString(encoded).kvs
-        return KeyVersion(pairs[0] if pairs else None, *context.table_read)
+        response = RangeResponse.FromString(encoded)
+        return KeyVersion(next(iter(response.kvs), None), response.revision, context.table_read[1])
 
     async def _watch(self, request: RestRequest, message: WatchRequest) -> AsyncGenerator[bytes]:
         watch = self._caller.methods[WATCH]

@@ -4,12 +4,18 @@ import re
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing, suppress
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple, Self
 
 from regatta.base import limits
 from regatta.base.errors import InvalidArgument
 from regatta.base.wire._checksum import checksum
-from regatta.base.wire._json import fields_in, last_field, pairs_encode, pairs_encode_lines
+from regatta.base.wire._json import (
+    fields_in,
+    last_field,
+    pairs_encode,
+    pairs_encode_lines,
+    without_field,
+)
 from regatta.pb.mvcc_pb2 import KeyValue, RequestOp, ResponseOp
 from regatta.pb.regatta_pb2 import RangeRequest, RangeResponse, TxnRequest, TxnResponse
 from regatta.server.api import json_codec
@@ -25,20 +31,54 @@ from regatta.server.api.rest_calls import (
     RestRequest,
     reserved,
 )
-from regatta.server.api.rest_urls import Parameters
+from regatta.server.api.rest_routes import read_revision_header
+from regatta.server.api.rest_urls import Parameters, ReadPoint
 
 PARAMETERS = (
     *("prefix", "start", "end", "key", "limit", "page_token", "keys_only", "count_only"),
-    *("linearizable", "format", "text", "defaults"),
+    *("linearizable", "at", "hold", "format", "text", "defaults"),
 )
 LINES_TYPES = ("application/jsonl", "application/x-ndjson")
 KVS = RangeResponse.KVS_FIELD_NUMBER
+OPERATIONS = TxnResponse.RESPONSES_FIELD_NUMBER
 NO_BOUND = b"\0"  # as key the first possible key; as range_end, no end
-CHECKSUM_BYTES = 4
+PAGE_TOKEN = re.compile(rb"[0-9a-f]{8}([0-9a-f]+)(?:-([1-9][0-9]{0,18}))?")
 QUALITY = re.compile(r"; *q=([01](\.[0-9]*)?)")
 accepted_types_max = 100  # further items of an Accept header are ignored
 # JSON allows these line breaks in strings, but some readers of JSON Lines split at them.
 LINE_BREAKS = {chr(point).encode(): b"\\u%04x" % point for point in (0x85, 0x2028, 0x2029)}
+
+
+class Listed(NamedTuple):
+    """The body of a response, and the revision that was read."""
+
+    body: bytes | AsyncGenerator[bytes]
+    revision: int
+
+
+class PageToken(NamedTuple):
+    """Where the next page begins. append_token in _rest_responses.pyx also writes tokens."""
+
+    last_key: bytes = b""
+    revision: int = 0  # that all pages read; 0 if each reads the newest
+
+    def __str__(self) -> str:
+        suffix = f"-{self.revision}" if self.revision else ""
+        return f"{checksum(self.last_key + suffix.encode()):08x}{self.last_key.hex()}{suffix}"
+
+    @classmethod
+    def parse(cls, text: bytes, prefix: bytes) -> Self:
+        """Parse a token, which may be empty. Raises InvalidArgument."""
+        if not text:
+            return cls()
+        if match := PAGE_TOKEN.fullmatch(text):
+            with suppress(ValueError):
+                token = cls(bytes.fromhex(match[1].decode()), int(match[2] or 0))
+                if str(token).encode() == text and token.last_key.startswith(prefix):
+                    return token
+        raise InvalidArgument(
+            "page_token must be the next_page_token of an earlier response with the same prefix"
+        )
 
 
 class ListRoute:
@@ -55,26 +95,30 @@ class ListRoute:
             parameters.exclude("key", "count_only")
         form = Form(parameters.flag("text", default=True), parameters.flag("defaults"))
         lines_type = wanted_lines_type(parameters, request.headers.get("accept", ""))
-        headers = [("Content-Type", lines_type) if lines_type else JSON]
-        if "key" in parameters:
-            body = await self._some_keys(request, table, parameters, form, bool(lines_type))
-            return 200, headers, body
-        message = range_request(table, parameters, is_paged=not lines_type)
+        read = self._some_keys if "key" in parameters else self._range
+        body, revision = await read(request, table, parameters, form, bool(lines_type))
+        content_type = ("Content-Type", lines_type) if lines_type else JSON
+        return 200, [content_type, read_revision_header(revision)], body
+
+    async def _range(
+        self, request: RestRequest, table: bytes, parameters: Parameters, form: Form, as_lines: bool
+    ) -> Listed:
+        """Read a range as a count, a page or a stream."""
+        message = range_request(table, parameters, is_paged=not as_lines)
         if message.count_only:
-            body = await self._read(RANGE, message, request, count_json)
-            return 200, headers, body + (b"\n" if lines_type else b"")
-        if not lines_type:
-            body = await self._read(RANGE, message, request, partial(page_json, form=form))
-            return 200, headers, body
+            return await self._read(RANGE, message, request, partial(count_json, as_lines=as_lines))
+        if not as_lines:
+            to_json = partial(page_json, form=form, is_held=message.hold)
+            return await self._read(RANGE, message, request, to_json)
         lines = self._lines(request, message, form)
-        await anext(lines)  # so that an error before the first key is an HTTP status
+        revision = int(await anext(lines))  # an error before the first key is an HTTP status
         if request.method == "HEAD":
             await lines.aclose()
-        return 200, headers, lines
+        return Listed(lines, revision)
 
     async def _read(
-        self, path: str, message: Any, request: RestRequest, to_json: Callable[[bytes], bytes]
-    ) -> bytes:
+        self, path: str, message: Any, request: RestRequest, to_json: Callable[[bytes], Listed]
+    ) -> Listed:
         """Call a method, and convert its response while the memory for it is reserved."""
         method = self._caller.methods[path]
         async with (
@@ -87,10 +131,12 @@ class ListRoute:
 
     async def _some_keys(
         self, request: RestRequest, table: bytes, parameters: Parameters, form: Form, as_lines: bool
-    ) -> bytes:
-        """Read several keys from one snapshot."""
+    ) -> Listed:
+        """Read several keys at one revision."""
         keys_only = parameters.flag("keys_only")
+        parameters.flag("hold")  # valid, but there is only one page
         txn = TxnRequest(table=table, serializable=not parameters.flag("linearizable"))
+        txn.revision, txn.time_ms = parameters.read_point("at")
         for key in dict.fromkeys(parameters.all("key")):
             txn.success.add(request_range=RequestOp.Range(key=key, keys_only=keys_only))
         message = self._caller.methods[TXN].decode(txn.SerializeToString())
@@ -100,14 +146,16 @@ class ListRoute:
     async def _lines(
         self, request: RestRequest, message: RangeRequest, form: Form
     ) -> AsyncGenerator[bytes]:
-        """Yield b"" once the scan has begun, and then its keys, all from one snapshot."""
-        method = self._caller.methods[ITERATE]
+        """Yield the revision of a scan in decimal once it has begun, and then its keys."""
+        method, revision = self._caller.methods[ITERATE], 0
 
         async def next_page() -> list[bytes]:
+            nonlocal revision
             async with reserved(method, message, request):
                 page = await anext(pages, None)
                 if page is None:
                     return []
+                revision = revision or json_codec.without_list(RangeResponse, page).revision
                 convert = partial(lines_of, page, KVS, form)
                 is_large = len(page) > limits.slice_bytes_max
                 return [await self._caller.convert(convert, is_large=is_large)]
@@ -117,7 +165,7 @@ class ListRoute:
         async with aclosing(pages):
             async with self._caller.timed(method, request):
                 lines = await next_page()
-            yield b""
+            yield b"%d" % revision
             while lines:
                 yield lines.pop()  # keep no reference while the client reads
                 lines = await next_page()
@@ -151,22 +199,36 @@ def range_request(table: bytes, parameters: Parameters, *, is_paged: bool) -> Ra
     begin = max(prefix, parameters.get("start"), NO_BOUND)
     end = min((end for end in ends if end != NO_BOUND), default=NO_BOUND)
     is_empty = parameters.get("end") == NO_BOUND  # no key is below a zero byte
-    if token := parameters.get("page_token"):
-        after = key_after(last_key_in(token, prefix))
+    token = PageToken.parse(parameters.get("page_token"), prefix)
+    if token.last_key:
+        after = key_after(token.last_key)
         begin, is_empty = max(begin, after), is_empty or not after
     if is_empty:
         begin = end = max(begin, b"\1")
+    point = read_point(parameters, token)
+    has_pages = is_paged and not count_only
     return RangeRequest(
         table=table,
         key=begin,
         range_end=end,
-        limit=parameters.count(
-            "limit", limits.list_limit_default if is_paged and not count_only else 0
-        ),
+        limit=parameters.count("limit", limits.list_limit_default if has_pages else 0),
         keys_only=parameters.flag("keys_only"),
         count_only=count_only,
         linearizable=parameters.flag("linearizable"),
+        revision=point.revision,
+        time_ms=point.time_ms,
+        hold=(parameters.flag("hold") or any(point)) and has_pages,
     )
+
+
+def read_point(parameters: Parameters, token: PageToken) -> ReadPoint:
+    """Return the revision in a page token, or else the revision or time in `at`."""
+    point = parameters.read_point("at")
+    if not token.revision:
+        return point
+    if point.revision not in (0, token.revision):
+        raise parameters.invalid("at", f"{token.revision}, the revision of page_token, or absent")
+    return ReadPoint(token.revision)
 
 
 def key_after(key: bytes) -> bytes:
@@ -176,47 +238,35 @@ def key_after(key: bytes) -> bytes:
     return end_of_prefix(key).removesuffix(NO_BOUND)
 
 
-def page_token(last_key: bytes) -> str:
-    """Return the token for the page after a key, as append_token in _rest_responses.pyx does."""
-    return f"{checksum(last_key):08x}{last_key.hex()}"
-
-
-def last_key_in(token: bytes, prefix: bytes) -> bytes:
-    """Return the key in a page token. Raises InvalidArgument."""
-    with suppress(ValueError):
-        key = bytes.fromhex(token.decode())[CHECKSUM_BYTES:]
-        if key and page_token(key).encode() == token and key.startswith(prefix):
-            return key
-    raise InvalidArgument(
-        "page_token must be the next_page_token of an earlier response with the same prefix"
-    )
-
-
-def count_json(encoded: bytes) -> bytes:
+def count_json(encoded: bytes, as_lines: bool) -> Listed:
     """Return the JSON of the count in a RangeResponse."""
-    return b'{"count":"%d"}' % RangeResponse.FromString(encoded).count
+    response = RangeResponse.FromString(encoded)
+    body = b'{"count":"%d"}' % response.count
+    return Listed(body + b"\n" if as_lines else body, response.revision)
 
 
-def page_json(encoded: bytes, form: Form) -> bytes:
-    """Return the JSON of a RangeResponse."""
-    tail = "]}"
-    if json_codec.without_list(RangeResponse, encoded).more:
+def page_json(encoded: bytes, form: Form, is_held: bool) -> Listed:
+    """Return the JSON of a RangeResponse; with *is_held*, the next page reads its revision."""
+    response, tail = json_codec.without_list(RangeResponse, encoded), "]}"
+    if response.more:
         last = KeyValue.FromString(last_field(encoded, KVS))
-        tail = f'],"next_page_token":"{page_token(last.key)}"}}'
-    return pairs_encode(b'{"kvs":[', encoded, KVS, tail.encode(), *form)
+        token = PageToken(last.key, response.revision if is_held else 0)
+        tail = f'],"next_page_token":"{token}"}}'
+    return Listed(pairs_encode(b'{"kvs":[', encoded, KVS, tail.encode(), *form), response.revision)
 
 
-def found_keys_json(encoded: bytes, form: Form, as_lines: bool) -> bytes:
+def found_keys_json(encoded: bytes, form: Form, as_lines: bool) -> Listed:
     """Return the JSON of all keys in a TxnResponse."""
+    revision = TxnResponse.FromString(without_field(encoded, OPERATIONS)).revision
     joined = b"".join(
         found
-        for operation in fields_in(encoded, TxnResponse.RESPONSES_FIELD_NUMBER)
+        for operation in fields_in(encoded, OPERATIONS)
         for found in fields_in(operation, ResponseOp.RESPONSE_RANGE_FIELD_NUMBER)
     )
     number = ResponseOp.Range.KVS_FIELD_NUMBER
     if as_lines:
-        return lines_of(joined, number, form)
-    return pairs_encode(b'{"kvs":[', joined, number, b"]}", *form)
+        return Listed(lines_of(joined, number, form), revision)
+    return Listed(pairs_encode(b'{"kvs":[', joined, number, b"]}", *form), revision)
 
 
 def lines_of(encoded: bytes, number: int, form: Form) -> bytes:

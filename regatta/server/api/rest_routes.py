@@ -7,11 +7,23 @@ from typing import Any
 
 from google.protobuf.descriptor import MethodDescriptor
 
+from regatta.base import limits
 from regatta.base.errors import InvalidArgument, NotFound
 from regatta.pb.mvcc_pb2 import Compare
 from regatta.pb.regatta_pb2 import DESCRIPTOR
+from regatta.server.api.rest_calls import StatusError
 
 KEY_NOT_FOUND = "key not found"
+
+
+def read_revision_header(revision: int) -> tuple[str, str]:
+    """Return the header with the table's revision that a read has seen."""
+    return "Regatta-Read-Revision", str(revision)
+
+
+def missing_key(revision: int) -> StatusError:
+    """Return the error for a key that does not exist at *revision*."""
+    return StatusError(404, NotFound(KEY_NOT_FOUND), read_revision_header(revision))
 
 
 def _unchanged(*messages: Any) -> None:
@@ -39,9 +51,15 @@ def _check_parts(request: Any) -> None:
 
 
 def _tell_missing_key(request: Any, response: Any) -> None:
-    """Raise NotFound if a read of one key found nothing."""
+    """Raise an error if a read of one key found nothing."""
     if not request.range_end and not response.count and not response.kvs:
-        raise NotFound(KEY_NOT_FOUND)
+        raise missing_key(response.revision)
+
+
+def _limit_page(request: Any) -> None:
+    """Limit a page of differences, whose JSON is built from Python objects."""
+    if not request.limit or request.limit > limits.list_limit_default:
+        request.limit = limits.list_limit_default
 
 
 def _leave_out_header(request: Any, response: Any) -> None:
@@ -74,10 +92,17 @@ ROUTES = {
     "/v1/kv/increment": Route("/regatta.v1.KV/Increment"),
     "/v1/kv/deleterange": Route("/regatta.v1.KV/DeleteRange", prepare=_ask_for_the_count),
     "/v1/kv/txn": Route("/regatta.v1.KV/Txn", prepare=_check_parts),
+    "/v1/history/changes": Route("/regatta.v1.History/Changes"),
+    "/v1/history/diff": Route("/regatta.v1.History/Diff", prepare=_limit_page),
+    "/v1/history/rollback": Route("/regatta.v1.History/Rollback"),
+    "/v1/history/status": Route("/regatta.v1.History/Status"),
     "/v1/tables/create": Route("/regatta.v1.Tables/Create"),
     "/v1/tables/delete": Route("/regatta.v1.Tables/Delete"),
     "/v1/tables/list": Route("/regatta.v1.Tables/List"),
     "/v1/tables/raiserevision": Route("/regatta.v1.Tables/RaiseRevision"),
+    "/v1/tables/setretention": Route("/regatta.v1.Tables/SetRetention"),
+    "/v1/tables/compact": Route("/regatta.v1.Tables/Compact"),
+    "/v1/tables/undelete": Route("/regatta.v1.Tables/Undelete"),
     "/v1/maintenance/hash": Route("/regatta.v1.Maintenance/Hash"),
     "/v1/maintenance/reset": Route("/regatta.v1.Maintenance/Reset", complete=_leave_out_header),
 }

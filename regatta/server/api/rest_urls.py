@@ -2,7 +2,11 @@
 
 import re
 from collections.abc import Collection
+from contextlib import suppress
+from typing import NamedTuple
 from urllib.parse import unquote_to_bytes
+
+from google.protobuf.timestamp_pb2 import Timestamp
 
 from regatta.base import limits
 from regatta.base.errors import InvalidArgument
@@ -12,6 +16,16 @@ from regatta.config.durations import parse_duration
 
 BAD_ESCAPE = re.compile(r"%(?![0-9a-fA-F]{2})")
 INTEGER = re.compile(rb"[0-9]{1,18}")
+REVISION = re.compile(rb"[1-9][0-9]{0,18}")
+# RFC 3339, 5.6. A space before the offset is a plus sign that was not percent-encoded.
+TIME = re.compile(
+    r"([0-9]{4}-[0-9]{2}-[0-9]{2})[Tt ]([0-9]{2}:[0-9]{2}:[0-9]{2}(?:\.[0-9]{1,9})?)"
+    r"([Zz]|[-+ ](?:[01][0-9]|2[0-3]):[0-5][0-9])"
+)
+ONLY_READS = (
+    "only reads can be at an earlier revision; to return a key to an earlier value, use "
+    "POST /v1/history/rollback"
+)
 BOOLEANS = {b"true": True, b"1": True, b"": True, b"false": False, b"0": False}
 CACHE_BUSTER = "_"  # a parameter that some libraries add to every URL
 shown_bytes_max = 50  # of client input in an error message
@@ -30,6 +44,24 @@ def percent_decoded(text: str, field: str) -> bytes:
 def shown(value: bytes) -> str:
     """Return client input for an error message."""
     return printable(value[:shown_bytes_max].decode(errors="backslashreplace"))
+
+
+class ReadPoint(NamedTuple):
+    """The fields of a request that select what it reads; both are 0 for the newest revision."""
+
+    revision: int = 0
+    time_ms: int = 0
+
+
+def unix_ms(text: str) -> int:
+    """Return an RFC 3339 time in Unix milliseconds, rounded down, or 0 if it is invalid."""
+    if match := TIME.fullmatch(text):
+        day, time, offset = match.groups()
+        with suppress(ValueError):
+            moment = Timestamp()
+            moment.FromJsonString(f"{day}T{time}{offset.upper().replace(' ', '+')}")
+            return moment.ToMilliseconds()
+    return 0
 
 
 class Parameters:
@@ -94,6 +126,19 @@ class Parameters:
             )
         return seconds
 
+    def read_point(self, name: str) -> ReadPoint:
+        """Return a revision or a time."""
+        if name not in self:
+            return ReadPoint()
+        if REVISION.fullmatch(self.get(name)):
+            return ReadPoint(revision=int(self.get(name)))
+        time_ms = unix_ms(self.get(name).decode(errors="replace"))
+        if time_ms <= 0:
+            raise self.invalid(
+                name, "a revision above 0, or a time with its zone, such as 2026-03-01T14:02:00Z"
+            )
+        return ReadPoint(time_ms=time_ms)
+
     def invalid(self, name: str, wanted: str) -> InvalidArgument:
         """Return the error for a value that is not what *wanted* describes."""
         return InvalidArgument(f'{name} must be {wanted}, got "{shown(self.get(name))}"')
@@ -106,6 +151,8 @@ class Parameters:
 
 
 def _advice(name: str, known: Collection[str]) -> str:
+    if name == "at":
+        return ONLY_READS
     if near := closest(name.lower(), list(known), typo_similarity):
         return f"did you mean {near}?"
     accepted = f"accepts {', '.join(known)}" if known else "has no parameters"

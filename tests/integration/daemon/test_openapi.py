@@ -52,8 +52,15 @@ REQUESTS: list[tuple[str, dict[str, Any]]] = [
     ("/v1/tables/list", {}),
     ("/v1/maintenance/hash", {}),
     ("/v1/kv/deleterange", PAIR | {"prev_kv": True}),
+    ("/v1/history/changes", {"table_text": "table", "limit": 3}),
+    ("/v1/history/diff", {"table_text": "table", "from_revision": 3}),
+    ("/v1/history/rollback", PAIR | {"to_revision": "3"}),
+    ("/v1/history/status", {}),
+    ("/v1/tables/setretention", {"name": "table", "retention_ms": "3600000"}),
+    ("/v1/tables/compact", {"name": "table", "revision": 3}),
     ("/v1/tables/raiserevision", {"name": "table", "above": "1000"}),
     ("/v1/tables/delete", {"name": "table"}),
+    ("/v1/tables/undelete", {"name": "table"}),
     ("/v1/maintenance/reset", {"operation": "NODE"}),
 ]
 

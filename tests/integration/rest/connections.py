@@ -140,6 +140,17 @@ def connected(node: Daemon, kind: type[Http1 | Http2] = Http1) -> Iterator[Conne
         yield kind(opened)
 
 
+@contextmanager
+def events_of(node: Daemon, url: str) -> Iterator[Iterator[Any]]:
+    """Open a stream of server-sent events, and yield an iterator over their data."""
+    with closing(http.client.HTTPConnection("localhost")) as client:
+        client.sock = Endpoint.of(node).connect(Http1.protocol)
+        client.request("GET", url)
+        with client.getresponse() as response:
+            assert response.status == 200, response.read()
+            yield (json.loads(line[6:]) for line in response if line.startswith(b"data: "))
+
+
 def wait_for_polls(node: Daemon, count: int) -> None:
     """Wait until exactly *count* long polls are waiting."""
     wait_until(lambda: scrape(node)("regatta_watchers") == count, f"{count} long polls")

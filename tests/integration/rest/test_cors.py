@@ -39,7 +39,9 @@ def test_allowed_origin_gets_preflight_responses_and_errors(http: Connection, ke
     assert [response.status for response in responses] == [204, 200, 304, 200, 404, 400]
     for response in responses:
         assert response.headers["access-control-allow-origin"] == APP
-        assert "ETag" in response.headers["access-control-expose-headers"]
+        exposed = response.headers["access-control-expose-headers"].lower().split(", ")
+        own = {name for name in response.headers if name.startswith(("etag", "regatta-"))}
+        assert own <= set(exposed)
         assert response.pairs.count(("vary", "Origin")) == 1
 
 

@@ -8,6 +8,7 @@ from urllib.parse import quote
 import pytest
 
 from regatta.base.limits import MIB, key_bytes_max, list_limit_default
+from regatta.server.api.rest_routes import LIST
 from testing.daemon import Daemon
 from testing.waiting import wait_until
 from tests.integration.daemon.scrape import scrape
@@ -116,7 +117,7 @@ def test_no_line_contains_a_unicode_line_break(http: Connection, keys: str) -> N
         assert json.loads(line)["value_text"] == text
 
 
-def test_large_values_span_pages_and_stream_is_one_snapshot(
+def test_large_values_span_pages_and_stream_is_one_revision(
     node: Daemon, http: Connection, keys: str
 ) -> None:
     names = [b"%02d" % at for at in range(20)]
@@ -125,11 +126,14 @@ def test_large_values_span_pages_and_stream_is_one_snapshot(
     pages = paged(http, f"{keys}?")
     assert len(pages) > 1
     assert [key for page in pages for key in page] == names
+    count = scrape(node)("regatta_rest_requests_total", path=LIST, code="200")
     http.send("GET", f"{keys}?format=jsonl", b"", {})
-    wait_until(lambda: scrape(node)("regatta_snapshots") == 1)
+    wait_until(lambda: scrape(node)("regatta_rest_requests_total", path=LIST, code="200") > count)
     with connected(node) as other:
-        other.delete(f"{keys}/19")
-    lines = [json.loads(line) for line in http.receive().body.splitlines()]
+        deleted = int(other.delete(f"{keys}/19").json["header"]["revision"])
+    response = http.receive()
+    assert int(response.headers["regatta-read-revision"]) < deleted
+    lines = [json.loads(line) for line in response.body.splitlines()]
     assert [(key_of(pair), len(pair["value_text"])) for pair in lines] == [(n, MIB) for n in names]
     wait_until(lambda: scrape(node)("regatta_snapshots") == 0)
 

@@ -178,6 +178,24 @@ def test_usual_reads_are_native_and_the_same(tmp_path: Path, kind: type) -> None
     run(tmp_path, kind, test)
 
 
+def test_reads_of_the_past_are_the_same(tmp_path: Path, kind: type) -> None:
+    def test(both: Both) -> None:
+        old = both.python.http.get(f"{KEYS}/eu/a", OPERATOR)
+        at = old.headers["regatta-read-revision"]
+        both.fill()
+        both.python.http.delete(f"{KEYS}/eu/empty", OPERATOR)
+        for key in ("eu/a", "eu/empty", "missing"):
+            for headers in ({}, {"If-None-Match": old.tag}):
+                assert both.compare(Request("GET", f"{KEYS}/{key}?at={at}", headers=headers))
+            assert both.compare(post("range", f'"key_text":"{key}","revision":{at}'))
+        for other in ("0", "1", f"0{at}", f"{at}0", f"{at}&at={at}", "9" * 19):
+            both.compare(Request("GET", f"{KEYS}/eu/a?at={other}"))
+        for fields in (f'"revision":{at}', '"time_ms":1', '"hold":true', '"time_ms":-1'):
+            both.compare(post("range", f'"key_text":"e","range_end_text":"f","limit":1,{fields}'))
+
+    run(tmp_path, kind, test)
+
+
 def test_usual_writes_are_native_and_the_same(tmp_path: Path, kind: type) -> None:
     url = f"{KEYS}/n"
     requests = [

@@ -50,6 +50,7 @@ cdef enum:
     HEADER = 1                  # fields of responses
     KVS = 3
     COUNT = 5
+    READ_REVISION = 100
     GROUP = 1                   # fields of ResponseHeader
     REVISION = 3
 
@@ -153,17 +154,19 @@ cdef class NativeRest(NativeHandler):
                          const char *text) noexcept nogil:
         global response_body
         cdef Slice encoded = Slice(message, size)
+        cdef bint tells_revision = code == 0 and stream.route in (GET_KEY, GET_LIST)
         cdef int outcome
         response_body.size = 0
         if code == 0 and stream.route_options & ONE_KEY and not has_field(encoded, COUNT):
-            code, text = NOT_FOUND, NO_KEY
+            code, text, tells_revision = NOT_FOUND, NO_KEY, True
         if code != 0:
             outcome = write_error(stream, code, text)
         elif stream.route == GET_KEY:
             outcome = self.write_value(stream, encoded)
         else:
             outcome = self.write_json(stream, encoded)
-        if (outcome < 0 or (stream.route >= GET_KEY and add_resource_headers(stream) < 0)
+        if (outcome < 0 or (tells_revision and add_read_revision(stream, encoded) < 0)
+                or (stream.route >= GET_KEY and add_resource_headers(stream) < 0)
                 or (outcome != NOT_MODIFIED
                     and add_number(stream, "content-length", response_body.size) < 0)):
             return -1
@@ -238,6 +241,10 @@ cdef Field field_of(Slice message, uint32_t number) noexcept nogil:
 
 cdef inline bint has_field(Slice message, uint32_t number) noexcept nogil:
     return field_of(message, number).number != 0
+
+
+cdef int add_read_revision(Stream *stream, Slice response) noexcept nogil:
+    return add_number(stream, "regatta-read-revision", field_of(response, READ_REVISION).value)
 
 
 cdef int route_of(const Stream *stream) noexcept nogil:

@@ -90,7 +90,7 @@ cdef int append_list(Buffer *body, Slice message, bint as_text) noexcept nogil:
 
 
 cdef int append_token(Buffer *body, Slice last) noexcept nogil:
-    """Append the token of the page after the KeyValue *last*; see page_token in rest_lists.py."""
+    """Append the token of the page after the KeyValue *last*; see PageToken in rest_lists.py."""
     cdef uint8_t[4] checksum
     cdef uint32_t crc
     cdef Pair pair

@@ -17,6 +17,7 @@ cdef enum:                      # fields of the requests
     LINEARIZABLE = 5
     KEYS_ONLY = 6
     TTL_MS = 100
+    REVISION = 100
 
 cdef enum:
     TTL_COUNT_MAX = 1_000_000_000       # of any unit, so that the milliseconds do not overflow
@@ -48,9 +49,15 @@ cdef bint split_url(Slice url, ResourceUrl *found) noexcept nogil:
 cdef bint get_request(const ResourceUrl *url, Buffer *message) noexcept nogil:
     cdef Slice query = url.query
     cdef bint linearizable = False
-    if query.size and not (text_take(&query, "linearizable=") and read_flag(query, &linearizable)):
+    cdef uint64_t revision = 0
+    if text_take(&query, "at="):
+        if not text_take_decimal(&query, &revision) or query.size or revision == 0:
+            return False
+    elif query.size and not (text_take(&query, "linearizable=")
+                             and read_flag(query, &linearizable)):
         return False
-    return append_names(url, message) and write_varint(message, LINEARIZABLE, linearizable) == 0
+    return (append_names(url, message) and write_varint(message, LINEARIZABLE, linearizable) == 0
+            and write_varint(message, REVISION, revision) == 0)
 
 
 cdef bint put_request(const ResourceUrl *url, Slice value, Buffer *message) noexcept nogil:

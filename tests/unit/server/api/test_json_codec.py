@@ -236,7 +236,15 @@ def test_other_unknown_fields_are_skipped(more):
         ("Increment", "ttl ttl_s expires_in", "ttl_ms"),
         ("Touch", "add_ttl addTtl", "add_ttl_ms"),
         ("Range", "prefix prefix_text recurse end to", "range_end"),
-        ("Range", "revision", "current revision"),
+        ("Range", "at rev as_of", "did you mean revision"),
+        ("Txn", "at_time time", "did you mean time_ms"),
+        ("Watch", "previous prev", "prev_kv"),
+        ("Changes", "since from", "from_revision"),
+        ("Diff", "to until", "to_revision"),
+        ("Rollback", "to revision at", "to_revision"),
+        ("Rollback", "prefix prefix_text", "range_end"),
+        ("Compact", "before at", "revision"),
+        ("SetRetention", "retention retention_s", "retention_ms"),
         ("Range", "max_age_s", "regatta-max-age"),
         ("Range", "consistent", "linearizable"),
         ("DeleteRange", "if_value cas", "transaction"),
@@ -320,6 +328,9 @@ def test_unsupported_ordering_and_paging_fields_are_rejected(more):
         ("Range", {}, {"reverse": False, "sort_order": 1, "page_token": "", "page": 1}),
         ("Range", {}, {"rate_limit": 5, "limit_reason": "none", "description": "a"}),
         ("Range", {"key": "YQ==", "range_end": "eg=="}, {"start_key": "YQ=="}),
+        ("Range", {}, {"timeout_ms": 500, "request_time": 7, "schema_revision": 2, "old": True}),
+        ("Put", {"value": ""}, {"x_forwarded_for": "a", "forwarded_for": "YQ==", "forwarded": "a"}),
+        ("Rollback", {}, {"request_id": 7}),
         ("DeleteRange", {}, {"retry_count": 3}),
         ("Increment", {}, {"requested_by": "ada"}),
         ("Watch", {}, {"api_key": "sesame"}),
@@ -328,6 +339,28 @@ def test_unsupported_ordering_and_paging_fields_are_rejected(more):
 def test_unknown_fields_without_effect_are_ignored(kind, known, more):
     request = getattr(regatta_pb2, f"{kind}Request")
     assert decoded(request, json.dumps(known | more)) == decoded(request, json.dumps(known))
+
+
+@pytest.mark.parametrize("kind", ["Rollback", "SetRetention", "Compact"])
+def test_destructive_request_rejects_every_unknown_field(kind):
+    problem = refusal(getattr(regatta_pb2, f"{kind}Request"), '{"scope":"eu"}')
+    assert problem.startswith("unknown field scope: the fields of this request are ")
+
+
+def test_revision_of_one_operation_is_rejected():
+    problem = refusal(regatta_pb2.TxnRequest, '{"success":[{"request_range":{"revision":5}}]}')
+    assert problem.endswith("set revision or time_ms at its top")
+
+
+@pytest.mark.parametrize("form", [json_codec.PLAIN, json_codec.Form(as_text=True, defaults=True)])
+def test_encoded_lists_give_the_same_json_as_messages(form):
+    pair = mvcc_pb2.KeyValue(key=b"k", value=b"]", mod_revision=2)
+    changes = [{"put": pair, "prev_kv": pair}, {"deleted": b"k", "prev_kv": pair}, {"put": pair}]
+    watch = regatta_pb2.WatchResponse(changes=changes, uses_history=True)
+    expected = json_codec.encode(watch, form=form)
+    assert json_codec.encode(watch, watch.SerializeToString(), form) == expected
+    txn = regatta_pb2.TxnResponse(responses=[{"response_range": {"kvs": [pair]}}], revision=5)
+    assert json_codec.encode_txn(txn.SerializeToString(), form) == json_codec.encode(txn, form=form)
 
 
 def test_revision_zero_counts_as_condition():
