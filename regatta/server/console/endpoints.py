@@ -1,12 +1,11 @@
 """The console's JSON API. A caller has the same permissions as on the API port."""
 
 import asyncio
-from base64 import b64decode, b64encode
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import suppress
 from dataclasses import asdict
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 
 from google.protobuf.message import Message
 
@@ -17,6 +16,7 @@ from regatta.base.errors import (
     InvalidArgument,
     NotFound,
     PermissionDenied,
+    RegattaError,
     Unauthenticated,
     Unavailable,
 )
@@ -27,11 +27,17 @@ from regatta.kafka.catch_up import unknown
 from regatta.kafka.metrics import TopicMetrics
 from regatta.pb.mvcc_pb2 import Compare, KeyValue, RequestOp
 from regatta.pb.regatta_pb2 import (
+    ChangesRequest,
+    ChangesResponse,
+    HistoryStatusRequest,
+    HistoryStatusResponse,
     ListMembersRequest,
     MemberListRequest,
     RangeRequest,
     RangeResponse,
     ReplicationStatusRequest,
+    RollbackRequest,
+    RollbackResponse,
     TxnRequest,
     TxnResponse,
     WatchRequest,
@@ -43,19 +49,19 @@ from regatta.server.api.call_context import Context
 from regatta.server.api.cluster import visible_tables
 from regatta.server.api.event_stream import end_of_prefix
 from regatta.server.api.json_codec import PLAIN
-from regatta.server.console import health, key_browser as keys
+from regatta.server.console import health, key_browser as keys, versions
+from regatta.server.console.fields import Fields, Json, bytes_in, encoded, number_in, revision_in
 from regatta.tables.engine import TableFigures
+from regatta.tables.kv._permissions import RIGHTS
 
-value_bytes_max = 256 * limits.KIB  # the most that is shown, and the largest editable value
 tables_max = 1_000  # per response
 partitions_max = 1_000  # per topic
 CHANGED = "this key was changed by another client: reload it"
 EXISTS = "this key already exists: select it in the list to edit it"
 READ_ONLY = "the console is read-only: start the node with --console.write to change data here"
 
-Json = dict[str, Any]
 Events = AsyncGenerator[bytes]
-Fields = Mapping[str, Any]
+Decoded = TypeVar("Decoded", bound=Message)
 
 # The sort orders for tables.
 ORDERS: dict[str, Callable[[TableFigures], Any]] = {
@@ -76,7 +82,7 @@ class Endpoints:
     routes = (
         *("health", "overview", "rates", "tables", "revision"),
         *("keys", "search", "pair", "changes", "members", "topics", "replication", "settings"),
-        *("put", "delete"),
+        *("put", "delete", "history", "version", "preview", "restore"),
     )
 
     def __init__(self, status: NodeStatus, settings: Settings) -> None:
@@ -318,14 +324,8 @@ class Endpoints:
         if not response.kvs:
             raise NotFound("key not found")
         (pair,) = response.kvs
-        return {
-            "value": encoded(pair.value[offset : offset + value_bytes_max]),
-            "size": len(pair.value),
-            "create_revision": pair.create_revision,
-            "mod_revision": pair.mod_revision,
-            "table_revision": self._applied(request.table, context),
-            "deadline_ms": pair.deadline_ms,
-        }
+        applied = self._applied(request.table, context)
+        return versions.describe_pair(pair, offset) | {"table_revision": applied}
 
     async def changes(self, fields: Fields, context: Context) -> Events:
         """Stream the changes of keys with a prefix as server-sent events."""
@@ -386,6 +386,79 @@ class Endpoints:
             raise Aborted(EXISTS if known == 0 else CHANGED)
         return answer
 
+    # History.
+
+    async def history(self, fields: Fields, context: Context) -> Json:
+        """Return a page of the changes of a key, or else of a prefix, newest first."""
+        table, key, prefix = (bytes_in(fields, name) for name in ("table", "key", "prefix"))
+        after = fields.get("after", "")
+        if not isinstance(after, str) or not after.isascii():
+            raise InvalidArgument("after must come from the previous page")
+        request = ChangesRequest(table=table, key=key or prefix, keys_only=True, page_token=after)
+        request.limit = number_in(fields, "limit", versions.changes_max)
+        if prefix and not key:
+            request.range_end = end_of_prefix(prefix)
+        for _ in range(versions.change_reads_max):
+            page = await self._call_for(ChangesResponse, "History/Changes", request, context)
+            if page.changes or not page.next_page_token:
+                break
+            request.page_token = page.next_page_token
+            await asyncio.sleep(0)
+        found = {
+            "changes": list(map(versions.describe_change, page.changes)),
+            "after": page.next_page_token,
+            "oldest_revision": page.oldest_revision,
+        }
+        return found | await self._retention(table, context)
+
+    async def _retention(self, table: bytes, context: Context) -> Json:
+        """Return the retention and the start of a table's history, if they are known."""
+        with suppress(UnicodeDecodeError, NotFound):
+            request = HistoryStatusRequest(name=table.decode())
+            status = await self._call_for(HistoryStatusResponse, "History/Status", request, context)
+            for one in status.tables:
+                return {"retention_ms": one.retention_ms, "oldest_time_ms": one.oldest_time_ms}
+        return {}
+
+    async def version(self, fields: Fields, context: Context) -> Json:
+        """Return a key's value at a revision; for a long value, its first chunk."""
+        request = RangeRequest(table=bytes_in(fields, "table"), key=bytes_in(fields, "key"))
+        request.revision = revision_in(fields, "at")
+        response = await self._range(request, context)
+        if not response.kvs:
+            raise NotFound("key not found")
+        return versions.describe_pair(response.kvs[0])
+
+    async def preview(self, fields: Fields, context: Context) -> Json:
+        """Return what restoring a key's version would change, or why it cannot be restored."""
+        request = rollback_in(fields)
+        if not self._settings.console.write:
+            return {"obstacle": "the console is read-only without --console.write"}
+        # The dry run checks this too, but would log a denial for each version that is viewed.
+        rights = context.rights
+        if rights is not None and not rights.allows(RIGHTS["write"], request.table, request.key):
+            return {"obstacle": f"{rights.subject} may not write this key"}
+        request.dry_run = True
+        try:
+            dry_run = await self._call_for(RollbackResponse, "History/Rollback", request, context)
+        except RegattaError as error:
+            return {"obstacle": str(error)}
+        return versions.describe_preview(dry_run)
+
+    async def restore(self, fields: Fields, context: Context) -> Json:
+        """Roll a key back to its version *at* a revision, if it is unchanged since *revision*."""
+        if not self._settings.console.write:
+            raise PermissionDenied(READ_ONLY)
+        request = rollback_in(fields)
+        request.unchanged_since = revision_in(fields, "revision")
+        try:
+            done = await self._call_for(RollbackResponse, "History/Rollback", request, context)
+        except Aborted:
+            raise Aborted(CHANGED) from None
+        if done.expired:
+            raise Aborted(f"this version was not restored: {versions.EXPIRED}")
+        return {"revision": done.header.revision}
+
     # Helpers.
 
     @property
@@ -395,12 +468,27 @@ class Endpoints:
         return self._status.node
 
     async def _range(self, request: RangeRequest, context: Context) -> RangeResponse:
-        return RangeResponse.FromString(await self._call("KV/Range", request, context))
+        return await self._call_for(RangeResponse, "KV/Range", request, context)
+
+    async def _call_for(
+        self, kind: type[Decoded], name: str, request: Message, context: Context
+    ) -> Decoded:
+        """Call a gRPC method, and decode its response if that is encoded."""
+        response = await self._call(name, request, context)
+        return response if isinstance(response, kind) else kind.FromString(response)
 
     async def _call(self, name: str, request: Message, context: Context) -> Any:
         """Call a gRPC method on the caller's behalf; the method checks the permissions."""
         method = self._node.router.methods[f"/regatta.v1.{name}".encode()]
         return await method.handler(method.decode(request.SerializeToString()), context)
+
+
+def rollback_in(fields: Fields) -> RollbackRequest:
+    """Return the rollback of one key. Raises InvalidArgument."""
+    table, key = bytes_in(fields, "table"), bytes_in(fields, "key")
+    if not key:  # which would select the whole table
+        raise InvalidArgument("key must be set")
+    return RollbackRequest(table=table, key=key, to_revision=revision_in(fields, "at"))
 
 
 def period(elapsed_s: float, calls: Counts) -> Json:
@@ -422,24 +510,3 @@ def as_json(message: Message) -> Json:
         for field in message.DESCRIPTOR.fields
         for value in [getattr(message, field.name)]
     }
-
-
-def encoded(data: bytes) -> str:
-    """Encode bytes as base64 for JSON."""
-    return b64encode(data).decode()
-
-
-def bytes_in(fields: Fields, name: str) -> bytes:
-    """Return a bytes field, or b"" if it is absent. Raises InvalidArgument."""
-    try:
-        return b64decode(fields.get(name, ""), validate=True)
-    except (TypeError, ValueError):
-        raise InvalidArgument(f"{name} must be base64") from None
-
-
-def number_in(fields: Fields, name: str, most: int, least: int = 1) -> int:
-    """Return an integer field of at least *least*; *most* is both its default and its cap."""
-    value = fields.get(name, most)
-    if type(value) is not int or value < least:
-        raise InvalidArgument(f"{name} must be an integer of at least {least}")
-    return min(value, most)

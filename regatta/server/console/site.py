@@ -22,7 +22,9 @@ from regatta.server.api.call_context import Context
 from regatta.server.api.responses import explain
 from regatta.server.console import assets
 from regatta.server.console.authorization import ConsoleAuthorizer
-from regatta.server.console.endpoints import Endpoints, Events, Json, value_bytes_max
+from regatta.server.console.endpoints import Endpoints, Events
+from regatta.server.console.fields import Json
+from regatta.server.console.versions import value_bytes_max
 
 ROOT = "/console"
 API = f"{ROOT}/api/"

@@ -15,9 +15,10 @@ from pathlib import Path
 import pytest
 
 from regatta.pb.regatta_pb2 import PutRequest
-from regatta.server.console.endpoints import Endpoints, value_bytes_max
+from regatta.server.console.endpoints import Endpoints
 from regatta.server.console.key_browser import read_keys
 from regatta.server.console.site import body_bytes_max
+from regatta.server.console.versions import value_bytes_max
 from testing.daemon import KV, Certificate, Daemon
 from testing.processes import peak_bytes
 from testing.waiting import TIMEOUT_S

@@ -87,6 +87,8 @@ PAGES = {
     "tables": ("browse", "[role=option]"),
     "keys": ("browse/orders", "[role=treeitem][aria-expanded]"),
     "value": (f"browse/orders/{quote('eu/2026/0003', safe='')}", "pre .literal"),
+    "history": ("browse/sessions/session_0/history", "ins"),
+    "changes": ("browse/sessions//history", "a.change"),
     "cluster": ("cluster", "text=Last entry"),
     "replication": ("replication", "text=--replication.leader-address"),
     "kafka": ("kafka", "text=--kafka.topics"),
@@ -111,6 +113,8 @@ def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> 
         )
         fill(kv, b"many", {f"key_{number:05}": str(number) for number in range(10_000)})
         fill(kv, b"sessions", {f"session_{number}": "x" * 200 for number in range(30)})
+        for is_paid in (False, True):
+            fill(kv, b"sessions", {"session_0": json.dumps(ORDER | {"is_paid": is_paid})})
         fill(kv, IMAGE.encode(), {SCRIPT: IMAGE, "other": "\u202etxt.exe"})
         yield node
 
@@ -144,6 +148,15 @@ def test_editor_is_accessible(browser: Browser, node: Daemon, axe: str, width: s
         page.get_by_role("button", name="Store").click()
         expect(page.get_by_role("alert")).to_be_visible()
         check(page, axe, f"editor-{width}")
+
+
+@pytest.mark.parametrize("width", WIDTHS)
+def test_restore_dialog_is_accessible(browser: Browser, node: Daemon, axe: str, width: str) -> None:
+    with opened(browser, node, PAGES["history"][0], width) as page:
+        page.get_by_role("list", name="Versions").get_by_role("button").last.click()
+        page.get_by_role("button", name="Restore this version").click()
+        expect(page.get_by_role("dialog")).to_be_visible()
+        check(page, axe, f"restore-{width}")
 
 
 def check(page: Page, axe: str, name: str) -> None:

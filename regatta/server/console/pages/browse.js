@@ -3,6 +3,7 @@
 import { call, contact } from "./api.js";
 import { fill, h, note, repeat } from "./dom.js";
 import { address, fromPath, same, toBase64 } from "./format.js";
+import { openHistory } from "./history.js";
 import { listKeys } from "./keys.js";
 import { Live, isOf } from "./live.js";
 import { listTables } from "./tables.js";
@@ -20,10 +21,10 @@ export async function show(place, path, signal) {
     value: h("section", { "aria-label": "Value", tabindex: "-1" }),
   };
   place.append(h("h1", { class: "unseen" }, "Browse"), panes.tables, panes.keys, panes.value);
-  const state = { node, panes, place, table: undefined, key: null };
+  const state = { node, panes, place, table: undefined, key: null, history: null };
   // Navigates to a key, or reloads it if it is already shown.
   state.open = (table, key) => {
-    if (key && same(table, state.table) && same(key, state.key)) openKey(state, key);
+    if (key && same(table, state.table) && same(key, state.key) && !state.history) openKey(state, key);
     else location.hash = address(table, key);
   };
   state.live = new Live(paced(() => refresh(state), live_ms));
@@ -80,31 +81,35 @@ async function refresh(state) {
   const isChanged = !changes || !live.covers(state.key) || changes.some((one) => isOf(one, state.key));
   const [isDone] = await Promise.all([
     revision === null || state.refreshKeys?.(changes, since),
-    isChanged && refreshValue(state),
+    state.history ? (isChanged || !state.key) && state.history.check() : isChanged && refreshValue(state),
   ]);
   if (!same(table, state.table)) return;
   if (isDone) state.tableRevision = revision;
   else live.forget();
 }
 
-function go(state, [table, key]) {
+function go(state, [table, key, view]) {
   const wanted = table ? fromPath(table) : null;
   const wantedKey = key ? fromPath(key) : null;
+  const isHistory = Boolean(wanted) && view === "history";
+  const open = isHistory ? openHistory : openKey;
   if (!same(wanted, state.table)) {
     state.table = wanted;
     state.seek = state.refreshKeys = state.reload = null; // until the keys have loaded
     state.tableRevision = 0;
     state.live.follow(null);
-    openKey(state, wantedKey);
+    state.prefix = new Uint8Array();
+    open(state, wantedKey);
     if (wanted) listKeys(state);
     else fill(state.panes.keys, note("Choose a table."));
     state.markTable();
-  } else if (!same(wantedKey, state.key)) {
+  } else if (!same(wantedKey, state.key) || isHistory !== Boolean(state.history)) {
     const { keys, value } = state.panes;
     // The focused element in the value pane is about to be removed.
-    if (!wantedKey && value.contains(document.activeElement)) keys.querySelector("[role=tree]")?.focus();
-    openKey(state, wantedKey);
+    if (!wantedKey && !isHistory && value.contains(document.activeElement))
+      keys.querySelector("[role=tree]")?.focus();
+    open(state, wantedKey);
     if (wantedKey) state.seek?.(wantedKey);
   }
-  state.place.dataset.pane = wantedKey ? "value" : wanted ? "keys" : "tables";
+  state.place.dataset.pane = wantedKey || isHistory ? "value" : wanted ? "keys" : "tables";
 }

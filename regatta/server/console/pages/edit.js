@@ -1,8 +1,9 @@
 // Dialogs that change data: they ask for input or confirmation, and show errors.
 
 import { call } from "./api.js";
+import { drawDiff } from "./diff.js";
 import { facts, focusLike, h, note, renew } from "./dom.js";
-import { fromText, isText, same, toBase64 } from "./format.js";
+import { count, fromText, isText, same, time, toBase64 } from "./format.js";
 import { health } from "./health.js";
 import { flawOf } from "./json.js";
 import { marked, name } from "./marks.js";
@@ -46,6 +47,24 @@ export function remove(state, { table, key, revision }) {
   ask(state, "Delete this key?", h("p", { class: "code" }, name(key)), "Delete", async () => {
     await call("delete", { ...inBase64({ table, key }), revision });
     await changed(state, { table }, true);
+  });
+}
+
+// Asks whether to restore a key's *version*. *preview* is the node's description of the effect.
+export function restore(state, { table, key }, version, preview) {
+  const { current, restored, revision } = preview;
+  const effect = current ? "replaces the current value" : "creates the key again";
+  const contents = [
+    h("p", { class: "code" }, name(key)),
+    h("p", null, `The value of revision ${count(version.revision)} ${effect}, as a new revision.`),
+    drawDiff(current, restored),
+    restored.deadline_ms > 0 &&
+      note(`The key will expire at ${time(new Date(restored.deadline_ms))} unless renewed.`, "warning"),
+    current?.deadline_ms > 0 && !restored.deadline_ms && note("The key will no longer expire.", "warning"),
+  ];
+  ask(state, "Restore this version?", contents, "Restore", async () => {
+    await call("restore", { ...inBase64({ table, key }), at: version.at, revision });
+    await changed(state, { table, key }, !current);
   });
 }
 

@@ -97,6 +97,9 @@ export const toPath = (bytes) =>
 // Returns the console URL of a table, or of a key in it.
 export const address = (table, key) => `#browse/${toPath(table)}${key ? `/${toPath(key)}` : ""}`;
 
+// Returns the console URL of the history of a key, or of a whole table.
+export const historyAddress = (table, key) => `${address(table, key)}${key ? "" : "/"}/history`;
+
 export function fromPath(path) {
   const bytes = [];
   for (const [, digits, character] of path.matchAll(/%([0-9a-fA-F]{2})|(.)/gsu)) {

@@ -2,7 +2,8 @@
 
 import { fill, h, markChange, note, renew } from "./dom.js";
 import { edit, whyReadOnly } from "./edit.js";
-import { address, count, fromText, nameText, same } from "./format.js";
+import { address, count, fromText, historyAddress, nameText, same } from "./format.js";
+import { openHistory } from "./history.js";
 import { List } from "./list.js";
 import { name } from "./marks.js";
 import { search } from "./search.js";
@@ -37,6 +38,7 @@ export async function listKeys(state) {
       { class: "bar" },
       h("a", { class: "back", href: "#browse" }, "‹ Tables"),
       h("h2", null, name(table)),
+      h("a", { href: historyAddress(table) }, "Recent changes"),
       reason ? h("small", null, reason) : add,
       h("div", { class: "fields" }, prefix, separator),
       h("div", { class: "fields" }, text),
@@ -52,6 +54,9 @@ export async function listKeys(state) {
     const begin = fromText(prefix.value);
     separator.disabled = Boolean(text.value);
     state.live.follow(table, begin);
+    const isOther = !same(begin, state.prefix);
+    state.prefix = begin;
+    if (isOther && state.history && !state.key) openHistory(state, null);
     if (text.value) fill(place, drawFound(state, begin, text.value));
     else fill(place, drawTree(state, begin, fromText(separator.value)));
   };

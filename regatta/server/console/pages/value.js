@@ -5,7 +5,18 @@ import { commands } from "./commands.js";
 import { copyButton, readValue, saveButton } from "./copy.js";
 import { choose, facts, fill, h, note, whole } from "./dom.js";
 import { canEdit, edit, remove, whyReadOnly } from "./edit.js";
-import { address, count, fromBase64, hexLine, isText, size, time, toBase64, toText } from "./format.js";
+import {
+  address,
+  count,
+  fromBase64,
+  hexLine,
+  historyAddress,
+  isText,
+  size,
+  time,
+  toBase64,
+  toText,
+} from "./format.js";
 import { formatJson } from "./json.js";
 import { marked, name } from "./marks.js";
 
@@ -13,6 +24,7 @@ const hex_bytes_max = 16 * 1024;
 
 export function openKey(state, key) {
   state.key = key;
+  state.history = null;
   state.news ??= h("div", { class: "news", role: "status" });
   state.news.replaceChildren();
   state.end ??= h("span");
@@ -24,7 +36,7 @@ export function openKey(state, key) {
 }
 
 // Updates the displayed value if it was changed or deleted.
-export const refreshValue = (state) => state.key && showValue(state, state.key);
+export const refreshValue = (state) => state.key && !state.history && showValue(state, state.key);
 
 async function showValue(state, key) {
   const { panes, table } = state;
@@ -33,13 +45,13 @@ async function showValue(state, key) {
     pair = await call("pair", { table: toBase64(table), key: toBase64(key) });
   } catch (error) {
     const isOld = state.revision && !error.status; // the page already shows that contact is lost
-    if (state.key !== key || isOld) return;
+    if (state.key !== key || state.history || isOld) return;
     showEnd(state, 0);
     if (error.status === 404 && isRead(state)) tellNews(state, "was deleted");
     else fill(panes.value, bar(table, key), note(error.message, "problem"));
     return;
   }
-  if (state.key !== key) return; // another key was selected in the meantime
+  if (state.key !== key || state.history) return; // something else was selected in the meantime
   showEnd(state, pair.deadline_ms);
   if (state.revision === pair.mod_revision) return; // unchanged
   if (isRead(state)) return tellNews(state, "changed", () => openKey(state, key));
@@ -100,6 +112,7 @@ function bar(table, key, ...buttons) {
     { class: "bar" },
     h("a", { class: "back", href: address(table) }, "‹ Keys"),
     h("h2", { class: "code" }, name(key)),
+    h("a", { href: historyAddress(table, key) }, "History"),
     buttons,
   );
 }

@@ -1,0 +1,159 @@
+// Lists the recent changes of a table, or the versions of a key.
+
+import { call } from "./api.js";
+import { facts, fill, h, note } from "./dom.js";
+import { address, count, duration, fromBase64, historyAddress, time, toBase64 } from "./format.js";
+import { marked, name } from "./marks.js";
+import { showVersion } from "./version.js";
+
+// The label and the colour of each kind of change, except for puts.
+const kinds = {
+  DELETE: ["deleted", "bad"],
+  EXPIRE: ["expired", "warn"],
+  TABLE_EMPTIED: ["table emptied", "bad"],
+  TABLE_RESTORED: ["table restored", "warn"],
+  TABLE_ROLLED_BACK: ["table rolled back", "warn"],
+  TABLE_DELETED: ["table deleted", "bad"],
+  TABLE_COPIED: ["table copied", "warn"],
+};
+const gap = "The table was copied from the leader cluster; the changes before the copy are not all known.";
+
+// Shows the history of a key in the value pane; without a key, that of the keys with the entered prefix.
+export function openHistory(state, key) {
+  state.key = key;
+  state.deadline_ms = 0;
+  state.history = new History(state, key);
+}
+
+class History {
+  constructor(state, key) {
+    const { table, prefix } = state;
+    Object.assign(this, { state, table, key });
+    this.fields = { table: toBase64(table), [key ? "key" : "prefix"]: toBase64(key ?? prefix) };
+    this.changes = [];
+    this.versions = []; // of a key, in the order of the list
+    this.list = h("ol", { class: "changes", "aria-label": key ? "Versions" : "Changes" });
+    this.extent = h("div");
+    this.end = h("div");
+    this.detail = h("div", { class: "version" });
+    this.news = h("div", { class: "news", role: "status" });
+    const title = key ? name(key) : ["Recent changes", prefix.length > 0 && [" of ", name(prefix), "…"]];
+    const bar = h(
+      "div",
+      { class: "bar" },
+      h("a", { class: "back", href: address(table) }, "‹ Keys"),
+      h("h2", { class: key && "code" }, title),
+      key && h("a", { href: address(table, key) }, "Current value"),
+    );
+    const body = h("div", { class: "history" }, this.extent, this.list, this.end, key && this.detail);
+    fill(state.panes.value, bar, body, this.news);
+    this.loading = this.load("");
+  }
+
+  // Appends the page *after* a token; "" for the first.
+  async load(after) {
+    let page;
+    try {
+      page = await call("history", { ...this.fields, after });
+    } catch (error) {
+      const isRange = error.status === 403 && !this.key;
+      fill(
+        this.end,
+        note(error.message, "problem"),
+        isRange && note("If you may read only some keys, enter their prefix above the list of keys."),
+        error.status !== 403 && h("button", { type: "button", onclick: () => this.reopen() }, "Try again"),
+      );
+      return;
+    }
+    this.isLoaded = true;
+    this.changes.push(...page.changes);
+    if (this.key) this.addVersions(page);
+    else this.list.append(...page.changes.map((change) => h("li", null, this.link(change))));
+    fill(this.extent, describeExtent(page));
+    const older = ({ currentTarget }) => {
+      currentTarget.onclick = null;
+      this.load(page.after);
+    };
+    const more = page.after !== "" && h("button", { type: "button" }, "Show older changes");
+    if (more) more.onclick = older;
+    const none = `${this.key ? "This key has" : "There have been"} no changes in this period.`;
+    fill(
+      this.end,
+      page.changes.some(({ kind }) => kind === "TABLE_COPIED") && note(gap, "warning"),
+      more || (!this.changes.length && page.retention_ms !== 0 && note(none)),
+    );
+    this.end.hidden = !this.end.hasChildNodes();
+  }
+
+  link(change) {
+    if (!change.key) return h("div", { class: "change" }, describe(change, "All keys"));
+    const key = fromBase64(change.key);
+    const what = h("span", { class: "code" }, name(key));
+    return h("a", { class: "change", href: historyAddress(this.table, key) }, describe(change, what));
+  }
+
+  addVersions({ changes, after }) {
+    const added = changes.map((change) => ({ ...change, at: change.revision }));
+    // The value that the oldest change replaced can be read, although its own change is no longer known.
+    const oldest = this.changes.at(-1);
+    if (!after && oldest?.before) added.push({ revision: oldest.before, at: oldest.revision - 1, exists: true });
+    for (const version of added) {
+      const onclick = () => this.select(version);
+      const button = h("button", { type: "button", class: "change", "aria-pressed": "false", onclick });
+      fill(button, describe(version));
+      this.list.append(h("li", null, button));
+      this.versions.push(version);
+    }
+    // For a deleted key, begin with the version that would bring it back.
+    const first = this.selected ?? this.versions.find(({ exists }) => exists) ?? this.versions[0];
+    if (first) this.select(first);
+  }
+
+  select(version) {
+    this.selected = version;
+    this.list
+      .querySelectorAll("button")
+      .forEach((button, index) => button.setAttribute("aria-pressed", this.versions[index] === version));
+    showVersion(this.state, this, version);
+  }
+
+  // Shows a notice if there are newer changes. The list stays as it is, since the user is reading it.
+  async check() {
+    await this.loading;
+    if (!this.isLoaded || this.news.hasChildNodes()) return;
+    const { changes } = await call("history", { ...this.fields, limit: 1 }).catch(() => ({ changes: [] }));
+    if (!(changes[0]?.revision > (this.changes[0]?.revision ?? 0))) return;
+    const button = h("button", { type: "button", onclick: () => this.reopen() }, "Show them");
+    this.news.replaceChildren("There are newer changes.", button);
+  }
+
+  reopen() {
+    openHistory(this.state, this.key);
+  }
+}
+
+function describeExtent({ retention_ms, oldest_revision, oldest_time_ms }) {
+  if (retention_ms === 0) return note("This table's history is off. `regatta tables` can switch it on.");
+  return facts(
+    `History since revision ${count(oldest_revision)}`,
+    oldest_time_ms > 0 && time(new Date(oldest_time_ms)),
+    retention_ms && `kept for up to ${duration(retention_ms / 1000)}`,
+  );
+}
+
+// Returns the parts of a row. *what* names the changed keys; in the versions of one key there is none.
+function describe({ kind, before, revision, time_ms, author }, what) {
+  const put = before === null ? ["created", "good"] : ["changed", "plain"];
+  const [label, colour] = kind ? (kinds[kind] ?? put) : ["earlier", "plain"];
+  const details = [
+    what && `revision ${count(revision)}`,
+    time_ms > 0 ? time(new Date(time_ms)) : !kind && "before the history begins",
+  ].filter(Boolean);
+  return [
+    h("span", { class: `badge ${colour}` }, label),
+    " ",
+    h("span", { class: "what" }, what ?? `Revision ${count(revision)}`),
+    " ",
+    h("small", null, details.join(" · "), author && [" by ", h("bdi", null, marked(author))]),
+  ];
+}
