@@ -9,7 +9,7 @@ def era_from(snapshot: ReadSnapshot, name: bytes, revision: int) -> EndedEra | N
 def era_before(
     snapshot: ReadSnapshot, name: bytes, revision: int = ..., time_ms: int = ...
 ) -> EndedEra | None:
-    """Return the last era that ended before *revision*, and whose oldest time is up to *time_ms*."""
+    """Return the last era that ended before *revision*, and that began by *time_ms*."""
 
 def names_with_ended_eras(snapshot: ReadSnapshot) -> list[bytes]:
     """Return the names of the tables, existing or deleted, that have ended eras."""

@@ -78,6 +78,7 @@ TIME_OF_DAY = re.compile(
     r"\btime\.time(?:_ns)?\b|\b(?:unix_time|unix_ns|CLOCK_REALTIME|gettimeofday|datetime)\b"
 )
 GO_BY_IT = {
+    "regatta/cli/arguments/moments.py",
     "regatta/cli/subcommands/dump.py",
     "regatta/cli/subcommands/report.py",
     "regatta/kafka/descriptions.py",

@@ -94,6 +94,7 @@ class NodeCollector(Collector):
         yield from snapshot_metrics(self._node.engine)
         yield from expiry_metrics(self._node.engine)
         yield from replication_metrics(self._node.replication)
+        yield from history_metrics(self._node.engine)
         yield from scrub_metrics(self._node.engine)
         yield from comparison_metrics(self._node.engine)
         yield from table_metrics(self._node.engine)
@@ -329,6 +330,22 @@ def expiry_metrics(engine: Engine) -> Iterator[Metric]:
         "regatta_expiry_stopped",
         "1 while key expiry is suspended because the system clock is wrong.",
         value=int(expirer.decisions.check.is_wrong),
+    )
+
+
+def history_metrics(engine: Engine) -> Iterator[Metric]:
+    """Return the metrics of the tables' history."""
+    history = engine.history
+    yield GaugeMetricFamily(
+        "regatta_history_bytes", "Size of the history of all tables.", value=history.byte_count
+    )
+    yield GaugeMetricFamily(
+        "regatta_history_max_bytes", "Current limit of that size.", value=history.budget
+    )
+    yield CounterMetricFamily(
+        "regatta_history_evicted_bytes",
+        "History dropped before the end of its retention, to stay within the limit.",
+        value=history.evicted_bytes,
     )
 
 

@@ -83,7 +83,7 @@ def may_administer(rights: Rights, request: Any) -> bool:
 
 
 def may_watch(rights: Rights, request: Any) -> bool:
-    """Check a Watch or a read of the history, which need the same permissions as a Range over its keys."""
+    """Check a Watch or a read of the history, as a Range over the same keys."""
     return rights.allows(READ, request.table, *selected(request))
 
 

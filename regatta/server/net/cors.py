@@ -5,7 +5,7 @@ from regatta.base.http2 import Call
 Pairs = list[tuple[bytes, bytes]]
 
 METHODS = b"GET, HEAD, PUT, DELETE, POST"
-EXPOSED = b"ETag, Regatta-Revision, Regatta-Deadline-Ms"
+EXPOSED = b"ETag, Regatta-Revision, Regatta-Read-Revision, Regatta-Deadline-Ms"
 preflight_cache_s = 600
 
 

@@ -18,8 +18,10 @@ from regatta.base.errors import DataLoss, RegattaError, ResourceExhausted
 from regatta.storage import ReadSnapshot, StateMachine, TableState
 from regatta.storage._env import Environment
 from regatta.storage._history_reads import history_usage, names_with_ended_eras
+from regatta.storage._scrub import ScrubFinding
 from regatta.storage.disk_reserve import FreeSpace
 from regatta.storage.eras import HISTORY_OFF, HistoryUsage
+from regatta.tables.history.damaged_eras import damaged_eras
 from regatta.tables.history.holds import NO_HOLD, Holds
 from regatta.tables.history.timeline import Timeline
 
@@ -111,6 +113,20 @@ class HistoryTrimmer:
         """Return whether a table keeps no history."""
         return not self.bounds.retention_ms(table.meta.options.history_retention_ms)
 
+    def on_damage_found(self, finding: ScrubFinding) -> None:
+        """Give up the history that is damaged. Runs on the scrubber's thread."""
+        if self._task is not None:
+            eras = [] if finding.in_history else damaged_eras(self._data)
+            self._task.get_loop().call_soon_threadsafe(self._give_up, finding.in_history, eras)
+
+    def _give_up(self, everything: bool, eras: list[tuple[bytes, int]]) -> None:
+        if everything:
+            self._machine.abandon_history()
+        for name, last in eras:
+            self._queue(0, name, NO_HOLD, last + 1, 0)
+        self._machine.flush()
+        self._wake.set()
+
     def _on_release(self, name: bytes) -> None:
         if name in self._kept:
             self._stale.add(name)
@@ -141,7 +157,7 @@ class HistoryTrimmer:
         self._trim_due()
         if self._step_count > step_count:
             self._machine.flush()
-            while self._machine.trim_count < self._step_count:  # noqa: ASYNC110 (another thread)
+            while self._machine.trim_count < self._step_count:
                 await asyncio.sleep(poll_s)
             await self._measure()
 

@@ -92,7 +92,7 @@ class StagedRollback:
         with suppress(RegattaError):
             with self._engine.snapshot() as snapshot:
                 found = snapshot.restoring(self._replica.id)
-            if found is None and self._position > 1 or found and found.id != self._id:
+            if found.id != self._id if found else self._position > 1:
                 return
             cancelled = self._engine.change(self._replica, Command(type=Command.CANCEL_RESTORE))
             cancelled.add_done_callback(lambda done: done.cancelled() or done.exception())

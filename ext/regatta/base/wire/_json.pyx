@@ -28,6 +28,7 @@ cdef enum:
     RANGE_END = 3
     REVISION = 4
     EXPIRED = 5
+    PREVIOUS = 6
 
 cdef const char *LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 cdef uint8_t[256] DIGITS
@@ -223,6 +224,8 @@ cdef struct Change:
     Slice range_end
     int64_t revision
     bint expired
+    bint has_previous
+    Pair previous
 
 
 cdef struct Output:
@@ -402,6 +405,9 @@ cdef void change_read(Slice message, Change *change) noexcept nogil:
                 change.deleted = field.bytes
             elif field.number == RANGE_END:
                 change.range_end = field.bytes
+            elif field.number == PREVIOUS:
+                change.has_previous = True
+                pair_read(field.bytes, &change.previous)
         elif field.kind == KIND_VARINT and field.number == REVISION:
             change.revision = <int64_t>field.value
         elif field.kind == KIND_VARINT and field.number == EXPIRED:
@@ -420,6 +426,9 @@ cdef void change_write(Output *out, const Change *change) noexcept nogil:
     if change.expired or out.defaults:
         name_write(out, '"expired":')
         put(out, "true" if change.expired else "false")
+    if change.has_previous:
+        name_write(out, '"prev_kv":')
+        pair_write(out, &change.previous)
     put(out, "}")
 
 
