@@ -1,19 +1,22 @@
 import os
+from collections.abc import Iterable
 from typing import NamedTuple, Self, final
 
 from regatta.base.errors import StartError
 
-class FreeListDamage(StartError):
-    """Only the free list is damaged."""
+faults_listed_max: int
 
 class DamagedPage(NamedTuple):
     """A fault of a page, and the data that it affects."""
 
     page: int
     what: str  # the fault, as text that completes "page 17 ..."
-    tree: str  # the page's tree: "roots", "records" (``meta``), "pairs" or "free list"
+    tree: str  # the page's tree: "roots", "records" (``meta``), "pairs", "free list" or "history"
     first: int  # id of the first table, or log group, that may have lost records
     last: int
+
+    def affects(self, ids: Iterable[int]) -> bool:
+        """Return whether the page may hold keys of one of the table ids."""
 
 class StoredRange(NamedTuple):
     """The records of a table, or consecutive log entries of one term."""
@@ -24,11 +27,26 @@ class StoredRange(NamedTuple):
     first_index: int  # 0 for a table
     term: int
 
+class FormerTable(NamedTuple):
+    """The former contents of an emptied, replaced or deleted table, which are kept as history."""
+
+    name: bytes
+    table_id: int
+    key_count: int
+    byte_count: int
+    history_bytes: int  # disk space of its undo records and tombstones
+
+def former_table(key: bytes, record: bytes) -> FormerTable:
+    """Parse the record of an ended era in ``meta``, whose checksum has been verified."""
+
+def damage_error(directory: str | os.PathLike[str], fault: DamagedPage) -> StartError:
+    """Return the error that names a bad page."""
+
 def check_pages(directory: str | os.PathLike[str]) -> int:
     """Check all trees and the free list of an environment that no process has open.
 
     Returns the number of pages that are in use or free. Raises StartError, which names the first
-    bad page: FreeListDamage if only the free list is damaged.
+    bad page.
     """
 
 @final
@@ -60,10 +78,13 @@ class PageCheck:
         """Whether this is a log environment rather than a data environment."""
     @property
     def faults(self) -> list[DamagedPage]:
-        """The first 1,000 faults, in the order in which they were found."""
+        """The first `faults_listed_max` faults, in the order in which they were found."""
     @property
     def runs(self) -> list[StoredRange]:
         """The record ranges in ``data``, in key order."""
+    @property
+    def history_runs(self) -> list[StoredRange]:
+        """The ranges in ``history``; a table id may have two. Their bytes are disk space."""
     @property
     def records(self) -> dict[bytes, bytes]:
         """The records in ``meta``, except outcomes, Kafka positions and the garbage list."""

@@ -9,6 +9,7 @@ class ScrubFinding(NamedTuple):
     what: str
     tables: tuple[int, int]  # first and last id of tables that may have missing or wrong keys
     in_free_list: bool  # no key is lost yet, and the check at the next startup repairs it
+    in_history: bool = False  # in the undo records or tombstones; `tables` does not apply
 
 class Slice(NamedTuple):
     """The result of a slice."""

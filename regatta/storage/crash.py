@@ -9,19 +9,37 @@ undamaged, and its next start is quick.
 import contextlib
 import faulthandler
 import logging
+from collections.abc import Iterator
 from pathlib import Path
-from typing import IO
+from typing import IO, NamedTuple
 
 from regatta.base import clock
-from regatta.base.errors import StartError
+from regatta.base.errors import DataLoss, StartError
 from regatta.base.files import open_own
-from regatta.storage._check import FreeListDamage, check_pages
+from regatta.storage._check import (
+    DamagedPage,
+    PageCheck,
+    damage_error,
+    faults_listed_max,
+    former_table,
+)
+from regatta.storage._env import Environment
+from regatta.storage._read_snapshot import stored_table
+from regatta.storage._state_machine import StateMachine
 from regatta.storage.checkpoint import clear_free_list
 
 log = logging.getLogger("regatta.store")
 
 report_name = "regatta.crash"
 previous_name = "regatta.crash.previous"
+expiry_index_bit = 1 << 63  # set in a table's id, it selects the table's expiry index
+
+
+class TableIds(NamedTuple):
+    """The ids under which keys are stored."""
+
+    current: list[int]  # of the tables and their expiry indexes
+    former: list[int]  # of emptied, replaced and deleted tables that are kept as history
 
 
 class CrashReport:
@@ -79,7 +97,7 @@ class CrashReport:
 
 
 def check_after_crash(report: CrashReport, log_dir: Path, data_dir: Path) -> None:
-    """Check every page of both environments. Raises StartError for the first bad one.
+    """Check every page of both environments. Raises StartError if a table may be damaged.
 
     The report is kept until a check succeeds.
     """
@@ -95,15 +113,72 @@ def check_after_crash(report: CrashReport, log_dir: Path, data_dir: Path) -> Non
         if (directory / "data.mdb").exists():
             page_count += check_or_repair(directory)
     log.warning(
-        "%d pages checked in %.1f s: no damage found", page_count, clock.monotonic() - start_s
+        "%d pages checked in %.1f s: no table is damaged", page_count, clock.monotonic() - start_s
     )
 
 
 def check_or_repair(directory: Path) -> int:
-    """Check every page, and clear the free list if nothing else is damaged."""
-    try:
-        return check_pages(directory)
-    except FreeListDamage as error:
+    """Check every page, and return their number. Raises StartError if a table may be damaged.
+
+    A damaged free list is cleared, and damaged history is given up.
+    """
+    check = PageCheck(directory)
+    check.run()
+    faults = check.faults
+    found: dict[str, StartError] = {}  # the first fault of each part
+    for fault, part in zip(faults, damaged_parts(directory, faults), strict=True):
+        found.setdefault(part, damage_error(directory, fault))
+    if "tables" in found:
+        raise found["tables"]
+    if error := found.get("free list"):
         log.warning("%s: no data is lost, but the file's free pages will stay unused", error)
         clear_free_list(directory)
-        return check_pages(directory)
+    if error := found.get("history"):
+        log.error("%s: no key is lost, but the history of this node starts over", error)
+        abandon_history(directory)
+    if error := found.get("garbage"):
+        log.warning("%s: no table uses that page", error)
+    return check.seen_count
+
+
+def damaged_parts(directory: Path, faults: list[DamagedPage]) -> Iterator[str]:
+    """Yield what each fault affects: "tables", "free list", "history" or "garbage"."""
+    owners = None
+    if any(fault.tree == "pairs" for fault in faults) and len(faults) < faults_listed_max:
+        owners = table_ids(directory)
+    for fault in faults:
+        if fault.tree in ("free list", "history"):
+            yield fault.tree
+        elif fault.tree != "pairs" or owners is None or fault.affects(owners.current):
+            yield "tables"
+        else:
+            yield "history" if fault.affects(owners.former) else "garbage"
+
+
+def table_ids(directory: Path) -> TableIds | None:
+    """Return the ids that are in use; None for a log, and if the catalogue is damaged."""
+    check = PageCheck(directory, with_values=True)
+    check.run()
+    if check.is_log or any(fault.tree in ("roots", "records") for fault in check.faults):
+        return None
+    records = check.records.items()
+    try:
+        current = [stored_table(key, record).table_id for key, record in records if key[:1] == b"g"]
+    except DataLoss:
+        return None
+    return TableIds(
+        [*current, *(id | expiry_index_bit for id in current)],
+        [former_table(key, record).table_id for key, record in records if key[:1] == b"e"],
+    )
+
+
+def abandon_history(directory: Path) -> None:
+    """Give up the history in a data directory. If the disk is full, that is left to the scrub."""
+    with contextlib.closing(Environment(directory, checkpointed=True)) as data:
+        machine = StateMachine(data, -1)
+        machine.abandon_history()
+        machine.close()
+        machine.run()
+        if machine.failure is None:
+            with contextlib.suppress(OSError):
+                machine.checkpoint()

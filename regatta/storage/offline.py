@@ -5,6 +5,7 @@ It checks the state that a startup would use: the newest checkpoint, and the jou
 
 import fcntl
 import os
+from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -12,10 +13,11 @@ from pathlib import Path
 
 from regatta.base.errors import DataLoss, StartError
 from regatta.base.measure import Histogram, disk_bounds_s
+from regatta.base.printable import table_name
 from regatta.raft._message import Entry, HardState
 from regatta.raft._stable import Backing
 from regatta.storage import journal
-from regatta.storage._check import DamagedPage, PageCheck, StoredRange
+from regatta.storage._check import DamagedPage, FormerTable, PageCheck, StoredRange, former_table
 from regatta.storage._journal import Journal
 from regatta.storage._raftlog import (
     COMPACT,
@@ -71,6 +73,7 @@ class Contents:
     page_faults: list[DamagedPage] = field(default_factory=list)
     records: dict[bytes, bytes] = field(default_factory=dict)
     runs: list[StoredRange] = field(default_factory=list)
+    history_runs: list[StoredRange] = field(default_factory=list)
     is_log: bool = False  # False for a data environment
     is_known: bool = False  # its pages could be checked
 
@@ -85,11 +88,7 @@ class Contents:
 
     def faults_of(self, part: int) -> list[str]:
         """Return the faults of pages that hold a table's keys or a group's log entries."""
-        return [
-            text_of(fault)
-            for fault in self.page_faults
-            if fault.tree == "pairs" and fault.first <= part <= fault.last
-        ]
+        return [text_of(fault) for fault in self.page_faults if fault.affects([part])]
 
 
 def text_of(fault: DamagedPage) -> str:
@@ -121,7 +120,7 @@ def read(directory: Path, run: Callable[[PageCheck], None]) -> Contents:
     if meta is None and b"checkpointed" in check.records:
         faults.append(f"{checkpoint_name} is missing")
     return Contents(
-        *(directory, faults, check.faults, check.records, check.runs),
+        *(directory, faults, check.faults, check.records, check.runs, check.history_runs),
         is_log=check.is_log or is_log,
         is_known=True,
     )
@@ -146,6 +145,11 @@ def tables_of(data: Contents) -> list[TableState]:
     return tables
 
 
+def former_tables(data: Contents) -> list[FormerTable]:
+    """Return the table ids that are kept as history."""
+    return [former_table(key, record) for key, record in data.records.items() if key[:1] == b"e"]
+
+
 def name_faults(data: Contents, tables: list[TableState]) -> list[str]:
     """Return the faults of the records that map names to tables."""
     expected = {b"t" + table.name: table for table in tables if table.name}
@@ -164,26 +168,59 @@ def name_faults(data: Contents, tables: list[TableState]) -> list[str]:
 
 def table_faults(data: Contents, tables: list[TableState]) -> dict[int, list[str]]:
     """Return the faults in the records of each table, by its group."""
-    counts = {run.id: (run.pair_count, run.byte_count) for run in data.runs}
-    faults = {table.group: data.faults_of(table.table_id) for table in tables if table.name}
-    for table in tables:
-        count, byte_count = counts.get(table.table_id, (0, 0))
-        expected = table.key_count, table.byte_count
-        if table.name and not faults[table.group] and (count, byte_count) != expected:
-            faults[table.group].append(
-                f"found {count} keys of {byte_count} bytes, expected {expected[0]} keys of "
-                f"{expected[1]} bytes"
-            )
-    return faults
+    runs = {run.id: run for run in data.runs}
+    return {table.group: key_faults(data, runs, table) for table in tables if table.name}
+
+
+def key_faults(
+    data: Contents, runs: dict[int, StoredRange], table: TableState | FormerTable
+) -> list[str]:
+    """Return the bad pages of a table id, or else how its keys differ from its counters."""
+    run = runs.get(table.table_id, StoredRange(table.table_id, 0, 0, 0, 0))
+    faults = data.faults_of(table.table_id)
+    if faults or (run.pair_count, run.byte_count) == (table.key_count, table.byte_count):
+        return faults
+    return [
+        f"found {run.pair_count} keys of {run.byte_count} bytes, expected {table.key_count} keys "
+        f"of {table.byte_count} bytes"
+    ]
+
+
+def history_sizes(data: Contents) -> Counter[int]:
+    """Return the disk space of the undo records and tombstones, by table id."""
+    sizes: Counter[int] = Counter()
+    for run in data.history_runs:
+        sizes[run.id] += run.byte_count
+    return sizes
+
+
+def history_faults(data: Contents, tables: list[TableState]) -> list[str]:
+    """Return the faults in the undo records, the tombstones and the keys of former tables."""
+    faults, former = data.faults_in("history"), former_tables(data)
+    if not faults and not data.faults_in("roots"):
+        sizes = history_sizes(data)
+        expected = [(one.name, one.table_id, one.era.byte_count) for one in tables if one.name]
+        expected += [(one.name, one.table_id, one.history_bytes) for one in former]
+        faults = [
+            f"table {table_name(name)}: found {sizes[id]} bytes of changes, expected {byte_count}"
+            for name, id, byte_count in expected
+            if sizes[id] != byte_count
+        ]
+    runs = {run.id: run for run in data.runs}
+    return faults + [
+        f"former keys of table {table_name(table.name)}: {fault}"
+        for table in former
+        for fault in key_faults(data, runs, table)
+    ]
 
 
 def other_faults(data: Contents, tables: list[TableState]) -> list[str]:
-    """Return the faults in records outside *tables*: garbage, or incoming snapshots."""
-    ids = [table.table_id for table in tables]
+    """Return the faults in records outside *tables* and their history: garbage, or staged keys."""
+    ids = [table.table_id for table in tables] + [one.table_id for one in former_tables(data)]
     return [
         text_of(fault)
         for fault in data.page_faults
-        if fault.tree == "pairs" and not any(fault.first <= id <= fault.last for id in ids)
+        if fault.tree == "pairs" and not fault.affects(ids)
     ]
 
 

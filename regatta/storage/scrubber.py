@@ -25,7 +25,8 @@ class Scrubber:
     """Checks the data pages in repeated rounds, and reports damage.
 
     Tables with damaged pages are added to the environment's Damage, so that reads of them are
-    rejected, in all processes. Then *on_damage* is called, in this thread.
+    rejected, in all processes; damaged history affects no table. Then *on_damage* is called, in
+    this thread.
     """
 
     def __init__(
@@ -94,12 +95,21 @@ class Scrubber:
         if len(self._known) < limits.scrub_findings_max:
             self._known.add(known)
         self.figures = self.figures._replace(findings=self.figures.findings + 1)
-        self._environment.damage.add(*finding.tables)
+        if not finding.in_history:
+            self._environment.damage.add(*finding.tables)
         log.error(
-            "page %d of %s/data.mdb %s: its tables return DATA_LOSS until %s",
-            *(finding.page, self._environment.path, finding.what),
-            "the next restart, which repairs it"
-            if finding.in_free_list
-            else "they are emptied, or the node is restored from a backup",
+            "page %d of %s/data.mdb %s: %s",
+            *(finding.page, self._environment.path, finding.what, consequence_of(finding)),
         )
         self._on_damage(finding)
+
+
+def consequence_of(finding: ScrubFinding) -> str:
+    """Describe what the damage means for the node."""
+    if finding.in_history:
+        return "it holds history, which this node gives up"
+    if finding.in_free_list:
+        return "its tables return DATA_LOSS until the next restart, which repairs it"
+    return (
+        "its tables return DATA_LOSS until they are emptied, or the node is restored from a backup"
+    )

@@ -11,12 +11,14 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from libc.stdlib cimport calloc, free, malloc
-from libc.string cimport memcmp, memcpy
+from libc.string cimport memcmp, memcpy, memset, strlen
 
 from regatta.base.wire._buffer cimport (
     Buffer, buffer_append, buffer_free, buffer_recycle, buffer_reserve,
 )
+from regatta.storage._eras cimport EndedEra
 from regatta.storage._lmdb_h cimport MDB_val
+from regatta.storage._outcomes cimport OUTCOME_KEY_SIZE
 from regatta.storage._page cimport (
     DEPTH_MAX, NODE_LARGE, PAGE_HEAD, PAGE_SIZE_MIN, Node, PageHead, Tree, child_of, value_size,
 )
@@ -25,6 +27,7 @@ from regatta.storage._page_faults cimport (
     large_page_count, large_page_of, meta_fault, meta_read, page_fault, page_node, page_nodes,
 )
 from regatta.storage._record cimport TABLE_ID_SIZE, number_read, checksum_matches, key_size_is_right
+from regatta.storage._undo cimport record_cost, undo_prefix
 
 from typing import NamedTuple
 
@@ -39,10 +42,12 @@ cdef enum:
     IN_RECORDS = 1              # ``meta``
     IN_PAIRS = 2                # ``data``
     IN_FREE_LIST = 3
+    IN_HISTORY = 4
 
 cdef uint64_t LAST = <uint64_t>-1
 cdef const char *NO_MEMORY = "cannot be checked: out of memory"
-TREES = ("roots", "records", "pairs", "free list")
+faults_listed_max = FAULTS_MAX
+TREES = ("roots", "records", "pairs", "free list", "history")
 
 cdef struct FoundFault:
     uint64_t page
@@ -59,10 +64,6 @@ cdef struct FoundRun:
     uint64_t term
 
 
-class FreeListDamage(StartError):
-    """Only the free list is damaged."""
-
-
 class DamagedPage(NamedTuple):
     """What is wrong with a page. See the stub."""
 
@@ -71,6 +72,10 @@ class DamagedPage(NamedTuple):
     tree: str
     first: int
     last: int
+
+    def affects(self, ids):
+        """Return whether the page may hold keys of one of the table ids."""
+        return self.tree == TREES[IN_PAIRS] and any([self.first <= id <= self.last for id in ids])
 
 
 class StoredRange(NamedTuple):
@@ -83,6 +88,25 @@ class StoredRange(NamedTuple):
     term: int
 
 
+class FormerTable(NamedTuple):
+    """A table id that is kept as history. See the stub."""
+
+    name: bytes
+    table_id: int
+    key_count: int
+    byte_count: int
+    history_bytes: int
+
+
+def former_table(bytes key not None, bytes record not None):
+    """Parse the record of an ended era."""
+    cdef EndedEra ended
+    memset(&ended, 0, sizeof(ended))
+    memcpy(&ended, PyBytes_AS_STRING(record), min(<size_t>len(record), sizeof(ended)))
+    return FormerTable(key[2:-8], ended.table.id, ended.table.key_count, ended.table.byte_count,
+                       ended.era.byte_count)
+
+
 def check_pages(directory):
     """Check all trees and the free list of an environment that no process has open.
 
@@ -92,10 +116,14 @@ def check_pages(directory):
     check = PageCheck(directory)
     check.run()
     for fault in check.faults:
-        kind = FreeListDamage if fault.tree == TREES[IN_FREE_LIST] else StartError
-        raise kind(f"{directory}/data.mdb is damaged: page {fault.page} {fault.what}",
-                   "restore both directories from the same backup")
+        raise damage_error(directory, fault)
     return check.seen_count
+
+
+def damage_error(directory, fault):
+    """Return the error that names a bad page."""
+    return StartError(f"{directory}/data.mdb is damaged: page {fault.page} {fault.what}",
+                      "restore both directories from the same backup")
 
 
 @cython.final
@@ -105,6 +133,7 @@ cdef class PageCheck:
     cdef int descriptor
     cdef Meta meta
     cdef bint has_meta          # the caller passed the meta page
+    cdef Tree history           # its root is NO_PAGE if there is no such database
     cdef bint with_values
     cdef size_t page_size
     cdef readonly uint64_t page_count
@@ -115,7 +144,7 @@ cdef class PageCheck:
     cdef uint64_t entries       # entries found in that tree
     cdef size_t fault_count
     cdef Buffer value           # holds a large value
-    cdef Buffer found_faults, found_records, found_runs
+    cdef Buffer found_faults, found_records, found_runs, found_history
 
     def __cinit__(self, directory, bytes meta=None, *, bint with_values=False):
         self.descriptor = -1
@@ -137,6 +166,7 @@ cdef class PageCheck:
         buffer_free(&self.found_faults)
         buffer_free(&self.found_records)
         buffer_free(&self.found_runs)
+        buffer_free(&self.found_history)
         if self.descriptor >= 0:
             os.close(self.descriptor)
 
@@ -156,10 +186,12 @@ cdef class PageCheck:
     @property
     def runs(self):
         """The record ranges in ``data``, in key order."""
-        cdef const FoundRun *found = <const FoundRun *>self.found_runs.data
-        return [StoredRange(found[i].id, found[i].count, found[i].byte_count, found[i].first_index,
-                            found[i].term)
-                for i in range(self.found_runs.size // sizeof(FoundRun))]
+        return ranges_in(&self.found_runs)
+
+    @property
+    def history_runs(self):
+        """The tombstones of each table id, and then the undo records of each."""
+        return ranges_in(&self.found_history)
 
     @property
     def records(self):
@@ -191,8 +223,11 @@ cdef class PageCheck:
         if self.seen == NULL:
             self._note(0, NO_MEMORY, 0, LAST)
             return
+        self.history.root = NO_PAGE
         self._walk_tree(&self.meta.main, TREE_MAIN, IN_ROOTS)
         self._walk_tree(&self.meta.free, TREE_FREE, IN_FREE_LIST)
+        # Last, so that a page that it shares with another tree counts as a fault of the history.
+        self._walk_tree(&self.history, TREE_PAIRS, IN_HISTORY)
 
     cdef bint _read_newest_meta(self) noexcept nogil:
         cdef Meta meta
@@ -310,6 +345,9 @@ cdef class PageCheck:
         cdef Tree tree
         if self.tree == IN_PAIRS and key.size >= TABLE_ID_SIZE:
             id = number_read(key.data)
+        if kind == TREE_MAIN and is_text(key, b"history"):
+            memcpy(&self.history, value, sizeof(Tree))
+            return
         if kind == TREE_MAIN:
             memcpy(&tree, value, sizeof(tree))
             self._walk_tree(&tree, TREE_PAIRS, IN_RECORDS if is_text(key, b"meta") else IN_PAIRS)
@@ -380,7 +418,7 @@ cdef class PageCheck:
         self.is_log = self.is_log or is_journal or (letter == c's' and key.mv_size == 9)
         if has_checksum(letter, key.mv_size) and not checksum_matches(key, value):
             return b"has a metadata record with a checksum mismatch"
-        if letter in (c'd', c'h', c'o', c'p', c'x'):
+        if letter in (c'd', c'h', c'o', c'p', c'x') or is_put_note(letter, key.mv_size):
             return NULL
         sizes[0], sizes[1] = <uint32_t>key.mv_size, <uint32_t>value.mv_size
         if (buffer_append(&self.found_records, sizes, sizeof(sizes)) < 0
@@ -393,31 +431,46 @@ cdef class PageCheck:
         """Count a record in the current range: one table, or log entries of one group and term."""
         cdef FoundRun run
         cdef FoundRun *last
+        cdef Buffer *runs = &self.found_runs
         run.id, run.count = number_read(<const uint8_t *>key.mv_data), 1
         run.byte_count = key.mv_size + value.mv_size
         run.first_index = run.term = 0
-        if self.is_log:
+        if self.tree == IN_HISTORY:
+            runs = &self.found_history
+            run.id &= ~undo_prefix(0)
+            run.byte_count = record_cost(key.mv_size, value.mv_size)
+        elif self.is_log:
             run.first_index = number_read(<const uint8_t *>key.mv_data + 8)
             memcpy(&run.term, <const uint8_t *>value.mv_data + 8, sizeof(run.term))
-        if self.found_runs.size:
-            last = <FoundRun *>(self.found_runs.data + self.found_runs.size - sizeof(run))
+        if runs.size:
+            last = <FoundRun *>(runs.data + runs.size - sizeof(run))
             if (last.id == run.id and last.term == run.term
                     and (not self.is_log or run.first_index == last.first_index + last.count)):
                 last.count += 1
                 last.byte_count += run.byte_count
                 return NULL
-        return NO_MEMORY if buffer_append(&self.found_runs, &run, sizeof(run)) < 0 else NULL
+        return NO_MEMORY if buffer_append(runs, &run, sizeof(run)) < 0 else NULL
+
+
+cdef list ranges_in(const Buffer *runs):
+    cdef const FoundRun *found = <const FoundRun *>runs.data
+    return [StoredRange(found[i].id, found[i].count, found[i].byte_count, found[i].first_index,
+                        found[i].term)
+            for i in range(runs.size // sizeof(FoundRun))]
 
 
 cdef inline bint is_text(const Key *key, const char *text) noexcept nogil:
-    """Return whether the key equals *text*, which has four characters."""
-    return key.size == 4 and memcmp(key.data, text, 4) == 0
+    return key.size == strlen(text) and memcmp(key.data, text, key.size) == 0
+
+
+cdef inline bint is_put_note(uint8_t letter, size_t key_size) noexcept nogil:
+    return letter == c'n' and key_size == OUTCOME_KEY_SIZE
 
 
 cdef inline bint has_checksum(uint8_t letter, size_t key_size) noexcept nogil:
     """Return whether the records of ``meta`` with such keys begin with a checksum."""
-    if letter in (c'd', c'o', c'p'):
+    if letter in (c'd', c'e', c'o', c'p') or is_put_note(letter, key_size):
         return True
-    if letter in (c'c', c'g', c'h', c's'):
+    if letter in (c'c', c'g', c'h', c'm', c's'):
         return key_size == 9
     return (letter == c'i' and key_size == 1) or (letter == c'j' and key_size == 7)

@@ -40,6 +40,7 @@ cdef enum:                      # the trees, in the order in which they are chec
     STAGE_FREE
     STAGE_CATALOGUE
     STAGE_PAIRS
+    STAGE_HISTORY
     STAGES
 
 cdef enum:
@@ -60,7 +61,7 @@ cdef struct Fault:
     uint64_t page
     uint64_t first_table        # tables that may have missing or wrong keys
     uint64_t last_table
-    bint in_free_list
+    int stage
 
 
 class ScrubFinding(NamedTuple):
@@ -70,6 +71,7 @@ class ScrubFinding(NamedTuple):
     what: str
     tables: tuple[int, int]
     in_free_list: bool
+    in_history: bool = False
 
 
 class Slice(NamedTuple):
@@ -152,7 +154,7 @@ cdef class Scrub:
         if self.found.what != NULL:
             finding = ScrubFinding(self.found.page, self.found.what.decode(),
                                    (self.found.first_table, self.found.last_table),
-                                   bool(self.found.in_free_list))
+                                   self.found.stage == STAGE_FREE, self.found.stage == STAGE_HISTORY)
         return Slice(self.page_count, finding, bool(self.is_round_over))
 
     cdef int _slice(self, int64_t slice_bytes) noexcept nogil:
@@ -168,8 +170,10 @@ cdef class Scrub:
         code = self._find_trees()
         while code == 0 and self.bytes_left > 0:
             code = self._walk_tree()
-            if self.is_round_over:
+            if self.is_round_over or self.found.what != NULL:   # a slice reports one fault
                 break
+        if self.found.stage == STAGE_HISTORY:
+            self._end_round()   # the whole tree is given up
         if self.tables != NULL:
             cursor_close(self.tables)
             self.tables = NULL
@@ -194,6 +198,7 @@ cdef class Scrub:
             return STOPPED      # a later transaction is already overwriting the meta page
         memset(self.trees, 0, sizeof(self.trees))
         self.trees[STAGE_FREE] = self.meta.free
+        self.trees[STAGE_HISTORY].root = NO_PAGE    # a log has no history
         none.data, none.size = NULL, 0
         fault = self._read_page(self.meta.main.root, 1, TREE_MAIN, &none, &none)
         if fault != NULL:
@@ -204,6 +209,8 @@ cdef class Scrub:
                 memcpy(&self.trees[STAGE_PAIRS], name.data + name.size, sizeof(Tree))
             elif name.size == 4 and memcmp(name.data, b"meta", 4) == 0:
                 memcpy(&self.trees[STAGE_CATALOGUE], name.data + name.size, sizeof(Tree))
+            elif name.size == 7 and memcmp(name.data, b"history", 7) == 0:
+                memcpy(&self.trees[STAGE_HISTORY], name.data + name.size, sizeof(Tree))
         return 0
 
     # Tree traversal. Functions return 0 to continue, STOPPED or an LMDB code.
@@ -233,7 +240,7 @@ cdef class Scrub:
         return code
 
     cdef void _end_stage(self) noexcept nogil:
-        if self.stage == STAGE_PAIRS:
+        if self.stage == STAGES - 1:
             self._end_round()
         else:
             self._begin_stage(self.stage + 1)
@@ -356,7 +363,7 @@ cdef class Scrub:
             return free_list_fault(value, size, self.meta.last_page)
         stored_key.mv_data, stored_key.mv_size = <void *>key.data, key.size
         stored.mv_data, stored.mv_size = value, size
-        if self.stage == STAGE_PAIRS and not checksum_matches(&stored_key, &stored):
+        if self.stage != STAGE_CATALOGUE and not checksum_matches(&stored_key, &stored):
             return OTHER_PAIR
         return NULL
 
@@ -448,11 +455,12 @@ cdef class Scrub:
     cdef void _note(self, uint64_t page, const char *what, uint64_t first, uint64_t last) noexcept nogil:
         self.found.what, self.found.page = what, page
         self.found.first_table, self.found.last_table = first, last
-        self.found.in_free_list = self.stage == STAGE_FREE
+        self.found.stage = self.stage
 
     cdef int _abort_round(self, uint64_t page, const char *what) noexcept nogil:
         """Record a fault that prevents all further checks, and end the round."""
         if self._confirm(page, what, 0, LAST_TABLE) == 0:
+            self.found.stage = STAGE_CATALOGUE      # whichever tree was being checked
             self._end_round()
         return STOPPED
 

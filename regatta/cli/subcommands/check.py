@@ -28,8 +28,8 @@ SOUND, DAMAGED = 0, 1  # exit codes; usage errors exit with 2
 USAGE = "[DIRECTORY... | node flags]"
 DESCRIPTION = """\
 Check the directories of a stopped node for damage, without modifying them: every page, record and
-log entry, the journal and the checkpoints. The exit code is 0 if no damage is found, 1 if there is
-damage, and 2 if nothing was checked.
+log entry, the history, the journal and the checkpoints. The exit code is 0 if no damage is found,
+1 if there is damage, and 2 if nothing was checked.
 
 Give the log directory, the data directory, or both. Alternatively, give the flags that the node is
 started with, such as --raft.node-host-dir, --raft.wal-dir and --raft.state-machine-dir."""
@@ -225,6 +225,7 @@ def data_verdicts(data: Contents, log: LogDirectory | None) -> list[Verdict]:
             )
             for one in named
         ),
+        Verdict("history", history_size(data), offline.history_faults(data, named)),
         Verdict("orphaned keys", "", offline.other_faults(data, named)),
         Verdict("free pages", "", data.faults_in("free list")),
     ]
@@ -236,6 +237,13 @@ def size_of(table: TableState, log: LogDirectory | None) -> str:
     group = log.groups.get(table.group) if log is not None else None
     count = group.last_index - table.applied_index if group is not None else 0
     return f"{text}, and {count:,} more entries in the log" if count > 0 else text
+
+
+def history_size(data: Contents) -> str:
+    """Describe how many undo records and tombstones, and how many former tables there are."""
+    records = counted(sum(run.pair_count for run in data.history_runs), "record")
+    former_count = len(offline.former_tables(data))
+    return f"{records}, and {counted(former_count, 'former table')}" if former_count else records
 
 
 def log_faults(table: TableState, groups: dict[int, StoredLog]) -> list[str]:

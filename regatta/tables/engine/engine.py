@@ -24,6 +24,7 @@ from regatta.pb.members_pb2 import ADDED_TTLS, DEADLINES, FOLLOWING, HISTORY, TA
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.regatta_pb2 import WatchRequest
 from regatta.storage import BatchReader, Position, ReadSnapshot
+from regatta.storage._scrub import ScrubFinding
 from regatta.storage.opening import Stores
 from regatta.storage.scrubber import Scrubber
 from regatta.tables.engine.local_tables import Tables, incarnation_bytes
@@ -91,8 +92,13 @@ class Engine:
         self.watches = Watches(stores.data, self.leaders, self._driver.wait_until_latest)
         self.expirer = Expirer(self._driver, stores.data, node, self._is_followed)
         self._emptying = asyncio.Lock()
-        self.scrubber = Scrubber(stores.data, scrub_bytes_per_second, self.tables.on_damage_found)
+        self.scrubber = Scrubber(stores.data, scrub_bytes_per_second, self._on_damage_found)
         self.peers.check(cluster or ClusterConfig((node,)))
+
+    def _on_damage_found(self, finding: ScrubFinding) -> None:
+        if not finding.in_history:
+            self.tables.on_damage_found(finding)
+        self.history.on_damage_found(finding)
 
     def _is_followed(self, group: int) -> bool:
         return self.tables.is_followed(self.tables.name_of(group))
