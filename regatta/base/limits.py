@@ -151,9 +151,7 @@ snapshots_max = 256
 snapshots_per_client_max = 64  # a client is a connection
 snapshot_waiters_max = 8 * 1024  # calls that wait for a snapshot
 snapshot_wait_s_max = 4.0  # shorter than the default deadline, so that the client gets the reason
-# While clients with fewer snapshots are waiting, a snapshot may be closed if its client has read
-# nothing for snapshot_idle_s_min, or if it is older than snapshot_age_s_min.
-snapshot_idle_s_min = 1.0
+# While clients with fewer snapshots are waiting, an older snapshot than this may be closed.
 snapshot_age_s_min = 10.0
 # Pages that are overwritten while a snapshot is open cannot be reused, so the file grows. A
 # snapshot is closed when it pins more than this size, and more than this share of the pages in use.

@@ -14,6 +14,11 @@ class Era(NamedTuple):
     changed_ms: int = 0  # the time of that change; 0 if unknown
     byte_count: int = 0  # disk space of the undo records and tombstones
 
+    @property
+    def revision(self) -> int:
+        """The oldest revision that a request can name; 0 would stand for the newest."""
+        return max(self.floor, 1)
+
 
 class EndedEra(NamedTuple):
     """The former contents of a table, with their history."""

@@ -83,7 +83,7 @@ class HistoryService:
 
         def start(snapshot: ReadSnapshot) -> tuple[tuple[ChangesResponse, int, int], ChangePage]:
             timeline = Timeline(snapshot, request.table)
-            oldest = max(timeline.oldest.floor, 1)
+            oldest = timeline.oldest.revision
             if position is not None:
                 after, cursor = position[0], ChangeCursor(*position[1:])
             else:
@@ -214,7 +214,7 @@ class HistoryService:
                 name=name.decode(errors="backslashreplace"),
                 retention_ms=self._engine.history.bounds.retention_ms(option),
                 is_default=not option,
-                oldest_revision=max(oldest.floor, 1),
+                oldest_revision=oldest.revision,
                 oldest_time_ms=oldest.floor_ms,
                 revision=revision,
                 bytes=timeline.byte_count if context.may_measure(name) else 0,

@@ -1,6 +1,7 @@
 """Reads the pages of a range, for Range and IterateRange."""
 
 from collections.abc import AsyncGenerator
+from copy import copy
 from functools import partial
 from typing import NamedTuple
 
@@ -41,22 +42,28 @@ class RangeReader:
 
     async def all_pages(self) -> AsyncGenerator[RangePage]:
         """Yield all pages at one revision. Only the last one has no `more`."""
-        request, count = self._request, 0
         page = self._short_page()
         if page is not None and page.next_key is None:
             yield page._replace(more=False)
             return
-        async with self._engine.history.holds.hold(request.table) as hold:
+        request = self._request = copy(self._request)  # it becomes the request for each page
+        holds, count = self._engine.history.holds, 0
+        async with holds.hold(request.table) as hold:
             page = await self._long_page(limits.scan_visits_max)
             hold.revision = request.revision = page.revision
             request.time_ms = 0
-            while page.next_key is not None and not 0 < request.limit == page.pair_count:
-                request.key, request.limit = page.next_key, max(request.limit - page.pair_count, 0)
-                if request.count_only:
-                    count += page.pair_count
-                elif page.pair_count:
-                    yield page
-                page = await self._later_page()
+            try:
+                while page.next_key is not None and not 0 < request.limit == page.pair_count:
+                    request.key = page.next_key
+                    request.limit = max(request.limit - page.pair_count, 0)
+                    if request.count_only:
+                        count += page.pair_count
+                    elif page.pair_count:
+                        yield page
+                    page = await self._later_page()
+            finally:
+                if request.hold:  # the client may lose pages that were sent, and resume the scan
+                    holds.lease(request.table, hold.revision)
         yield page._replace(more=False, pair_count=count + page.pair_count)
 
     async def _later_page(self) -> RangePage:

@@ -153,7 +153,7 @@ class TablesService:
         with engine.snapshot() as snapshot:
             timeline = Timeline(snapshot, name)
             has_history = timeline.current or timeline.deleted
-            return CompactResponse(oldest_revision=timeline.oldest.floor if has_history else 0)
+            return CompactResponse(oldest_revision=timeline.oldest.revision if has_history else 0)
 
     async def undelete(
         self, request: UndeleteTableRequest, context: Context

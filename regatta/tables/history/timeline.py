@@ -105,7 +105,7 @@ class Timeline:
             return View.of(revision, self.current.table_id, self.current.era)
         ended = era_from(self.snapshot, self.name, revision)
         if ended is None or revision < ended.era.floor:
-            raise compacted(f"revision {revision}", self._era_of(ended))
+            raise OutOfRange(compacted(f"revision {revision}", self._era_of(ended)))
         self.snapshot.check_intact(ended.table_id)
         return View.of(revision, ended.table_id, ended.era)
 
@@ -138,7 +138,9 @@ class Timeline:
             found = revision_at(self.snapshot, ended.table_id, ended.era, time_ms) or 1
             return min(found, ended.last)
         following = era_from(self.snapshot, self.name, ended.last + 1 if ended else 0)
-        raise compacted(f"time {time_ms}", self._era_of(following))
+        oldest = self._era_of(following)
+        since = f", which can be read from time {oldest.floor_ms}" if oldest.floor_ms else ""
+        raise OutOfRange(compacted(f"time {time_ms}", oldest) + since)
 
     def ended_eras(self, revision: int) -> Iterator[EndedEra]:
         """Yield the ended eras that began before *revision*, newest first."""
@@ -160,8 +162,6 @@ def covers(ended: EndedEra, time_ms: int) -> bool:
     return time_ms < ended.end_ms
 
 
-def compacted(what: str, oldest: Era) -> OutOfRange:
-    """Return the error for a revision or a time before the era *oldest*."""
-    return OutOfRange(
-        f"{what} has been compacted: the oldest available revision is {max(oldest.floor, 1)}"
-    )
+def compacted(what: str, oldest: Era) -> str:
+    """Return the error message for a revision or a time before the era *oldest*."""
+    return f"{what} has been compacted: the oldest available revision is {oldest.revision}"

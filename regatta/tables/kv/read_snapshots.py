@@ -33,7 +33,7 @@ all_taken = (
 )
 stopping = "the server is stopping"
 too_old = "snapshot expired"
-needed = "snapshot expired: other reads are waiting; restart the read and do not pause"
+needed = "snapshot expired: other reads are waiting; retry with smaller ranges"
 too_costly = "snapshot expired: too much was written during the read; retry with smaller ranges"
 
 
@@ -59,7 +59,6 @@ class Reading:
         self.client = client
         self.snapshot: ReadSnapshot | None = None
         self.begun_s = 0.0
-        self.idle_since_s: float | None = None  # set while the client is not reading
         self.freed_before: int | None = None  # freed pages at the first check
         self.has_slot = False
         self.is_over = False  # the read must end, and the snapshot must be closed
@@ -93,19 +92,6 @@ class Reading:
 
         await self._snapshots.run(self, begin)
         return made[0]
-
-    async def run(self, work: SlicedRead) -> None:
-        """Run another read on the snapshot, or continue one, until it is done."""
-        await self._snapshots.run(self, lambda: work)
-
-    def pause(self) -> None:
-        """Mark the read as waiting for its client."""
-        self.idle_since_s = clock.monotonic()
-
-    def resume(self) -> None:
-        """Mark the read as active again. Raises ResourceExhausted if the snapshot has expired."""
-        self.idle_since_s = None
-        self.check()
 
     def check(self) -> None:
         """Raise ResourceExhausted if the snapshot has expired."""
@@ -265,7 +251,7 @@ class Snapshots:
         self._refuse(next(reversed(self._waiting[longest])))
 
     def _free_slots(self) -> None:
-        """Expire idle or old snapshots of clients that hold more slots than a waiting client."""
+        """Expire old snapshots of clients that hold more slots than a waiting client."""
         while self._waiting and len(self._held) >= limits.snapshots_max:
             if any(reading.expired for reading in self._held):
                 return  # a snapshot is already being closed
@@ -385,9 +371,5 @@ class Snapshots:
 
 
 def may_expire(reading: Reading, now_s: float) -> bool:
-    """Return whether a snapshot is idle or old enough to be expired in favour of other reads."""
-    if reading.idle_since_s is not None and now_s - reading.idle_since_s >= (
-        limits.snapshot_idle_s_min
-    ):
-        return True
+    """Return whether a snapshot is old enough to be expired in favour of other reads."""
     return bool(reading.begun_s) and now_s - reading.begun_s >= limits.snapshot_age_s_min

@@ -9,8 +9,11 @@ from confluent_kafka import OFFSET_BEGINNING, Message, TopicPartition
 
 import regatta.kafka.consumer
 from regatta.base import limits
-from regatta.base.errors import RegattaError
+from regatta.base.errors import TABLE_READ_ONLY, InvalidArgument, RegattaError
 from regatta.kafka.consumer import Consumer, next_position
+from regatta.pb.regatta_pb2 import ChangesRequest, HistoryChange, RollbackRequest
+from regatta.server.api.call_context import Context
+from regatta.server.api.history import HistoryService
 from regatta.tables.engine import Engine
 from testing.daemon import free_port
 from testing.waiting import wait_until_async
@@ -32,6 +35,23 @@ from tests.unit.cluster.replica.nodes import apply_batch, engine_in, pairs
 @pytest.fixture
 def cluster() -> MockCluster:
     return MockCluster()
+
+
+def test_history_names_topic_as_author(tmp_path: Path, cluster: MockCluster) -> None:
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine, consuming(engine, cluster.address):
+            for count, value in enumerate((b"1", None), 1):
+                cluster.produce(TOPIC, [(b"key", value)])
+                await wait_until_async(lambda count=count: position(engine).next == count)
+            service, caller = HistoryService(engine), Context([], "", None)
+            found = await service.changes(ChangesRequest(table=TABLE, key=b"key"), caller)
+            changes = [(one.kind, one.author) for one in found.changes if one.key]
+            author = f"kafka:{TOPIC}"
+            assert changes == [(HistoryChange.DELETE, author), (HistoryChange.PUT, author)]
+            with pytest.raises(InvalidArgument, match=TABLE_READ_ONLY):
+                await service.rollback(RollbackRequest(table=TABLE, to_revision=1), caller)
+
+    run(scene)
 
 
 def test_topic_is_consumed_into_table(tmp_path: Path, cluster: MockCluster) -> None:

@@ -82,6 +82,8 @@ def test_flag_types_and_defaults_are_stable() -> None:
         "maintenance.token": ("string", ""),
         "maintenance.token-filename": ("path", ""),
         "txn.max-operations": ("uint", "10000"),
+        "history.retention": ("duration", "24h"),
+        "history.max-bytes": ("uint", "1073741824"),
         "memory.max-bytes": ("uint", "0"),
         "scrub.max-bytes-per-second": ("uint", "16777216"),
         "kafka.brokers": ("strings", "localhost:9092"),

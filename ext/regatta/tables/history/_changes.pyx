@@ -27,7 +27,7 @@ from regatta.storage._scan cimport compare_bytes
 from regatta.storage._writer_thread cimport BatchWriter
 from regatta.tables.history._event_details cimport (
     HISTORY_GONE, DeletedKeys, Details, deleted_keys_begin, deleted_keys_end, deleted_keys_next,
-    details_begin, details_end, details_of_put, previous_load,
+    details_begin, details_end, details_of_put, oldest_revision, previous_load,
 )
 
 from regatta.base.errors import DataLoss, OutOfRange
@@ -375,8 +375,9 @@ cdef int _end(Encoding *encoding, int code) except -1:
     elif code == LISTING_PAUSED:
         code = _split_revision(encoding)
     if code == HISTORY_GONE:
-        raise OutOfRange(f"since_revision: the history after {encoding.sink.before} has been "
-                         "compacted: read the table again, with state set")
+        raise OutOfRange(f"since_revision: the history after {encoding.sink.before} has been compacted, "
+                         f"and the oldest available revision is {oldest_revision(&encoding.details)}: "
+                         "read the table again, with state set")
     if code == ENOMEM:
         raise MemoryError
     if code == MARKS_DAMAGED:

@@ -56,6 +56,16 @@ cdef int _guess_note(Details *details, Slice key, uint64_t revision, PutNote *no
     return 0 if code == MDB_NOTFOUND else code
 
 
+cdef uint64_t oldest_revision(Details *details) noexcept nogil:
+    cdef EndedEra ended
+    if _need_group(details):
+        return 0
+    cdef Slice name = Slice(&details.group.name[0], details.group.name_size)
+    if ended_from(details.txn, details.meta, name, 0, &ended) == 0:
+        return ended.era.floor or 1
+    return details.group.local.era.floor or 1
+
+
 cdef int _table_before(Details *details, uint64_t revision, uint64_t *table, bint *is_last) noexcept nogil:
     """Find the table id that *revision* has changed. *is_last* is set if it ended that era."""
     cdef EndedEra ended

@@ -10,9 +10,11 @@ from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.regatta_pb2 import RangeRequest, RangeResponse
 from regatta.storage.opening import open_stores
 from regatta.tables.engine import Applied, Engine, Replica
+from regatta.tables.history.trimmer import HistoryBounds
 from regatta.tables.kv.table_limit import TableLimit
 
 TABLE = b"table"
+NO_HISTORY = HistoryBounds(retention_s=0)
 
 
 @asynccontextmanager
@@ -21,11 +23,14 @@ async def engine_in(
     node: int = 1,
     table_limit: TableLimit | None = None,
     log_bounds: LogBounds | None = None,
+    history: HistoryBounds | None = None,
 ) -> AsyncIterator[Engine]:
     """Run an engine on ``log`` and ``data`` in *directory*."""
     stores = open_stores(directory / "log", directory / "data")
     failures: list[str] = []
-    engine = Engine(stores, node, failures.append, table_limit, log_bounds=log_bounds)
+    engine = Engine(
+        stores, node, failures.append, table_limit, log_bounds=log_bounds, history_bounds=history
+    )
     engine.attach(asyncio.get_running_loop())
     try:
         yield engine

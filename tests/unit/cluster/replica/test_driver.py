@@ -30,7 +30,15 @@ from regatta.storage._raftlog import GroupState
 from regatta.storage.opening import open_stores
 from regatta.tables.engine import META_GROUP, Engine
 from testing.waiting import TIMEOUT_S, wait_until_async
-from tests.unit.cluster.replica.nodes import TABLE, engine_in, pairs, propose, put, write
+from tests.unit.cluster.replica.nodes import (
+    NO_HISTORY,
+    TABLE,
+    engine_in,
+    pairs,
+    propose,
+    put,
+    write,
+)
 from tests.unit.storage.storage import GROUP, dump, running, settle
 
 
@@ -39,7 +47,7 @@ def numbered(start: int, stop: int) -> dict[bytes, bytes]:
 
 
 async def write_numbered(directory: Path, start: int, stop: int) -> None:
-    async with engine_in(directory) as engine:
+    async with engine_in(directory, history=NO_HISTORY) as engine:
         await write(engine, *[put(*pair) for pair in numbered(start, stop).items()])
 
 
@@ -181,14 +189,15 @@ def test_restart_recovers_all_writes(tmp_path: Path) -> None:
 def content(data: dict[bytes, bytes], meta: dict[bytes, bytes]) -> list[dict[bytes, bytes]]:
     """Omit checksums, table ids, and applied indexes, which advance at each start.
 
-    Table ids depend on the order in which groups are applied, which is not deterministic.
+    Table ids depend on the order in which groups are applied, which is not deterministic. Put
+    notes are omitted too, because their records depend on the batches.
     """
     groups = {key: value[4:8] + value[32:] for key, value in meta.items() if key[:1] == b"g"}
     tables = {key: value for key, value in meta.items() if key[:1] == b"v"}
     # The table id is little-endian within a group's record.
     ids = {key[1:]: meta[key][24:32][::-1] for key in groups if meta[key][4]}
     assert tables == {b"v" + table: group for group, table in ids.items()}
-    rest = {key: value for key, value in meta.items() if key not in tables}
+    rest = {key: value for key, value in meta.items() if key not in tables and key[:1] != b"n"}
     return [{key[8:]: value[4:] for key, value in data.items()}, rest | groups]
 
 
@@ -198,7 +207,7 @@ def test_older_data_is_recovered_from_log(tmp_path: Path) -> None:
     asyncio.run(write_numbered(tmp_path, 50, 3000))
 
     async def more() -> None:
-        async with engine_in(tmp_path) as engine:
+        async with engine_in(tmp_path, history=NO_HISTORY) as engine:
             await write(engine, put(b"k"), table=b"a later table")
             await engine.empty_all_tables()
             await write(engine, *[put(*pair) for pair in numbered(7, 9).items()])
@@ -209,7 +218,7 @@ def test_older_data_is_recovered_from_log(tmp_path: Path) -> None:
     (tmp_path / "older").rename(tmp_path / "data")
 
     async def replay() -> None:
-        async with engine_in(tmp_path) as engine:
+        async with engine_in(tmp_path, history=NO_HISTORY) as engine:
             assert pairs(engine) == numbered(7, 9)
             assert pairs(engine, b"a later table") == {}
             await wait_until_async(lambda: engine.data.entry_count <= 2)

@@ -13,7 +13,15 @@ from regatta.storage._outcomes import read_outcome
 from regatta.storage.opening import open_stores
 from regatta.tables.engine import Engine
 from testing.waiting import wait_until_async
-from tests.unit.cluster.replica.nodes import TABLE, engine_in, pairs, propose, put, write
+from tests.unit.cluster.replica.nodes import (
+    NO_HISTORY,
+    TABLE,
+    engine_in,
+    pairs,
+    propose,
+    put,
+    write,
+)
 from tests.unit.storage.storage import GROUP
 
 CLOSING = Command(type=Command.DUMMY, closes_table=True)
@@ -96,7 +104,7 @@ def test_pending_writes_fail_when_table_is_deleted(tmp_path: Path) -> None:
 
 def test_deleting_table_removes_data_and_outcomes(tmp_path: Path) -> None:
     async def run() -> None:
-        async with engine_in(tmp_path) as engine:
+        async with engine_in(tmp_path, history=NO_HISTORY) as engine:
             await write(engine, put(b"key"))
             group = await engine.tables.for_write(TABLE)
             with pytest.raises(Exception, match="another batch came first"):

@@ -17,6 +17,7 @@ NAMES = [
     "grpc.reflection.v1.ServerReflection",
     "grpc.reflection.v1alpha.ServerReflection",
     "regatta.v1.Cluster",
+    "regatta.v1.History",
     "regatta.v1.KV",
     "regatta.v1.Maintenance",
     "regatta.v1.Members",

@@ -592,8 +592,7 @@ async def test_unread_stream_does_not_block_others():
     peer.close()
 
 
-@pytest.mark.parametrize("bound", ["idle_s_max", "total_s_max"])
-async def test_unread_stream_expires_and_frees_snapshot(bound):
+async def test_unread_stream_expires():
     freed = asyncio.Event()
 
     async def large(request, context):
@@ -603,7 +602,7 @@ async def test_unread_stream_expires_and_frees_snapshot(bound):
         finally:
             freed.set()
 
-    kinds = Kinds(ServerStream=Policy(5, pages, **{bound: 0.05}))
+    kinds = Kinds(ServerStream=Policy(5, pages, idle_s_max=0.05))
     kinds.server_stream = large
     peer = Peer(router_of(Store(), Upkeep(), kinds), window_bytes=1 << 16)
     call = peer.call("/tests.Kinds/ServerStream", data())

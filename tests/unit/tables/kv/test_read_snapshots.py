@@ -1,7 +1,6 @@
 """Long reads: slot allocation, queueing, early snapshot expiry, and fair scheduling."""
 
 import asyncio
-import contextlib
 import threading
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
@@ -35,7 +34,6 @@ def few(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "snapshots_per_client_max", 2)
     monkeypatch.setattr(limits, "snapshot_waiters_max", 4)
     monkeypatch.setattr(limits, "snapshot_wait_s_max", TIMEOUT_S)
-    monkeypatch.setattr(limits, "snapshot_idle_s_min", TIMEOUT_S)
     monkeypatch.setattr(limits, "snapshot_age_s_min", TIMEOUT_S)
     monkeypatch.setattr(limits, "snapshot_check_interval_s", 0.001)
 
@@ -212,52 +210,6 @@ async def read_endlessly(engine: Engine, client: object) -> None:
         await reading.begin(lambda snapshot: (None, Endless(snapshot)))
 
 
-def test_idle_reader_yields_slot_to_client_with_fewer(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(limits, "snapshot_idle_s_min", 0.01)
-
-    async def run() -> None:
-        async with filled_engine(tmp_path) as engine:
-            pages = [
-                KV(engine).iterate_range(EVERYTHING, Context([], "", None, client))
-                for client in ("a", "a", "b", "b")
-            ]
-            firsts = [RangeResponse.FromString(await anext(page)) for page in pages]
-            # The range fits in one page, and no snapshot is held after the last page.
-            assert [first.more for first in firsts] == [False] * 4
-            assert engine.snapshots.figures.open_count == 0
-
-            readings = [engine.reading(client) for client in ("a", "a", "b", "b")]
-            async with contextlib.AsyncExitStack() as stack:
-                for reading in readings:
-                    await stack.enter_async_context(reading)
-                    await reading.begin(lambda snapshot: (None, HashScan(snapshot)))
-                for reading in readings[:3]:
-                    reading.pause()
-                (other,) = await hold(engine, "c")
-                await wait_until_async(other.has_place.is_set)
-                assert [bool(reading.expired) for reading in readings] == [
-                    True,
-                    False,
-                    False,
-                    False,
-                ]
-                with pytest.raises(ResourceExhausted, match="snapshot expired: other reads are"):
-                    readings[0].resume()
-                assert readings[0].snapshot is None
-                readings[1].resume()
-                # A client that already has as many slots as the others must wait.
-                (third,) = await hold(engine, "b")
-                await asyncio.sleep(0.05)
-                assert not third.has_place.is_set()
-                third.task.cancel()
-                await end(other, third)
-            assert engine.snapshots.figures.open_count == 0
-
-    virtual_time.run(run())
-
-
 def test_long_running_read_yields_slot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "snapshot_age_s_min", 0.01)
 
@@ -288,19 +240,17 @@ def file_bytes(directory: Path) -> int:
     return (directory / "data" / "data.mdb").stat().st_size
 
 
-@pytest.mark.parametrize("busy", [False, True])
 @pytest.mark.long
 def test_snapshot_expires_when_it_pins_too_many_pages(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, busy: bool
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     kept_bytes_max = 4 * limits.MIB
     monkeypatch.setattr(limits, "snapshot_kept_bytes_max", kept_bytes_max)
 
     async def run() -> None:
         async with filled_engine(tmp_path) as engine, engine.reading("a") as reading:
-            start = Endless if busy else HashScan
-            begun = asyncio.ensure_future(reading.begin(lambda snapshot: (None, start(snapshot))))
-            await (wait_until_async(lambda: reading.snapshot) if busy else begun)
+            begun = asyncio.ensure_future(reading.begin(lambda one: (None, Endless(one))))
+            await wait_until_async(lambda: reading.snapshot)
             before = file_bytes(tmp_path)
             await asyncio.sleep(0.05)
             assert not reading.expired  # nothing is written
@@ -314,7 +264,7 @@ def test_snapshot_expires_when_it_pins_too_many_pages(
             assert grown < 4 * kept_bytes_max
             assert engine.snapshots.figures.expired_count == 1
             with pytest.raises(ResourceExhausted, match="snapshot expired: too much was written"):
-                await (begun if busy else reading.run(Nothing()))
+                await begun
             await wait_until_async(lambda: engine.snapshots.figures.open_count == 0)
             # The pinned pages are reused, so the file stops growing.
             for _ in range(2 * rounds):
@@ -322,13 +272,6 @@ def test_snapshot_expires_when_it_pins_too_many_pages(
             assert file_bytes(tmp_path) - before < grown + 2 * limits.MIB
 
     asyncio.run(run())
-
-
-class Nothing:
-    """A read that finishes immediately."""
-
-    def work(self, slice_ns: int) -> bool:
-        return True
 
 
 def test_pinned_page_limit_scales_with_data_size(
@@ -368,33 +311,18 @@ def test_snapshot_expires_when_too_old(tmp_path: Path, monkeypatch: pytest.Monke
     asyncio.run(run())
 
 
-def test_pages_all_come_from_one_snapshot(tmp_path: Path) -> None:
+def test_large_pages_all_come_from_one_revision(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, *[put(b"%d" % i, bytes(limits.MIB)) for i in range(8)])
             stream = KV(engine).iterate_range(EVERYTHING, Context([], "", None))
             pages = [RangeResponse.FromString(await anext(stream))]
-            assert engine.snapshots.figures.open_count == 1
-            assert engine.snapshots.figures.oldest_age_s > 0
             await engine.empty_all_tables()
             pages += [RangeResponse.FromString(page) async for page in stream]
             assert [kv.key for page in pages for kv in page.kvs] == [b"%d" % i for i in range(8)]
             assert [page.more for page in pages] == [True, True, False]
             assert engine.snapshots.figures.open_count == 0
             assert engine.snapshots.figures.oldest_age_s == 0
-
-    asyncio.run(run())
-
-
-def test_abandoned_stream_releases_snapshot(tmp_path: Path) -> None:
-    async def run() -> None:
-        async with engine_in(tmp_path) as engine:
-            await write(engine, *[put(b"%d" % i, bytes(limits.MIB)) for i in range(8)])
-            stream = KV(engine).iterate_range(EVERYTHING, Context([], "", None))
-            await anext(stream)
-            assert engine.snapshots.figures.open_count == 1
-            await stream.aclose()
-            assert engine.snapshots.figures.open_count == 0
 
     asyncio.run(run())
 

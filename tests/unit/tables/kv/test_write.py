@@ -202,9 +202,11 @@ requests_encoded = st.builds(
 )
 
 
-def with_table(command: bytes, table: bytes) -> bytes:
-    changed = Command.FromString(command)
-    changed.table = table
+def like(command: bytes, native: bytes) -> bytes:
+    """Return a Python handler's command with the table and the time of a native one."""
+    changed, written_ms = Command.FromString(command), Command.FromString(native).written_ms
+    assert abs(written_ms - changed.written_ms) < 60_000
+    changed.table, changed.written_ms = NATIVE, written_ms
     return changed.SerializeToString()
 
 
@@ -241,7 +243,7 @@ def test_commands_and_responses_match_python_handlers(node: Node, request: Reque
         assert answer.messages == [node.runner.run(node.handle(request, NATIVE))[1]]
         assert not expected_command
         return
-    assert command == with_table(expected_command, NATIVE)
+    assert command == like(expected_command, command)
     assert answer.messages == [with_shard(expected, node.group().id, kind)]
     assert answer.status == 0
     assert only_writes(request)
@@ -265,7 +267,7 @@ def test_bytes_after_request_are_decoded_as_protobuf_decodes_them(
             return
     request = kind.FromString(body)
     expected, _ = node.runner.run(node.handle(request, HANDLED))
-    assert command == with_table(expected, NATIVE)
+    assert command == like(expected, command)
 
 
 @settings(max_examples=examples(500))
@@ -297,7 +299,7 @@ def test_bytes_after_transaction_are_decoded_as_protobuf_decodes_them(
     read = TxnRequest.FromString(body)
     # Parts are copied verbatim, so their encoding may differ from the protobuf library's.
     expected, _ = node.runner.run(node.handle(read, HANDLED))
-    expected = expected and with_table(expected, NATIVE)  # empty for a read-only transaction
+    expected = expected and like(expected, command)  # empty for a read-only transaction
     assert Command.FromString(command) == Command.FromString(expected)
 
 

@@ -1,0 +1,75 @@
+"""A follower cluster has its leader's history, under the leader's revisions."""
+
+import pytest
+
+from regatta_client import Compacted, FailedPrecondition, Table
+from testing.waiting import wait_until
+from tests.integration.auth import files
+from tests.integration.replication.clusters import Site, wait_until_equal
+
+pytestmark = pytest.mark.long
+
+NAME = "orders"
+
+
+def changes(table: Table, since: int) -> list[tuple[int, int, str, bytes]]:
+    return [(one.revision, one.time_ms, one.author, one.key) for one in table.history(since=since)]
+
+
+def test_forwarded_write_names_subject_and_follower(site: Site) -> None:
+    def acl(*names: str) -> str:
+        subjects = {name: files.subject(files.GRANTS["operator"], name) for name in names}
+        return f"--api.access-filename={files.write(site.directory / f'{names[0]}.yaml', subjects)}"
+
+    core = site.node("core", acl("eu", "bob"))
+    follower = site.node("follower", acl("alice"), "--replication.token=eu", leaders=(core,))
+    site.start(core, follower)
+    there, here = site.client(core, token="bob"), site.client(follower, token="alice")
+    first = there.table(NAME).put("a", "1").revision
+    wait_until_equal(there, here, NAME)
+    there.table(NAME).put("a", "2")
+    here.table(NAME).put("b", "1")
+    here.table(NAME).delete("a")
+    here.table(NAME).rollback(first, key="a")
+    assert here.table(NAME)["a"] == b"1"
+    at_leader = changes(there.table(NAME), first)
+    assert [one[2] for one in at_leader] == [*["alice via follower eu"] * 3, "bob"]
+    assert changes(here.table(NAME), first) == at_leader
+
+
+def test_retention_and_compaction_reach_every_level_of_tree(site: Site) -> None:
+    core = site.node("core")
+    middle = site.node("middle", leaders=(core,))
+    edge = site.node("edge", "--memberlist.cluster-name=shop", leaders=(middle,))
+    site.start(core, middle, edge)
+    there, here = site.client(core), site.client(edge)
+    leader, follower = there.table(NAME), here.table(NAME)
+    first = leader.put("a", "1").revision
+    wait_until_equal(there, here, NAME)
+    second = follower.put("a", "2").revision
+    leader.put("a", "3")
+    wait_until_equal(there, here, NAME)
+    assert [follower.get("a", at=revision).value for revision in (first, second)] == [b"1", b"2"]
+    assert "via follower shop" in next(leader.history(until=second)).author
+    with pytest.raises(FailedPrecondition, match="on the leader cluster"):
+        follower.set_retention(60)
+
+    leader.set_retention(3600)
+    leader.compact(second)
+    wait_until(lambda: follower.history_status().retention_s == 3600, "the retention")
+    wait_until(lambda: follower.history_status().oldest_revision == second, "the compaction")
+    with pytest.raises(Compacted):
+        follower.get("a", at=first)
+    assert follower.get("a", at=second).value == b"2"
+
+
+def test_undeleted_table_returns_to_follower(site: Site) -> None:
+    core = site.node("core")
+    follower = site.node("follower", leaders=(core,))
+    site.start(core, follower)
+    there, here = site.client(core), site.client(follower)
+    there.table(NAME).put_many({"a": "1", "b": "2"})
+    wait_until_equal(there, here, NAME)
+    there.tables.delete(NAME)
+    there.undelete_table(NAME)
+    assert [pair.value for pair in wait_until_equal(there, here, NAME)] == [b"1", b"2"]
