@@ -27,6 +27,8 @@ cdef struct Spec:
     uint8_t[FAMILY_BYTES] family
     size_t value_size
     uint64_t ttl_ms             # of written keys; 0: no TTL
+    uint64_t revision           # to read at; 0: the newest
+    uint64_t written_after      # with a revision: keys that are read must be newer than this one
     uint32_t pair_count         # keys per range; 0: a single-key read
     bint linearizable
     bint snappy
@@ -99,6 +101,12 @@ cdef inline size_t write_range(uint8_t *to, const Spec *spec, uint32_t number) n
     if spec.linearizable != spec.etcd:      # etcd reads are linearizable by default
         at[0], at[1] = 0x38 if spec.etcd else 0x28, 1
         at += 2
+    if spec.revision and spec.etcd:
+        at[0] = 0x20
+        at = varint_write(at + 1, spec.revision)
+    elif spec.revision:
+        at[0], at[1] = 0xA0, 0x06
+        at = varint_write(at + 2, spec.revision)
     return <size_t>(at - to)
 
 
@@ -133,6 +141,7 @@ cdef inline bint is_value(const Slice *value, const Spec *spec, const uint8_t *p
 cdef inline const char *check_pair(Slice pair, const Spec *spec, uint64_t number) noexcept nogil:
     cdef uint8_t[KEY_BYTES] expected
     cdef bint key_seen = False, value_seen = spec.value_size == 0
+    cdef uint64_t written = 0
     cdef Field field
     cdef int code = field_next(&pair, &field)
     key_write(expected, spec, number)
@@ -145,9 +154,13 @@ cdef inline const char *check_pair(Slice pair, const Spec *spec, uint64_t number
             if not is_value(&field.bytes, spec, expected + KEY_BYTES - PATTERN_BYTES):
                 return b"wrong value"
             value_seen = True
+        elif field.kind == KIND_VARINT and field.number == 3:
+            written = field.value
         code = field_next(&pair, &field)
     if code < 0 or not key_seen or not value_seen:
         return b"missing key or value"
+    if spec.revision and not spec.written_after < written <= spec.revision:
+        return b"wrong version"
     return NULL
 
 

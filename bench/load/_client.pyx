@@ -378,6 +378,7 @@ cdef class Client:
     reads are for single keys. *method* replaces Put: Touch sets the TTL to *ttl_ms*, Increment adds
     to a counter, and Txn does so by compare-and-swap on the last revision. *certificate* is the
     PEM file to trust, or None for plain text. *rate* is in requests per second; 0: closed loop.
+    With a *revision*, reads ask for it, and must return versions newer than *written_after*.
     """
 
     cdef Load *load
@@ -397,7 +398,8 @@ cdef class Client:
                  bytes family=b"key-", size_t value_size=100, uint32_t connections=8,
                  uint32_t streams=32, uint32_t pairs_a_range=0, bint linearizable=False,
                  bint snappy=False, bint etcd=False, double rate=0.0,
-                 str method="Put", uint64_t ttl_ms=0):
+                 str method="Put", uint64_t ttl_ms=0, uint64_t revision=0,
+                 uint64_t written_after=0):
         cdef const uint32_t[::1] view = numbers
         cdef Spec *spec = &self.load.spec
         if not 0 < len(table) <= TABLE_BYTES_MAX or len(family) != FAMILY_BYTES or view.shape[0] == 0:
@@ -409,6 +411,7 @@ cdef class Client:
         spec.table_size, spec.value_size, spec.pair_count = len(table), value_size, pairs_a_range
         spec.linearizable, spec.snappy, spec.etcd = linearizable, snappy, etcd
         spec.ttl_ms, self.load.kind = ttl_ms, KINDS[method]
+        spec.revision, spec.written_after = revision, written_after
         self.numbers = view
         self.load.numbers, self.load.number_count = &view[0], view.shape[0]
         self.load.interval_ns = <uint64_t>(1e9 / rate) if rate > 0 else 0

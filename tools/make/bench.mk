@@ -8,6 +8,10 @@ bench-load: $(DEV) ## compare reads and writes with a plain Python server
 bench-rest: $(DEV) ## compare REST with gRPC, nginx and etcd's JSON gateway
 	.venv/bin/python -m bench.load.rest $(ARGS)
 
+# Needs two cores and the OpenSSL headers. ARGS="--before=DIRECTORY --etcd=PROGRAM" adds comparisons.
+bench-history: $(DEV) ## measure the cost of history, of reading the past and of rollbacks
+	.venv/bin/python -m bench.history $(ARGS)
+
 bench-kafka: $(DEV) ## measure how fast tables catch up with topics; needs Java and Maven, 20 minutes
 	.venv/bin/python -m bench.kafka.compare $(ARGS)
 
