@@ -25,7 +25,7 @@ class RestoreMessage(_message.Message):
     def __init__(self, info: _Optional[_Union[RestoreInfo, _Mapping]] = ..., chunk: _Optional[_Union[_replication_pb2.SnapshotChunk, _Mapping]] = ...) -> None: ...
 
 class RestoreInfo(_message.Message):
-    __slots__ = ("table", "id", "position", "asks", "key_count", "gives_up", "taken_ms")
+    __slots__ = ("table", "id", "position", "asks", "key_count", "gives_up", "taken_ms", "end", "revision_lead")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
@@ -33,6 +33,8 @@ class RestoreInfo(_message.Message):
     KEY_COUNT_FIELD_NUMBER: _ClassVar[int]
     GIVES_UP_FIELD_NUMBER: _ClassVar[int]
     TAKEN_MS_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    REVISION_LEAD_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     id: bytes
     position: int
@@ -40,7 +42,9 @@ class RestoreInfo(_message.Message):
     key_count: int
     gives_up: bool
     taken_ms: int
-    def __init__(self, table: _Optional[bytes] = ..., id: _Optional[bytes] = ..., position: _Optional[int] = ..., asks: _Optional[bool] = ..., key_count: _Optional[int] = ..., gives_up: _Optional[bool] = ..., taken_ms: _Optional[int] = ...) -> None: ...
+    end: int
+    revision_lead: int
+    def __init__(self, table: _Optional[bytes] = ..., id: _Optional[bytes] = ..., position: _Optional[int] = ..., asks: _Optional[bool] = ..., key_count: _Optional[int] = ..., gives_up: _Optional[bool] = ..., taken_ms: _Optional[int] = ..., end: _Optional[int] = ..., revision_lead: _Optional[int] = ...) -> None: ...
 
 class RestoreResponse(_message.Message):
     __slots__ = ("position", "index", "key_count")

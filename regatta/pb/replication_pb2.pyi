@@ -84,17 +84,21 @@ class ReplicateErrResponse(_message.Message):
     def __init__(self, error: _Optional[_Union[ReplicateError, str]] = ...) -> None: ...
 
 class SnapshotChunk(_message.Message):
-    __slots__ = ("data", "len", "index", "incarnation", "key_count", "taken_ms")
+    __slots__ = ("data", "len", "index", "incarnation", "key_count", "taken_ms", "revision", "is_followed")
     DATA_FIELD_NUMBER: _ClassVar[int]
     LEN_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     KEY_COUNT_FIELD_NUMBER: _ClassVar[int]
     TAKEN_MS_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    IS_FOLLOWED_FIELD_NUMBER: _ClassVar[int]
     data: bytes
     len: int
     index: int
     incarnation: bytes
     key_count: int
     taken_ms: int
-    def __init__(self, data: _Optional[bytes] = ..., len: _Optional[int] = ..., index: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., key_count: _Optional[int] = ..., taken_ms: _Optional[int] = ...) -> None: ...
+    revision: int
+    is_followed: bool
+    def __init__(self, data: _Optional[bytes] = ..., len: _Optional[int] = ..., index: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., key_count: _Optional[int] = ..., taken_ms: _Optional[int] = ..., revision: _Optional[int] = ..., is_followed: _Optional[bool] = ...) -> None: ...

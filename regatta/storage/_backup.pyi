@@ -1,5 +1,8 @@
-def records_of(table: bytes, piece: bytes, last: bytes) -> tuple[bytes, bytes]:
+def records_of(
+    table: bytes, piece: bytes, last: bytes, has_markers: bool = False
+) -> tuple[bytes, bytes]:
     """Return the backup records for a snapshot chunk of *table*, and the chunk's last key.
 
-    *last* is the last key before the chunk. Raises DataLoss if the chunk is malformed.
+    *last* is the last key before the chunk. With *has_markers*, a marker precedes the records of
+    each revision. Raises DataLoss if the chunk is malformed.
     """

@@ -39,7 +39,8 @@ def messages(
         taken_ms=point.time_ms,
         revision_lead=point.revision_lead,
     )
-    sizes, last_frames = [path.stat().st_size for path in files], []
+    sizes = [path.stat().st_size for path in files]
+    last_frames: list[bytes] = []
     if point.cut is not None:
         info.end = sum(map(records_size, files[:-1])) + point.cut
         sizes[-1], last_frames = cut_file(files[-1], point.cut)

@@ -9,7 +9,7 @@ from regatta.base.wire._buffer cimport Buffer, buffer_free, buffer_reserve
 from regatta.base.wire._command cimport (
     COMMAND_ADD_TTL, COMMAND_DELETE, COMMAND_PUT, COMMAND_TOUCH, Pair, next_message, pair_decode,
 )
-from regatta.base.wire._key_values cimport record_add
+from regatta.base.wire._key_values cimport marker_add, record_add
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._replay cimport Part, Sink
 from regatta.storage._snapshot_transfer cimport PAIR_FIELD, PIECE_MALFORMED, PieceHead, replay_piece
@@ -20,28 +20,39 @@ cdef struct Records:            # a sink that encodes changes as backup records
     Sink sink
     Buffer *buffer
     Slice table
+    bint has_markers
+    uint64_t marked             # the revision of the last marker
+
+
+cdef int _add(Sink *sink, int type, const Pair *pair, Slice range_end, uint64_t revision) noexcept nogil:
+    """Append a record, after a marker if it is the first of its revision."""
+    cdef Records *records = <Records *>sink
+    if records.has_markers and revision > records.marked:
+        records.marked = revision
+        if marker_add(records.buffer, revision, sink.written_ms) != 0:
+            return ENOMEM
+    return record_add(records.buffer, type, records.table, pair, range_end)
 
 
 cdef int _add_put(Sink *sink, const Pair *pair, uint64_t revision) noexcept nogil:
-    cdef Records *records = <Records *>sink
-    return record_add(records.buffer, COMMAND_PUT, records.table, pair, Slice(NULL, 0))
+    return _add(sink, COMMAND_PUT, pair, Slice(NULL, 0), revision)
 
 
 cdef int _add_delete(Sink *sink, Slice key, Slice range_end, uint64_t revision) noexcept nogil:
-    cdef Records *records = <Records *>sink
     cdef Pair pair = Pair(key, Slice(NULL, 0), 0, False, 0)
-    return record_add(records.buffer, COMMAND_DELETE, records.table, &pair, range_end)
+    return _add(sink, COMMAND_DELETE, &pair, range_end, revision)
 
 
-cdef int _add_touch(Sink *sink, const Pair *pair, Slice range_end, bint adds_ttl) noexcept nogil:
-    cdef Records *records = <Records *>sink
-    return record_add(records.buffer, COMMAND_ADD_TTL if adds_ttl else COMMAND_TOUCH, records.table,
-                      pair, range_end)
+cdef int _add_touch(Sink *sink, const Pair *pair, Slice range_end, bint adds_ttl,
+                    uint64_t revision) noexcept nogil:
+    return _add(sink, COMMAND_ADD_TTL if adds_ttl else COMMAND_TOUCH, pair, range_end, revision)
 
 
-def records_of(bytes table not None, bytes piece not None, bytes last not None):
+def records_of(bytes table not None, bytes piece not None, bytes last not None,
+               bint has_markers=False):
     cdef Buffer buffer = [NULL, 0, 0]
-    cdef Records records = [[_add_put, _add_delete, _add_touch, False, 0, 0], &buffer, slice_of(table)]
+    cdef Records records = [[_add_put, _add_delete, _add_touch, False, 0, 0], &buffer,
+                            slice_of(table), has_markers, 0]
     cdef Part part
     cdef Slice last_key, content
     cdef bytes high = last + b"\0"

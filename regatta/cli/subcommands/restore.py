@@ -1,9 +1,11 @@
 """`regatta restore`: restores tables from a backup written by `regatta backup`."""
 
+import argparse
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from regatta.base import clock
+from regatta.cli.arguments.moments import METAVAR, parse_moment
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.backup_files.common import (
     ResultPrinter,
@@ -12,7 +14,8 @@ from regatta.cli.backup_files.common import (
     files_explained,
 )
 from regatta.cli.client.connection import connected
-from regatta.cli.exits import SUCCESS
+from regatta.cli.exits import SUCCESS, WRONG_USAGE, CommandError
+from regatta.cli.formats.encoding import as_utf8
 from regatta.cli.output.text import counted
 from regatta_client import CopiedTable
 
@@ -24,27 +27,68 @@ hash_timeout_s = 600.0  # long enough for a large table
 DESCRIPTION = """\
 Restore tables from a backup. Once a table is fully uploaded, it atomically replaces the table of
 the same name, which stays readable and writable until then. After an interruption, run the same
-command again to resume."""
+command again to resume.
+
+With --to, the restore stops inside an incremental backup: at any revision or time from the end of
+the full backup to the last incremental one."""
 
 
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     directory = check_directory(options.dir)
+    with files_explained("read", directory):
+        check_selection(options)
     with files_explained("read", directory), connected(options) as client:
         report = RestoreReport(client, as_json=options.json)
         if options.give_up:
-            for name in client.give_up_restore(directory, tables=options.table):
+            names = client.give_up_restore(directory, tables=options.table, as_name=options.as_name)
+            for name in names:
                 report.result("given up", f"{name}: no restore is in progress", table=name)
             return SUCCESS
-        tables = client.restore(directory, tables=options.table, listener=report)
+        tables = client.restore(
+            directory, tables=options.table, to=options.to, as_name=options.as_name, listener=report
+        )
     report.result("finished", f"restored {counted(len(tables), 'table')}", tables=len(tables))
     return SUCCESS
+
+
+def check_selection(options: argparse.Namespace) -> None:
+    """Raise CommandError unless the flags that apply to one table have exactly one."""
+    from regatta_client.backup_files import chosen_tables
+
+    if options.as_name == "":
+        raise CommandError("--as: the name is empty", "Name a table.", exit_code=WRONG_USAGE)
+    if options.as_name is not None:
+        problem, remedy = "--as names one table", "Select one with --table."
+    elif isinstance(options.to, int):
+        problem = "--to: a revision belongs to one table"
+        remedy = "Select one with --table, or restore to a time."
+    else:
+        return
+    count = len(chosen_tables(options.dir, options.table))
+    if count != 1:
+        source = "--table selects" if options.table else "the backup has"
+        raise CommandError(f"{problem}, but {source} {count}", remedy, exit_code=WRONG_USAGE)
 
 
 def parser() -> Parser:
     """Build the argument parser."""
     found = Parser("regatta restore", description=DESCRIPTION)
+    found.add_argument(
+        "--to",
+        type=parse_moment,
+        metavar=METAVAR,
+        help="restore the state at this revision of one table, or at a time such as 14:02 or "
+        "'10m ago' (default: the end of the backup)",
+    )
+    found.add_argument(
+        "--as",
+        dest="as_name",
+        type=as_utf8,
+        metavar="NAME",
+        help="restore one table under this name, and leave the original unchanged",
+    )
     found.add_argument(
         "--give-up",
         action="store_true",
@@ -61,16 +105,23 @@ class RestoreReport(ResultPrinter):
         super().__init__("restoring", as_json=as_json)
         self._client = client
         self._begun_s = clock.monotonic()
+        self._revision = 0  # at which the current table stops; 0 without --to
+
+    def stops_at(self, table: str, revision: int) -> None:
+        """Remember the revision for the table's summary."""
+        self._revision = revision
 
     def finished(self, table: CopiedTable) -> None:
         """Print a restored table's key count, hash and elapsed time."""
         took_s = clock.monotonic() - self._begun_s
         found = self._hash(table.name)
+        as_of = f" as of revision {self._revision}" if self._revision else ""
         self.result(
             "table",
-            f"{table.name}: {counted(table.key_count, 'key')}, hash {found}, {took_s:.1f} s",
+            f"{table.name}: {counted(table.key_count, 'key')}{as_of}, hash {found}, {took_s:.1f} s",
             **{"table": table.name, "pairs": table.key_count},
             **{"hash": found, "index": table.revision},
+            **({"to_revision": self._revision} if self._revision else {}),
         )
         self._begun_s = clock.monotonic()
 

@@ -46,14 +46,16 @@ class RecordReader:
         position: int,
         support: Support = EVERYTHING,
         taken_ms: int = 0,
+        lead: int = 0,
     ) -> None:
         """Read a stream that starts at *begin*, skipping the restored records before *position*.
 
         Records that the cluster has no *support* for are rejected. Expiry times are left unchanged.
-        *taken_ms* is the time of the backup, if it is known.
+        *taken_ms* is the time of the backup, if it is known. The revision floor is at least *lead*
+        ahead of the clock.
         """
         self._support, self._taken_ms = support, taken_ms
-        self._lead = 0  # how far the backup's revision was ahead of the clock
+        self._lead = lead  # how far the backup's revision was ahead of the clock
         self.position = position  # position after the commands that `take` has returned
         self._id = restore_id
         self._stream = Unpacker()
@@ -87,10 +89,15 @@ class RecordReader:
             raise InvalidArgument(f"the backup is damaged: {error}") from None
         return parts
 
-    def check_end(self) -> None:
-        """Raise InvalidArgument if the stream ended in the middle of a record."""
+    def check_end(self, end: int | None = None) -> None:
+        """Raise InvalidArgument if the stream ended inside a record, or at another offset."""
         if self._skipped or self._at < len(self._records) or not self._stream.is_empty:
             raise InvalidArgument("the backup is damaged: it is truncated")
+        if end is not None and self._seen != end:
+            raise InvalidArgument(
+                f"end: the backup should have {end} bytes of records, but has {self._seen}: "
+                "the table was not changed"
+            )
 
     def _next(self) -> RestoreStep | None:
         kind, fields = int(Command.DUMMY), b""

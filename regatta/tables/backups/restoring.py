@@ -64,7 +64,9 @@ async def restore(
         raise FailedPrecondition(f"position: the restore is at {position}: resume from there")
     has_floors = await supports_floors(engine)
     support = Support(supports_ttl(engine), engine.peers.all_have(ADDED_TTLS), has_floors)
-    records = RecordReader(table_restore.id, info.position, position, support, info.taken_ms)
+    records = RecordReader(
+        table_restore.id, info.position, position, support, info.taken_ms, info.revision_lead
+    )
     if starts_over:
         await table_restore.cancel()
     async for message in chunks:
@@ -73,7 +75,7 @@ async def restore(
         records.add(message.chunk.data)
         while parts := await asyncio.to_thread(records.take):
             await table_restore.add(parts)
-    records.check_end()
+    records.check_end(info.end if info.HasField("end") else None)
     answer = await table_restore.finish(records.position, records.revision_floor())
     log.info("restored table %s for %s", table_name(info.table), client_name(client))
     if not has_floors:

@@ -3,6 +3,9 @@
 A backup consists of the same chunks as a snapshot transfer between nodes. Each chunk is newer than
 the previous one, and begins with the changes since then. Applied in order, the chunks give the
 table as of the last chunk. No read snapshot has to be kept open, and writes do not wait.
+
+An incremental backup has only changes. A marker precedes those of each revision, so that a restore
+can stop there. A full backup is consistent only at its end, and has no markers.
 """
 
 import asyncio
@@ -19,6 +22,7 @@ from regatta.storage._backup import records_of
 from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.restored_revisions import revision_record
 from regatta.tables.engine import Engine, ReadSnapshot, readable
+from regatta.tables.history.revisions import RevisionMap
 from regatta.tables.snapshots.chunks import HEAD
 
 retry_s = 0.1
@@ -28,7 +32,7 @@ every_key = b"\xff" * limits.key_bytes_max  # no key is greater
 async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[SnapshotChunk]:
     """Yield a backup of a table in chunks; the last chunk has the revision of the backup.
 
-    For a followed table, that revision is an index of this cluster's log.
+    For a followed table, its index belongs to this cluster's log, and its revision to the leader's.
 
     Raises NotFound if the table does not exist or is deleted during the backup, FailedPrecondition
     if the log no longer has the changes since the earlier backup, and Aborted if the backup must be
@@ -39,16 +43,18 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
     yield chunk_of(snappy_frames.stream_identifier)
     for data in snappy_frames.pack(record, limits.backup_chunk_bytes) if record else ():
         yield chunk_of(data)
-    is_last = False
-    while not is_last:
-        packed, key_count, is_last = await next_pieces(engine, piece_request)
+    end = None
+    while end is None:
+        packed, end = await next_pieces(engine, piece_request, bool(request.since_index))
         for data in packed:
             yield chunk_of(data)
     yield SnapshotChunk(
         index=piece_request.index + table.meta.revision_offset,
         incarnation=await own_incarnation(engine, request.table, piece_request.incarnation),
-        key_count=key_count,
+        key_count=end.key_count,
         taken_ms=time_of(engine),
+        revision=RevisionMap(end).newest,
+        is_followed=end.meta.upstream is not None,
     )
 
 
@@ -75,13 +81,15 @@ def time_of(engine: Engine) -> int:
         return 0
 
 
-async def next_pieces(engine: Engine, piece_request: PieceRequest) -> tuple[list[bytes], int, bool]:
-    """Return the next chunks, the table's key count, and whether the backup is complete."""
+async def next_pieces(
+    engine: Engine, piece_request: PieceRequest, has_markers: bool
+) -> tuple[list[bytes], TableState | None]:
+    """Return the next chunks and, if they complete the backup, the state that it reflects."""
     # Not closed here: after a cancellation a thread may still be reading the snapshot. It closes
     # when the last reference is dropped.
     snapshot = engine.snapshot()
     answer = await next_piece(engine, piece_request, snapshot)
-    packed, key_count = await asyncio.to_thread(pack, piece_request, answer)
+    packed = await asyncio.to_thread(pack, piece_request, answer, has_markers)
     for _ in range(limits.backup_pieces_together - 1):
         if answer.is_last:
             break
@@ -90,9 +98,8 @@ async def next_pieces(engine: Engine, piece_request: PieceRequest) -> tuple[list
         if following.problem or following.is_too_old:
             break  # the next call reads a newer snapshot
         answer = following
-        more, key_count = await asyncio.to_thread(pack, piece_request, answer)
-        packed += more
-    return packed, key_count, answer.is_last
+        packed += await asyncio.to_thread(pack, piece_request, answer, has_markers)
+    return packed, readable(snapshot.find(piece_request.table)) if answer.is_last else None
 
 
 async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, TableState]:
@@ -149,14 +156,14 @@ async def next_piece(
         await asyncio.sleep(retry_s)
 
 
-def pack(piece_request: PieceRequest, answer: PieceAnswer) -> tuple[list[bytes], int]:
-    """Convert a transfer chunk to backup chunks, and return them with the table's key count.
+def pack(piece_request: PieceRequest, answer: PieceAnswer, has_markers: bool) -> list[bytes]:
+    """Convert a transfer chunk to backup chunks.
 
     Advances *piece_request* to the next transfer chunk.
     """
     piece = answer.piece
-    _, piece_request.index, _, _, key_count, _, piece_request.incarnation, _, _ = HEAD.unpack_from(
-        piece
+    _, piece_request.index, _, _, _, _, piece_request.incarnation, _, _ = HEAD.unpack_from(piece)
+    records, piece_request.last_key = records_of(
+        piece_request.table, piece, piece_request.last_key, has_markers
     )
-    records, piece_request.last_key = records_of(piece_request.table, piece, piece_request.last_key)
-    return snappy_frames.pack(records, limits.backup_chunk_bytes), key_count
+    return snappy_frames.pack(records, limits.backup_chunk_bytes)

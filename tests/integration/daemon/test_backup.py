@@ -173,6 +173,40 @@ def test_backup_is_consistent_at_one_index_during_writes(daemon: Daemon, tmp_pat
     assert pairs_of(daemon, b"table") == as_of(before, writes, table["index"])
 
 
+def test_restore_stops_at_a_revision_beside_the_original(daemon: Daemon, tmp_path: Path) -> None:
+    directory = tmp_path / "backup"
+    fill(daemon, b"orders", 3, 10)
+    fill(daemon, b"users", 1, 10)
+    assert run("backup", daemon, directory)[0] == 0
+    first = manifest(directory)["tables"][0]["index"]
+    before = pairs_of(daemon, b"orders")
+    with writing(daemon, b"orders", 10) as writes:
+        wait_until(lambda: len(writes) > 20, "writes")
+    assert run("backup", daemon, directory, "--incremental")[0] == 0
+    revision, last = writes[10][0], writes[-1][0]
+    for flags, expected, words in (
+        ([f"--to={revision}"], 2, "a revision belongs to one table, but the backup has 2"),
+        (["--as=copy"], 2, "--as names one table, but the backup has 2"),
+        (["--table=orders", "--as="], 2, "--as: the name is empty"),
+        (["--table=orders", "--to=1"], 1, f"covers only revisions {first} to {last}"),
+        (["--to=1h ago"], 1, "orders: cannot restore to 20"),
+        (["--table=orders", "--as=copy", "--give-up"], 0, "copy: no restore is in progress"),
+    ):
+        code, said = run("restore", daemon, directory, *flags)
+        assert (code, words in said) == (expected, True), said
+    flags = ["--table=orders", f"--to={revision}", "--as=copy"]
+    code, said = run("restore", daemon, directory, *flags)
+    assert code == 0, said
+    assert said.startswith("copy: ")
+    assert f" as of revision {revision}, hash " in said
+    assert pairs_of(daemon, b"copy") == as_of(before, writes, revision)
+    assert pairs_of(daemon, b"orders") == as_of(before, writes, last)
+    code, said = run("restore", daemon, directory, *flags, "--json")
+    facts = json.loads(said.splitlines()[0])
+    assert (facts["table"], facts["to_revision"]) == ("copy", revision)
+    assert facts["index"] > 10**15
+
+
 def loaded_by_upstream(path: Path) -> Pairs:
     """Load a file as Go Regatta does, which loses the record that crosses each 3 MiB boundary."""
     stream, records, pairs, batch, size = Unpacker(), b"", {}, {}, 0

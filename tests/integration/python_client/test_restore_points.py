@@ -88,7 +88,7 @@ def test_every_revision_of_a_chain_can_be_restored(backup: Backup, table: Table,
     for _ in range(3):
         for _ in range(10):
             write_anything(table, draw)
-            states[table.revision] = state(table)
+            states[table.history_status().revision] = state(table)
         backup.take()
     for revision, expected in states.items():
         assert state(backup.restore(revision)) == expected, revision
@@ -158,6 +158,33 @@ def test_several_tables_are_restored_to_a_time_or_not_at_all(
     db.tables.delete(late)
 
 
+def test_rollback_undoes_a_restore(db: Client, backup: Backup, table: Table) -> None:
+    backup.take()
+    early = table.put("key", "1").revision
+    last = table.put("key", "2").revision
+    backup.take()
+    db.restore(backup.directory, to=early)
+    assert table["key"] == b"1"
+    table.rollback(last)
+    assert table["key"] == b"2"
+
+
+@pytest.mark.long
+def test_backup_follows_a_large_delete_and_its_rollback(backup: Backup, table: Table) -> None:
+    backup.take()
+    with table.batch() as batch:
+        for number in range(11_000):
+            batch.put(f"many/{number}", "")
+    filled, before = table.history_status().revision, values(table)
+    table.delete_range(prefix="many/")
+    backup.take()
+    assert values(backup.restore(filled)) == before
+    assert table.rollback(filled).is_staged
+    backup.take()
+    assert backup.entry()["changes"] == []  # the log does not have the changes of the switch
+    assert values(backup.restore(None)) == before
+
+
 def manifest_tables(directory: Path) -> list[dict[str, Any]]:
     return list(json.loads((directory / "manifest.json").read_text())["tables"])
 
@@ -165,13 +192,13 @@ def manifest_tables(directory: Path) -> list[dict[str, Any]]:
 @pytest.mark.long
 def test_keys_keep_the_ttl_that_they_had_at_the_point(backup: Backup, table: Table) -> None:
     backup.take()
-    table.put("lease", "", ttl_s=HOUR_S)
-    written = table.put("brief", "", ttl_s=3).revision
+    written = table.put("lease", "", ttl_s=HOUR_S).revision
     table.touch("lease", 5 * HOUR_S)
-    renewed = table.revision
+    renewed = table.history_status().revision
+    table.put("brief", "", ttl_s=3)
     wait_until(lambda: not table.exists("brief"), "the expiry")
     backup.take()
-    *_, renewal, expiry = backup.markers()
+    _, renewal, _, expiry = backup.markers()
     assert renewal.revision == renewed
     assert expiry.written_ms > renewal.written_ms > 0
     for to, hours in ((written, 1), (renewed, 5), (at(renewal.written_ms), 5)):

@@ -8,8 +8,8 @@ from cpython.bytes cimport PyBytes_FromStringAndSize
 from regatta.base.wire._buffer cimport buffer_append, buffer_free, buffer_reserve
 from regatta.base.wire._command cimport (
     COMMAND_ADD_TTL, COMMAND_BATCH_FIELD, COMMAND_DELETE, COMMAND_DELETE_BATCH, COMMAND_DUMMY,
-    COMMAND_PUT, COMMAND_PUT_BATCH, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, DEADLINE_FIELD, Command,
-    command_decode, deadline_of,
+    COMMAND_PUT, COMMAND_PUT_BATCH, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_WRITTEN_FIELD,
+    DEADLINE_FIELD, Command, command_decode, deadline_of,
 )
 from regatta.base.wire._sized cimport (
     bytes_size, bytes_write, far_number_size, far_number_write, head_write, message_field_size,
@@ -24,6 +24,7 @@ cdef enum:
     TABLE_FIELD = 1             # field numbers of a Command
     TYPE_FIELD = 2
     PAIR_FIELD = 3
+    REVISION_FIELD = 5
     RANGE_END_FIELD = 8
     MALFORMED = -1
     HAS_DEADLINE = -2
@@ -46,6 +47,20 @@ cdef int record_add(Buffer *records, int type, Slice table, const Pair *pair, Sl
     at = number_write(at, TYPE_FIELD, type)
     at = pair_write(at, PAIR_FIELD, pair, size_of_pair)
     at = bytes_write(at, RANGE_END_FIELD, range_end.data, range_end.size)
+    records.size = at - records.data
+    return 0
+
+
+cdef int marker_add(Buffer *records, uint64_t revision, uint64_t written_ms) noexcept nogil:
+    cdef uint64_t size = number_size(COMMAND_DUMMY) + number_size(revision) + far_number_size(written_ms)
+    cdef uint8_t *at
+    if buffer_reserve(records, HEAD_SIZE + size) < 0:
+        return ENOMEM
+    at = records.data + records.size
+    memcpy(at, &size, HEAD_SIZE)
+    at = number_write(at + HEAD_SIZE, TYPE_FIELD, COMMAND_DUMMY)    # first: clients look for it there
+    at = number_write(at, REVISION_FIELD, revision)
+    at = far_number_write(at, COMMAND_WRITTEN_FIELD, written_ms)
     records.size = at - records.data
     return 0
 
@@ -140,7 +155,7 @@ cdef int _next(Slice *rest, Slice *message) noexcept nogil:
 
 cdef bint _is_good(const Command *command) noexcept nogil:
     if command.type == COMMAND_DUMMY:
-        return True             # the last record of a full copy for follower clusters
+        return True             # such as a marker, or the end of a copy for follower clusters
     return (command.type in (COMMAND_PUT, COMMAND_DELETE, COMMAND_TOUCH, COMMAND_ADD_TTL)
             and 1 <= command.kv.key.size <= key_size_max
             and command.kv.value.size <= value_size_max and command.range_end.size <= key_size_max)

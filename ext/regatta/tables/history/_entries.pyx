@@ -8,10 +8,13 @@ from cpython.bytes cimport PyBytes_FromStringAndSize
 
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffer_reserve
 from regatta.base.wire._command cimport (
-    COMMAND_BATCH_FIELD, COMMAND_DELETE_BATCH, COMMAND_EXPIRE, Command, command_decode,
+    COMMAND_BATCH_FIELD, COMMAND_DELETE_BATCH, COMMAND_EXPIRE, COMMAND_WRITTEN_FIELD, Command,
+    command_decode,
 )
 from regatta.base.wire._reader cimport Slice
-from regatta.base.wire._sized cimport bytes_size, bytes_write, head_write, number_write
+from regatta.base.wire._sized cimport (
+    bytes_size, bytes_write, far_number_size, far_number_write, head_write, number_write,
+)
 from regatta.storage._deletions cimport (
     DeletionReader, deleted_key_next, deletion_next, deletions_read,
 )
@@ -82,7 +85,7 @@ cdef int _encode(Buffer *out, OutcomeReader *outcomes, LogReader *reader, Stored
             continue            # internal Raft entry: it changes no keys
         if deletions.size and command_decode(entry.data, &command) == 0 and (
                 command.type == COMMAND_EXPIRE):
-            if _encode_expiry(out, entry.index + revision_offset, deletions) < 0:
+            if _encode_expiry(out, entry.index + revision_offset, command.written_ms, deletions) < 0:
                 return ENOMEM
             continue
         head.revision, head.command_size = entry.index + revision_offset, <uint32_t>entry.data.size
@@ -94,7 +97,7 @@ cdef int _encode(Buffer *out, OutcomeReader *outcomes, LogReader *reader, Stored
     return 0 if code == MDB_NOTFOUND else code
 
 
-cdef int _encode_expiry(Buffer *out, uint64_t revision, Slice notes) noexcept nogil:
+cdef int _encode_expiry(Buffer *out, uint64_t revision, uint64_t written_ms, Slice notes) noexcept nogil:
     """Append an expiry as a batch delete, since the reader does not get the deletion notes."""
     cdef DeletionReader deletions
     cdef EntryHead head
@@ -105,9 +108,11 @@ cdef int _encode_expiry(Buffer *out, uint64_t revision, Slice notes) noexcept no
     if deletions_read(&deletions, notes) < 0 or deletion_next(&deletions, &keys, &count) < 0:
         count = 0
     # Each key takes a few bytes more than its note.
-    if buffer_reserve(out, sizeof(head) + notes.size + count * KEY_HEADS_MAX + KEY_HEADS_MAX) < 0:
+    if buffer_reserve(out, sizeof(head) + notes.size + count * KEY_HEADS_MAX + KEY_HEADS_MAX
+                      + far_number_size(written_ms)) < 0:
         return -1
     at = number_write(out.data + start + sizeof(head), TYPE_FIELD, COMMAND_DELETE_BATCH)
+    at = far_number_write(at, COMMAND_WRITTEN_FIELD, written_ms)
     for _ in range(count):
         deleted_key_next(&keys, &key)
         pair = bytes_size(key.size)
