@@ -21,8 +21,7 @@ from regatta.storage import TableState
 from regatta.storage._backup import records_of
 from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.restored_revisions import revision_record
-from regatta.tables.engine import Engine, ReadSnapshot, readable
-from regatta.tables.history.revisions import RevisionMap
+from regatta.tables.engine import Engine, ReadSnapshot, RevisionMap, readable
 from regatta.tables.snapshots.chunks import HEAD
 
 retry_s = 0.1
