@@ -75,6 +75,7 @@ REVISION_FILTERS = [f"{end}_{of}_revision" for end in ("min", "max") for of in (
 RANGES = dict.fromkeys(("limit", *REVISION_FILTERS), (0, 2**63 - 1)) | {
     "ttl_ms": (0, limits.ttl_ms_max),
     "add_ttl_ms": (0, limits.ttl_ms_max),
+    "retention_ms": (0, 1000 * limits.history_retention_s_max),
     "above": (1, limits.raised_revision_max),
 }
 RANGES |= dict.fromkeys(("time_ms", "from_time_ms", "to_time_ms"), (0, 2**63 - 1))

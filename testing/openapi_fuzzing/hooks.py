@@ -32,6 +32,7 @@ WATCH_KEYS = ("key", "key_text", "range_end", "range_end_text")
 CONFLICTS = [
     ("ttl", "keep_ttl"),
     ("keys_only", "count_only"),
+    ("at", "wait"),
     *((name, "key") for name in ("start", "end", "limit", "page_token", "count_only")),
     *((prefix, name) for prefix in ("prefix", "prefix_text") for name in WATCH_KEYS),
     *((f"{name}_text", name) for name in ("table", "key", "range_end", "prefix")),
@@ -43,15 +44,19 @@ REJECTIONS = (
     r"table already exists|table not found",
     r"the value is not a 64-bit integer|the sum does not fit into 64 bits",
     r"page_token must be the next_page_token|since_revision: the changes after",
+    r"(revision|time) \S+ (has been compacted|is in the future)",
+    r"the table exists( again)?: ",
     # A schema cannot look into base64, count bytes, or compare numbers that are in strings.
     r"table must not contain '/'|table: a new table's name must be UTF-8",
     r"key length exceeded|table must be at most",
-    r"ttl must be (a duration|from 1ms)|ttl_ms must be at most|above must be between",
-    r"\S+: out of range",
+    r"ttl must be (a duration|from 1ms)|(ttl|retention)_ms must be at most|above must be between",
+    r"\S+: out of range|at must be a revision above 0, or a time",
     # Unknown fields are ignored, unless they look like a mistake.
     r"(\S+: )?unknown field ",
     # This is another rule between query parameters.
     r"key must be set if range_end is set",
+    # The schemas leave out this rule, which depends on all operations of a transaction.
+    r"(revision|time_ms) may only be set in a read-only transaction",
 )
 
 BYTES = ("table", "key", "value", "range_end", "prefix", "incarnation")
@@ -84,6 +89,8 @@ def before_call(context: HookContext, case: Case, kwargs: dict[str, Any]) -> Non
 def filter_failure(context: HookContext, failure: Failure, case: Case, response: Response) -> bool:
     """Return whether a finding is a defect."""
     if isinstance(failure, RejectedPositiveData) and response.status_code == 400:
+        if case.path == "/v1/tables/setretention" and not is_valid_body(case, case.body):
+            return False  # the coverage phase ignores the oneOf of this request
         error = error_of(response)
         return not any(re.match(pattern, error) for pattern in REJECTIONS)
     if isinstance(failure, AcceptedNegativeData):
@@ -104,10 +111,15 @@ def is_other_spelling(case: Case) -> bool:
     invalid = [place for place, part in case.meta.components.items() if part.mode.is_negative]
     if case.method != "POST" or invalid != [ParameterLocation.BODY]:
         return False
+    body = {} if case.body is None else canonical(case.body)
+    return body != case.body and is_valid_body(case, body)
+
+
+def is_valid_body(case: Case, body: Any) -> bool:
+    """Return whether *body* matches the schema of a POST."""
     schema = case.operation.definition.raw["requestBody"]["content"]["application/json"]["schema"]
     components = {"components": case.operation.schema.raw_schema["components"]}
-    body = {} if case.body is None else canonical(case.body)
-    return body != case.body and jsonschema_rs.is_valid(schema | components, body)
+    return bool(jsonschema_rs.is_valid(schema | components, body))
 
 
 def canonical(value: Any, name: str = "") -> Any:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from regatta.base.limits import MIB
-from regatta.server.api.rest_routes import GET_KEY, PUT_KEY
+from regatta.server.api.rest_routes import GET_KEY, LIST, PUT_KEY
 from testing.daemon import Certificate, Daemon
 from testing.nodes import cluster
 from testing.waiting import wait_until
@@ -95,10 +95,9 @@ def test_failed_stream_ends_with_error_and_is_visibly_incomplete(site: Site, kin
         for number in range(10):
             writer.put(f"{KEYS}/{number}", b"x" * 2 * MIB)
         http.send("GET", f"{KEYS}?format=jsonl", b"", {})
-        wait_until(lambda: scrape(node)("regatta_snapshots") == 1)
-        while not scrape(node)("regatta_snapshots_expired_total"):
-            for _ in range(20):  # the snapshot retains every overwritten value
-                writer.put(URL, bytes(2 * MIB))
+        wait_until(lambda: scrape(node)("regatta_rest_requests_total", path=LIST, code="200"))
+        writer.delete(f"{KEYS}/9")
+        assert writer.post("/v1/tables/compact", name="t").status == 200
         with pytest.raises(IncompleteError) as caught:
             http.receive()
     assert caught.value.args[0].splitlines()[-1].startswith(b'{"error":"snapshot expired')
