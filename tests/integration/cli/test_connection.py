@@ -104,7 +104,7 @@ def test_node_killed_during_request_exits_with_no_answer(
             node.kill_9()
             _, said = process.communicate(timeout=TIMEOUT_S)
         assert process.returncode == NO_ANSWER
-        assert said.startswith(b"regatta: the connection was lost before the response arrived")
+        assert said.startswith(b"regatta: no connection to ")  # the scan has tried to resume
 
 
 def test_interrupt_during_protobuf_import_does_not_crash(user: User, table: str) -> None:

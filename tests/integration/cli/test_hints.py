@@ -147,6 +147,13 @@ CASES = [
 TABLE_CASES = [
     *(("kv add made", True), ("kv del made --force", False)),
     *(("create table made", True), ("drop table made", False)),
+    *(("undelete made", True), ("drop table made", False)),
+]
+# A line, and a part of its output after a has been overwritten. REVISION is that of the old value.
+HISTORY_CASES = [
+    ("etcdctl get a b --rev=REVISION", "a\t1\n"),
+    ("kv history t a", "changed\ta\t1\tnew\n"),
+    ("etcdctl compaction REVISION", "it now begins at revision REVISION\n"),
 ]
 # A line, and the first key that it prints when c, b, a.b and a are written in this order.
 WATCH_CASES = [
@@ -189,7 +196,7 @@ def hint_for(typed: str, capfd: pytest.CaptureFixture[str]) -> list[str]:
     assert main.main(shlex.split(typed)) == WRONG_USAGE
     (line,) = re.findall("`regatta ([^`]*)`", capfd.readouterr().err)
     words = ["t" if word == "TABLE" else word for word in shlex.split(line)]
-    is_deletion = words[0] == "del" or words[:2] == ["tables", "delete"]
+    is_deletion = words[0] in ("del", "compact") or words[:2] == ["tables", "delete"]
     return [*words, "--yes"] if is_deletion else words  # skips the confirmation prompt
 
 
@@ -224,6 +231,16 @@ def test_hints_create_and_delete_tables(client: Client, capfd: pytest.CaptureFix
         assert ("made" in [table.name for table in client.tables.list()]) == exists
 
 
+@pytest.mark.parametrize(("typed", "printed"), HISTORY_CASES)
+def test_history_hint_uses_same_revision(
+    typed: str, printed: str, filled: Table, capfd: pytest.CaptureFixture[str]
+) -> None:
+    revision = str(filled.put("a", "1").revision)
+    filled.put("a", "new")
+    assert main.main(hint_for(typed.replace("REVISION", revision), capfd)) == SUCCESS
+    assert printed.replace("REVISION", revision) in capfd.readouterr().out
+
+
 @pytest.mark.parametrize(("typed", "first"), WATCH_CASES)
 def test_watch_hint_covers_same_keys(
     typed: str, first: str, filled: Table, user: User, capfd: pytest.CaptureFixture[str]
@@ -252,7 +269,7 @@ def test_cases_cover_every_rule_and_option(monkeypatch: pytest.MonkeyPatch) -> N
         return hint(match)
 
     monkeypatch.setattr(translation.Match, "hint", recorded)
-    for typed, *_ in (*CASES, *TABLE_CASES, *WATCH_CASES):
+    for typed, *_ in (*CASES, *TABLE_CASES, *HISTORY_CASES, *WATCH_CASES):
         suggested(shlex.split(typed.replace("REVISION", "1")))
     stores = (*other_stores.UNNAMED, other_stores.NATS, other_stores.GENERAL)
     rules = [rule for store in stores for rule in store.rules if not rule.result.endswith(".")]
