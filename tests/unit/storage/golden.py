@@ -118,7 +118,11 @@ def catalogue_log() -> Log:
     deleted = KeyValue(key=b"gone", value=Deletion.pack(GROUP + 4, 7))
     return log | {
         "create gone": table_creation(b"gone", ID),
+        "create staged": table_creation(b"staged", ID),
         "delete gone": Command(type=Command.DELETE, kv=deleted),
+        "compact the history of gone": Command(
+            type=Command.COMPACT_HISTORY, kv=KeyValue(key=b"gone"), compact_revision=1
+        ),
         "raise the revisions of new tables": Command(type=Command.RAISE_REVISION, revision_floor=9),
         "members": members.replace_command(members.Record(), record_of_members),
         "cluster id": Command(kv=KeyValue(key=cluster_id_key, value=bytes(16) + CLUSTER)),
@@ -141,6 +145,9 @@ def own_log() -> Log:
         "expire": Command(type=Command.EXPIRE, time_ms=NOW_MS + 5000),
         "delete": single("DeleteRange", key=b"missing", count=True),
         "delete a range": single("DeleteRange", key=b"c", range_end=b"d"),
+        "put a deleted key": single("Put", key=b"counter", value=b"again"),
+        "delete it again": single("DeleteRange", key=b"counter"),
+        "compact the history": Command(type=Command.COMPACT_HISTORY, compact_revision=2),
         "compare": Command(type=Command.COMPARE, comparison={"size": 4096}),
         "nothing": Command(type=Command.DUMMY),
     }
@@ -182,8 +189,30 @@ def promoted_log() -> Log:
     }
 
 
+def staged_log() -> Log:
+    def part(kind: int, previous: int, **fields: object) -> Command:
+        restore = Command.Restore(id=ID, previous=previous, next=previous + 1)
+        restore.incarnation = ID if kind == Command.FINISH_RESTORE else b""
+        return Command(type=kind, restore=restore, **fields)
+
+    selected = {"kv": KeyValue(key=b"a"), "range_end": b"b", "pairs_max": 1}
+    return {
+        "put before emptying": single("Put", key=b"a", value=b"emptied"),
+        "empty": single("DeleteRange", key=b"\0", range_end=b"\0"),
+        "put before a rollback": single("Put", key=b"a", value=b"rolled back"),
+        "stage all keys": part(Command.STAGE_KEYS, 0, **selected),
+        "part of a rollback": part(Command.PUT_BATCH, 1, batch=[KeyValue(key=b"a", value=b"1")]),
+        "finish a rollback": part(Command.FINISH_RESTORE, 2),
+        "put after it": single("Put", key=b"c", value=b"not copied yet"),
+        "stage some keys": part(Command.STAGE_KEYS, 0, **selected),
+    }
+
+
 def apply(machine: StateMachine, group: int, log: Log, lines: list[str]) -> list[Entry]:
-    """Apply the next entries of a group, and add a line for each."""
+    """Apply the next entries of a group, and add a line for each.
+
+    Each entry has a batch of its own, since the notes on the puts of one batch share a record.
+    """
     with ReadSnapshot(machine.environment) as snapshot:
         last = max(
             (one.applied_index for one in snapshot.groups() if one.group == group), default=0
@@ -191,11 +220,13 @@ def apply(machine: StateMachine, group: int, log: Log, lines: list[str]) -> list
     entries = []
     for index, (name, command) in enumerate(log.items(), last + 1):
         encoded = command if isinstance(command, bytes) else command.SerializeToString()
+        encoded += Command(author=b"alice", written_ms=NOW_MS + len(lines)).SerializeToString()
         entries.append(Entry(1, index, data=encoded))
         lines.append(f"command {name}: {encoded.hex()}")
-    machine.apply(group, entries)
-    settle(machine)
-    assert [result for result in machine.take_results() if result[0]] == []
+        machine.apply(group, entries[-1:])
+        settle(machine)
+    failed = [result for result in machine.take_results() if result[0]]
+    assert not failed, failed
     return entries
 
 
@@ -216,9 +247,10 @@ def data_lines(path: Path) -> list[str]:
         apply(machine, GROUP + 1, topic_log(), lines)
         apply(machine, GROUP + 2, followed_log(b"".join(one[0] for one in sent)), lines)
         apply(machine, GROUP + 3, promoted_log(), lines)
+        apply(machine, GROUP + 5, staged_log(), lines)
         machine.add_piece(GROUP, encode_head(PieceRequest(), table, 0, b""))
         settle(machine)
-    return lines + record_lines("data", path)
+    return lines + record_lines("data", path, ("data", "meta", "history"))
 
 
 def log_lines(path: Path) -> list[str]:
@@ -235,13 +267,13 @@ def log_lines(path: Path) -> list[str]:
     return [
         f"journal head: {journal.encode(ID, 2047).rstrip(bytes(1)).hex()}",
         f"journal block: {block[4:].rstrip(bytes(1)).hex()}",
-        *record_lines("log", path),
+        *record_lines("log", path, ("data", "meta")),
     ]
 
 
-def record_lines(name: str, path: Path) -> list[str]:
+def record_lines(name: str, path: Path, databases: tuple[str, ...]) -> list[str]:
     lines = []
-    for database, records in zip(("data", "meta"), dump(path), strict=True):
+    for database, records in zip(databases, dump(path, databases), strict=True):
         for key, value in records.items():
             # Mask the start of the journal record: a checksum and the journal's random id.
             shown = bytes(24) + value[24:] if key == b"journal" else value

@@ -5,7 +5,7 @@ import pickle
 import subprocess
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
@@ -71,6 +71,11 @@ def running(make: type[W], path: Path) -> Iterator[W]:
             writer.checkpoint()
         environment.close()
         os.close(descriptor)
+
+
+def keep_no_history(machine: StateMachine) -> None:
+    """Make a state machine free replaced values and emptied tables at once."""
+    machine.limit_history(0)
 
 
 def settle(writer: RaftLog | StateMachine) -> None:
@@ -149,21 +154,20 @@ def delete(
 
 DUMP = """
 import lmdb, pickle, sys
-environment = lmdb.open(sys.argv[1], max_dbs=2, readonly=True, lock=False)
-found = {}
-for name in (b"data", b"meta"):
-    with environment.begin(environment.open_db(name, create=False)) as transaction:
-        found[name] = dict(transaction.cursor())
+environment = lmdb.open(sys.argv[1], max_dbs=3, readonly=True, lock=False)
+found = []
+for name in sys.argv[2:]:
+    with environment.begin(environment.open_db(name.encode(), create=False)) as transaction:
+        found.append(dict(transaction.cursor()))
 with open(1, "wb") as out:
-    pickle.dump((found[b"data"], found[b"meta"]), out)
+    pickle.dump(found, out)
 """
 
 
-def dump(path: Path) -> tuple[dict[bytes, bytes], dict[bytes, bytes]]:
-    """Return the contents of an environment's ``data`` and ``meta``, read by another process."""
-    done = subprocess.run([sys.executable, "-c", DUMP, path], stdout=subprocess.PIPE, check=True)
-    data, meta = pickle.loads(done.stdout)
-    return data, meta
+def dump(path: Path, databases: Sequence[str] = ("data", "meta")) -> list[dict[bytes, bytes]]:
+    """Return the contents of an environment's *databases*, read by another process."""
+    command = [sys.executable, "-c", DUMP, path, *databases]
+    return pickle.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
 
 
 def damage(path: Path, marker: bytes) -> None:

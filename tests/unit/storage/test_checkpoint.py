@@ -13,7 +13,7 @@ from regatta.base.errors import StartError
 from regatta.storage import StateMachine, checkpoint
 from regatta.storage._env import Environment
 from regatta.storage.checkpoint import restore
-from tests.unit.storage.storage import Applier, delete, put, running
+from tests.unit.storage.storage import Applier, delete, keep_no_history, put, running
 
 BLOCK_BYTES = 4096
 TRANSACTION = slice(144, 152)
@@ -79,6 +79,7 @@ def test_checkpoint_stays_intact_after_recovery(path: Path, tmp_path: Path) -> N
 
 def test_pages_are_reused_after_later_checkpoints(path: Path) -> None:
     with running(StateMachine, path) as machine:
+        keep_no_history(machine)
         applier = Applier(machine)
         sizes = []
         for _ in range(6):

@@ -20,7 +20,7 @@ from tests.unit.storage.random_commands import (
     random_command,
     touch,
 )
-from tests.unit.storage.storage import GROUP, Applier, delete, dump, put, running
+from tests.unit.storage.storage import GROUP, Applier, delete, dump, keep_no_history, put, running
 
 LATEST = 1 << 62
 
@@ -242,6 +242,7 @@ def test_expiry_index_stays_consistent_under_random_commands(tmp_path: Path, see
 
 def test_emptying_table_removes_its_expiry_index(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "table") as machine:
+        keep_no_history(machine)
         applier = Applier(machine)
         applier.apply(*(put_until(b"%d" % n, n + 1) for n in range(100)), delete(END, END))
         applier.apply(put_until(b"a", 5))

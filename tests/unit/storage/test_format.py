@@ -10,6 +10,7 @@ from regatta.pb.mvcc_pb2 import Command
 from regatta.storage import ReadSnapshot
 from regatta.storage._env import Environment
 from regatta.storage.opening import format_version, open_stores
+from regatta.tables.history.revisions import RevisionMap
 from tests.unit.storage import golden
 from tests.unit.storage.storage import GROUP
 
@@ -44,7 +45,11 @@ def test_golden_file_has_every_command_type() -> None:
 def test_golden_file_has_every_kind_of_record() -> None:
     # The x records only exist until their table's keys are deleted.
     letters = {bytes.fromhex(line.split()[2][:2]) for line in lines("record data/meta")}
-    assert letters == {letter.encode() for letter in "cdghimoprtv"}
+    assert letters == {letter.encode() for letter in "cdeghimnoprtv"}
+    assert lines(f"record data/meta {b'm'.hex()}00"), "the progress of a staged rollback"
+    assert lines("record data/history 00"), "tombstones"
+    flags = {bytes.fromhex(line.split()[3])[4] for line in lines("record data/history 80")}
+    assert flags == {0, 1, 3}, "undo records of writes, deletes and expiry"
 
 
 def formats_in(*paths: Path) -> list[int]:
@@ -72,19 +77,23 @@ def test_rejecting_newer_format_changes_neither_directory(tmp_path: Path) -> Non
     assert formats_in(*paths) == [6, format_version + 1]
 
 
-def test_records_of_format_7_are_read_after_the_upgrade(tmp_path: Path) -> None:
-    stored = golden.PATH.with_name("7.txt").read_text().splitlines()
+@pytest.mark.parametrize("version", [7, 8])
+def test_records_of_older_format_are_read_after_the_upgrade(tmp_path: Path, version: int) -> None:
+    stored = golden.PATH.with_name(f"{version}.txt").read_text().splitlines()
     fields = [line.split(" ")[2:] for line in stored if line.startswith("record data/meta")]
     records = {bytes.fromhex(key[:-1]): bytes.fromhex(value) for key, value in fields}
-    paths = directories(tmp_path, 7, 7)
+    paths = directories(tmp_path, version, version)
     environment = Environment(paths[1], checkpointed=True)
     environment.write_meta(records)
     environment.close()
     stores = open_stores(*paths)
     with ReadSnapshot(stores.data) as snapshot:
-        names = {table.name for table in snapshot.groups()}
-        staged = snapshot.restoring(GROUP + 1)  # its record lacks the revision floor
+        tables = [table for table in snapshot.groups() if table.name]
+        staged = snapshot.restoring(GROUP + 1)  # in format 7, its record lacks the revision floor
     stores.close()
-    assert names == {b"", b"own", b"topic", b"followed", b"promoted"}
+    assert {table.name for table in tables} == {b"own", b"topic", b"followed", b"promoted"}
+    for table in tables:
+        assert table.era.floor == table.era.changed == RevisionMap(table).newest
+        assert table.era.floor_ms > golden.NOW_MS
     assert (staged.id, staged.key_count) == (golden.ID, 1)
     assert formats_in(*paths) == [format_version] * 2

@@ -276,7 +276,8 @@ def forget_history(environment: Environment, group: int) -> None:
     key = b"g" + group.to_bytes(8, "big")
     record = environment.read_meta(key)
     assert record is not None
-    content = record[4:48] + record[80:]
+    name_size, membership_size = struct.unpack_from("<HH", record, 4)
+    content = record[4:48] + record[-name_size - membership_size :]
     environment.write_meta({key: crc32c(key + content).to_bytes(4, "little") + content})
 
 
@@ -294,7 +295,9 @@ def test_table_of_earlier_version_gets_stable_incarnation(tmp_path: Path) -> Non
         for _ in range(2):
             update_catalogue(environment)
             states = [ReadSnapshot(environment).find(name) for name in (b"a", b"b")]
-            assert states[0] == before._replace(incarnation=states[0].incarnation)
+            assert states[0] == before._replace(
+                incarnation=states[0].incarnation, era=states[0].era
+            )
             found.append([state.incarnation for state in states])
     assert found[0] == found[1]
     assert len({*found[0], bytes(16)}) == 3

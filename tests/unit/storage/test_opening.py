@@ -16,7 +16,7 @@ from regatta.storage._env import Environment
 from regatta.storage._raftlog import GroupState
 from regatta.storage._snapshot_transfer import CopyState
 from regatta.storage.opening import Stores, mark, open_stores, prepare, reset_log_to_copy
-from tests.unit.storage.storage import GROUP, Applier, delete, put, running, settle
+from tests.unit.storage.storage import GROUP, Applier, delete, keep_no_history, put, running, settle
 
 
 @pytest.fixture
@@ -120,16 +120,16 @@ def test_directories_of_different_nodes_are_rejected(
 
 def test_newer_format_is_rejected(log_dir: Path, data_dir: Path) -> None:
     stores = open_stores(log_dir, data_dir)
-    stores.data.write_meta({b"format": (9).to_bytes(4, "little")})
+    stores.data.write_meta({b"format": (10).to_bytes(4, "little")})
     stores.close()
     error = refusal(log_dir, data_dir)
     assert str(error) == (
         f"{data_dir} was written by a newer version of Regatta "
-        "(format 9, this version supports up to 8)"
+        "(format 10, this version supports up to 9)"
     )
 
 
-@pytest.mark.parametrize("version", [1, 2, 3, 4, 5, 6, 7])
+@pytest.mark.parametrize("version", [1, 2, 3, 4, 5, 6, 7, 8])
 def test_older_format_is_upgraded(log_dir: Path, data_dir: Path, version: int) -> None:
     stores = open_stores(log_dir, data_dir)
     for environment in (stores.log, stores.data):
@@ -137,7 +137,7 @@ def test_older_format_is_upgraded(log_dir: Path, data_dir: Path, version: int) -
     stores.close()
     stores = open_stores(log_dir, data_dir)
     for environment in (stores.log, stores.data):
-        assert environment.read_meta(b"format") == (8).to_bytes(4, "little")
+        assert environment.read_meta(b"format") == (9).to_bytes(4, "little")
     stores.close()
 
 
@@ -219,6 +219,7 @@ def test_free_pages_at_the_end_may_be_missing(log_dir: Path, data_dir: Path) -> 
     write_something(log_dir, data_dir)
     # The pages of a deleted large value are at the end of the file, and on the free list.
     with running(StateMachine, data_dir) as machine:
+        keep_no_history(machine)
         applier = Applier(machine)
         for command in (put(b"large", bytes(1 << 20)), delete(b"large"), *[put(b"0")] * 3):
             applier.apply(command)

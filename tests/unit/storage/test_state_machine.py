@@ -29,6 +29,7 @@ from tests.unit.storage.storage import (
     Applier,
     delete,
     dump,
+    keep_no_history,
     put,
     running,
     settle,
@@ -510,6 +511,7 @@ def test_many_tables_keep_their_keys_separate(path: Path) -> None:
 
 def test_emptying_table_assigns_new_id_and_removes_old_records(path: Path) -> None:
     with running(StateMachine, path) as machine:
+        keep_no_history(machine)
         applier = Applier(machine)
         applier.apply(*[put(b"%d" % i) for i in range(1000)])
         old_id = applier.state().table_id
@@ -532,8 +534,9 @@ import os, signal, sys
 from pathlib import Path
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.storage import StateMachine
-from tests.unit.storage.storage import Applier, delete, running
+from tests.unit.storage.storage import Applier, delete, keep_no_history, running
 with running(StateMachine, Path(sys.argv[1])) as machine:
+    keep_no_history(machine)
     applier = Applier(machine)
     for start in range(0, {PAIR_COUNT}, 10_000):
         pairs = [KeyValue(key=b"%d" % i) for i in range(start, start + 10_000)]
@@ -561,6 +564,7 @@ def test_garbage_deletion_resumes_after_kill(path: Path) -> None:
 
 
 def test_garbage_of_many_tables_is_deleted_in_shared_batches(applier: Applier) -> None:
+    keep_no_history(applier.machine)
     turns = applier.machine.batches
     applier.apply(*[put(b"key"), delete(*WHOLE)] * 300)
     wait_until(lambda: applier.machine.environment.entry_count == 0)
@@ -571,6 +575,7 @@ def test_garbage_of_many_tables_is_deleted_in_shared_batches(applier: Applier) -
 def test_large_values_reuse_contiguous_free_pages(path: Path) -> None:
     """The contiguous pages are found among very many scattered free pages."""
     with running(StateMachine, path) as machine:
+        keep_no_history(machine)
         applier = Applier(machine)
         for begin in range(0, 20_000, 1000):
             pairs = [
@@ -593,6 +598,7 @@ def test_large_values_reuse_contiguous_free_pages(path: Path) -> None:
 
 
 def test_idle_state_machine_sleeps(applier: Applier) -> None:
+    keep_no_history(applier.machine)
     applier.apply(put(b"a"), delete(*WHOLE), put(b"b"))
     wait_until(lambda: applier.machine.environment.entry_count == 1)
     others = [

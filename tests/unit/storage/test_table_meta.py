@@ -161,6 +161,7 @@ def everything_of(applier: Applier) -> tuple[object, ...]:
     return applier.state(), snapshot.positions(GROUP), snapshot.restoring(GROUP)
 
 
+@pytest.mark.usefixtures("frozen_time")  # the history has the times of the commands
 @pytest.mark.parametrize("seed", range(8))
 def test_format6_commands_have_the_same_effects(tmp_path: Path, seed: int) -> None:
     draw = random.Random(seed)

@@ -38,7 +38,8 @@ class Trees:
         """Return head, key and value of each node of a page."""
         begin = page * PAGE
         (lower,) = struct.unpack_from("<H", self.content, begin + 12)
-        for offset in struct.unpack_from(f"<{(lower - 16) // 2}H", self.content, begin + 16):
+        count = max(lower - 16, 0) // 2  # 0 for a page of zeros
+        for offset in struct.unpack_from(f"<{count}H", self.content, begin + 16):
             at = begin + offset
             size, _, key_size = struct.unpack_from("<IHH", self.content, at)
             end = at + 8 + key_size
