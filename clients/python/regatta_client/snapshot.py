@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, NamedTuple, SupportsIndex, TypeAlias
 
 from regatta_client.arguments import wrong_type
 
@@ -74,7 +74,7 @@ def to_moment(at: int | datetime | None, name: str) -> Moment:
     """Convert a revision or a time. A time without a time zone is local."""
     if at is None:
         return Moment()
-    if hasattr(at, "__index__") and not isinstance(at, bool):
+    if isinstance(at, int | SupportsIndex) and not isinstance(at, bool):
         if not 0 < (revision := at.__index__()) < 1 << 63:
             raise ValueError(f"{name}: must be a revision between 1 and 2**63 - 1")
         return Moment(revision)

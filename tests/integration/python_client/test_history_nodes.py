@@ -36,7 +36,7 @@ def old(certificate: Certificate) -> Iterator[OldNode]:
 
 
 @pytest.fixture(scope="module")
-def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Daemon]]:
+def nodes(tmp_path_factory: pytest.TempPathFactory, way: None) -> Iterator[list[Daemon]]:
     """A cluster in which only the last node keeps a history."""
     nodes = make_nodes(tmp_path_factory.mktemp("cluster"), 3)
     for node in nodes[:2]:
