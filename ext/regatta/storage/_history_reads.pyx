@@ -35,7 +35,7 @@ cdef inline Slice slice_of(bytes content) noexcept:
 
 
 @cython.final
-cdef class Cursor:
+cdef class OpenCursor:
     """A cursor that is closed with its last reference."""
 
     cdef MDB_cursor *cursor
@@ -45,8 +45,8 @@ cdef class Cursor:
             cursor_close(self.cursor)
 
 
-cdef Cursor cursor_on(ReadSnapshot snapshot, MDB_dbi database):
-    cdef Cursor made = Cursor.__new__(Cursor)
+cdef OpenCursor cursor_on(ReadSnapshot snapshot, MDB_dbi database):
+    cdef OpenCursor made = OpenCursor.__new__(OpenCursor)
     snapshot.check_open()
     check(cursor_open(snapshot.txn, database, &made.cursor))
     return made
@@ -64,7 +64,7 @@ cdef object ended_state(int code, const EndedEra *ended):
 
 
 def era_from(ReadSnapshot snapshot not None, bytes name not None, uint64_t revision):
-    cdef Cursor on = cursor_on(snapshot, snapshot.environment.meta)
+    cdef OpenCursor on = cursor_on(snapshot, snapshot.environment.meta)
     cdef EndedEra ended
     if len(name) > NAME_SIZE_MAX:
         return None
@@ -73,7 +73,7 @@ def era_from(ReadSnapshot snapshot not None, bytes name not None, uint64_t revis
 
 def era_before(ReadSnapshot snapshot not None, bytes name not None, uint64_t revision=ENDLESS,
                uint64_t time_ms=ENDLESS):
-    cdef Cursor on = cursor_on(snapshot, snapshot.environment.meta)
+    cdef OpenCursor on = cursor_on(snapshot, snapshot.environment.meta)
     cdef EndedEra ended
     if len(name) > NAME_SIZE_MAX:
         return None
@@ -84,7 +84,7 @@ def era_before(ReadSnapshot snapshot not None, bytes name not None, uint64_t rev
 
 
 def names_with_ended_eras(ReadSnapshot snapshot not None):
-    cdef Cursor on = cursor_on(snapshot, snapshot.environment.meta)
+    cdef OpenCursor on = cursor_on(snapshot, snapshot.environment.meta)
     cdef Slice name = Slice(NULL, 0)
     cdef int code = ended_next_name(on.cursor, &name)
     names = []
@@ -96,7 +96,7 @@ def names_with_ended_eras(ReadSnapshot snapshot not None):
 
 
 def history_usage(ReadSnapshot snapshot not None, bytes name not None):
-    cdef Cursor on = cursor_on(snapshot, snapshot.environment.meta)
+    cdef OpenCursor on = cursor_on(snapshot, snapshot.environment.meta)
     cdef uint64_t total = 0, step = ENDLESS
     cdef EndedEra ended
     cdef Group group
@@ -120,7 +120,7 @@ def history_usage(ReadSnapshot snapshot not None, bytes name not None):
 
 cdef object oldest_change(ReadSnapshot snapshot, uint64_t table, const Era *era):
     """Return the time of an era's first undo record and the revision before it, or None."""
-    cdef Cursor on = cursor_on(snapshot, snapshot.environment.history)
+    cdef OpenCursor on = cursor_on(snapshot, snapshot.environment.history)
     cdef uint8_t[UNDO_KEY_MAX] room
     cdef MDB_val key, value
     cdef uint64_t revision
@@ -219,7 +219,7 @@ cdef class ChangedKeys:
     """Finds the changed keys of a range, newest revision first, and in key order within each."""
 
     cdef ReadSnapshot snapshot
-    cdef Cursor on
+    cdef OpenCursor on
     cdef bytes key, range_end   # own the bytes of *low* and *high*
     cdef Slice low, high
     cdef uint64_t table, after

@@ -1,5 +1,5 @@
 from libc.errno cimport ENOMEM
-from libc.stdint cimport uint8_t
+from libc.stdint cimport uint8_t, uint32_t
 
 from regatta.base.clock cimport unix_ns
 from regatta.base.wire._buffer cimport buffer_append, buffer_free, buffer_recycle
@@ -7,6 +7,7 @@ from regatta.storage._env cimport cursor_close, cursor_open, cursor_put
 from regatta.storage._lmdb_h cimport (
     MDB_CORRUPTED, MDB_CURRENT, MDB_KEYEXIST, MDB_NOOVERWRITE, MDB_PAGE_NOTFOUND, MDB_RESERVE,
 )
+from regatta.storage._recent_changes cimport recent_add, recent_hash
 from regatta.storage._undo cimport (
     AUTHOR_SIZE_MAX, TOMBSTONE_SIZE, UNDO_DAMAGED, UNDO_DELETED, UNDO_EXPIRED, UNDO_KEY_MAX, Undo,
     record_cost, tombstone_open, tombstone_write, undo_key, undo_open, undo_size, undo_write,
@@ -78,6 +79,7 @@ cdef int record_change(Recorder *recorder, const MDB_val *key, const MDB_val *ol
     if not is_recording(recorder):
         record_loss(recorder)
         return 0
+    cdef uint32_t hash = 0 if old == NULL else recent_hash(key)
     recorder.era.changed, recorder.era.changed_ms = recorder.revision, recorder.time_ms
     if old != NULL and _set_old(recorder, &undo, old) < 0:
         return ENOMEM
@@ -86,6 +88,8 @@ cdef int record_change(Recorder *recorder, const MDB_val *key, const MDB_val *ol
         code = _store_tombstone(recorder, key, &undo.previous_delete)
     if code == 0 and undo.previous_delete != recorder.revision:     # else it has its record
         code = _store_undo(recorder, user_key(key), &undo)
+    if old != NULL:
+        recent_add(hash, recorder.revision)
     return history_checked(recorder, code)
 
 

@@ -22,7 +22,8 @@ ctypedef int (*TakePut)(Sink *sink, const Pair *pair, uint64_t revision) noexcep
 ctypedef int (*TakeDelete)(Sink *sink, Slice key, Slice range_end, uint64_t revision) noexcept nogil
 
 # Keys were renewed, and with *adds_ttl* those without a TTL got one. *range_end* is as above.
-ctypedef int (*TakeTouch)(Sink *sink, const Pair *pair, Slice range_end, bint adds_ttl) noexcept nogil
+ctypedef int (*TakeTouch)(Sink *sink, const Pair *pair, Slice range_end, bint adds_ttl,
+                          uint64_t revision) noexcept nogil
 
 cdef struct Sink:
     TakePut put

@@ -297,7 +297,7 @@ cdef int _touch(Run *run, const Pair *pair, Slice range_end, bint adds_ttl) noex
     if sink != NULL:
         if sink.touch == NULL or range_end.size == 0 and not has_key(run.part, pair.key):
             return 0
-        return sink.touch(sink, pair, range_end, adds_ttl)
+        return sink.touch(sink, pair, range_end, adds_ttl, run.revision)
     if not _clip(run.part, pair.key, range_end, &query):
         return 0
     return pairs_touch(run.txn, run.data, &run.part.table, &query, pair, adds_ttl, NULL, &touched)

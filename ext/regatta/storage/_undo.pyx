@@ -2,6 +2,7 @@ from libc.stdint cimport uint32_t
 
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, get
 from regatta.storage._lmdb_h cimport MDB_LAST, MDB_NOTFOUND, MDB_PREV, MDB_SET_RANGE, MDB_cursor
+from regatta.storage._recent_changes cimport recent_after, recent_hash
 from regatta.storage._record cimport (
     CHECKSUM_SIZE, Record, checksum_matches, record_open, record_parse, stored_checksum,
 )
@@ -127,7 +128,7 @@ cdef int past_begin(Past *past, const MDB_val *key, MDB_val *value,
             return UNDO_DAMAGED
         if record.create_revision <= past.revision:
             past.next = record.mod_revision
-            return PAST_WALKING
+            return _skip_ahead(past, key, value)
     past.next = 0 if deleted == NULL else deleted[0]
     if deleted == NULL:
         code = get(past.txn, past.history, <MDB_val *>key, &tombstone)
@@ -135,7 +136,20 @@ cdef int past_begin(Past *past, const MDB_val *key, MDB_val *value,
             code = tombstone_open(key, &tombstone, &past.next)
         if code != 0:
             return code
-    return PAST_WALKING if past.next > past.revision else MDB_NOTFOUND
+    return _skip_ahead(past, key, value) if past.next > past.revision else MDB_NOTFOUND
+
+
+cdef int _skip_ahead(Past *past, const MDB_val *key, MDB_val *value) noexcept nogil:
+    """Skip as much of the key's chain as the cache of recent changes allows."""
+    cdef Past hinted = past[0]
+    hinted.next = recent_after(recent_hash(key), past.revision, past.next)
+    if hinted.next == past.next:
+        return PAST_WALKING
+    # Any change after the revision leads to the right version, if it leads to one at all.
+    cdef int code = past_step(&hinted, key, value)
+    if code == PAST_WALKING:
+        past.next = hinted.next
+    return 0 if code == 0 else PAST_WALKING
 
 
 cdef int past_step(Past *past, const MDB_val *key, MDB_val *value) noexcept nogil:

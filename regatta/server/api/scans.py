@@ -100,7 +100,8 @@ class RangeReader:
 
 def page_of(head: tuple[int, int], scan: RangeScan) -> RangePage:
     """Return the page that a scan has read; *head* is its group and revision."""
-    return RangePage(*head, *scan.take_page(), scan.next_key)
+    pairs, count, more = scan.take_page()
+    return RangePage(*head, pairs, count, more, scan.next_key)
 
 
 def check_lengths(request: RangeRequest) -> None:

@@ -52,7 +52,6 @@ from regatta.server.api.json_codec import PLAIN
 from regatta.server.console import health, key_browser as keys, versions
 from regatta.server.console.fields import Fields, Json, bytes_in, encoded, number_in, revision_in
 from regatta.tables.engine import TableFigures
-from regatta.tables.kv._permissions import RIGHTS
 
 tables_max = 1_000  # per response
 partitions_max = 1_000  # per topic
@@ -435,9 +434,8 @@ class Endpoints:
         if not self._settings.console.write:
             return {"obstacle": "the console is read-only without --console.write"}
         # The dry run checks this too, but would log a denial for each version that is viewed.
-        rights = context.rights
-        if rights is not None and not rights.allows(RIGHTS["write"], request.table, request.key):
-            return {"obstacle": f"{rights.subject} may not write this key"}
+        if not context.may_write(request.table, request.key, b""):
+            return {"obstacle": f"{context.subject} may not write this key"}
         request.dry_run = True
         try:
             dry_run = await self._call_for(RollbackResponse, "History/Rollback", request, context)

@@ -32,13 +32,17 @@ class TxnBytes:
     def serializable(self) -> bool:
         """Whether a read-only transaction may be served from the local replica."""
     @property
-    def revision(self) -> int: ...
+    def revision(self) -> int:
+        """The revision to read; 0 for the newest."""
     @property
-    def time_ms(self) -> int: ...
+    def time_ms(self) -> int:
+        """The time to read at; 0 for the present."""
     @property
-    def forwarded_for(self) -> bytes: ...
+    def forwarded_for(self) -> bytes:
+        """The caller of the follower cluster that has forwarded the request."""
     @property
-    def forwarded_by(self) -> bytes: ...
+    def forwarded_by(self) -> bytes:
+        """The name of that follower cluster."""
     @property
     def adds_data(self) -> bool:
         """Whether it may increase the size of the data."""
