@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from regatta.base import limits
-from regatta.base.errors import DataLoss, RegattaError, ResourceExhausted
+from regatta.base.errors import DataLoss, RegattaError, ResourceExhausted, StartError
 from regatta.storage import ReadSnapshot, StateMachine, TableState
 from regatta.storage._env import Environment
 from regatta.storage._history_reads import history_usage, names_with_ended_eras
@@ -142,9 +142,12 @@ class HistoryTrimmer:
             is_over = self.byte_count > self.budget
             await asyncio.sleep(poll_s if is_over else limits.history_trim_interval_s)
             is_needed = self._kept or self._stale or self.budget < self._bytes_max
-            with suppress(TimeoutError):
+            try:
                 async with asyncio.timeout(idle_interval_s if is_needed else None):
                     await self._wake.wait()
+            except TimeoutError:  # a single node only measures its disk for writes
+                with suppress(OSError, RegattaError, StartError):
+                    self._space.measure(0)
 
     async def _trim(self) -> None:
         await self._measure()
