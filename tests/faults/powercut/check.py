@@ -11,11 +11,12 @@ from regatta.cluster.replica.opening import log_before
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.regatta_pb2 import RangeRequest, RangeResponse
 from regatta.raft import ConfState, StableLog, decode_conf_state
-from regatta.storage import Position, RaftLog, ReadSnapshot, TableState
+from regatta.storage import Position, RaftLog, ReadSnapshot, TableState, offline
+from regatta.storage._check import PageCheck
 from regatta.storage.checkpoint import restore
 from regatta.storage.opening import Stores, open_stores
 from regatta.tables.engine import META_GROUP, Engine
-from tests.faults.powercut import feeding, remaking
+from tests.faults.powercut import feeding, remaking, rewinding
 from tests.integration.daemon.history import History
 from tests.unit.cluster.replica.nodes import propose
 
@@ -31,6 +32,7 @@ class Expectation:
     tables: list[bytes]  # names of the tables that may exist
     fed: dict[int, int]  # minimum applied offset of each partition of the fed table
     remade: tuple[str, int]  # last reported state of the repeatedly recreated table
+    past: rewinding.KnownPast
 
 
 def check_node(log_dir: Path, data_dir: Path, expected: Expectation) -> None:
@@ -44,6 +46,9 @@ def check_node(log_dir: Path, data_dir: Path, expected: Expectation) -> None:
     verify_environments(log_dir, data_dir)
     asyncio.run(start_and_check(log_dir, data_dir, expected))
     verify_environments(log_dir, data_dir)
+    data = offline.read(data_dir, PageCheck.run)
+    faults = data.page_faults or offline.history_faults(data, offline.tables_of(data))
+    assert not faults, faults
 
 
 def verify_environments(*directories: Path) -> None:
@@ -71,6 +76,7 @@ async def start_and_check(log_dir: Path, data_dir: Path, expected: Expectation) 
             assert table.applied_term == term + 1, f"{table} after term {term}"
             assert engine.leaders.get(table.group) == (term + 1, NODE)
         check_pairs(engine.snapshot(), expected)
+        rewinding.check_past(engine.snapshot(), expected.past)
         for table in tables:
             if table.group != META_GROUP:
                 await check_write(engine, table)
@@ -136,7 +142,7 @@ def check_pairs(snapshot: ReadSnapshot, expected: Expectation) -> None:
             fed_positions = snapshot.positions(table.group)
         elif table.name == remaking.TABLE:
             remade, revisions = table, [pair.mod_revision for pair in pairs]
-        else:
+        elif table.name != rewinding.TABLE:
             found |= {pair.key: pair.value for pair in pairs}
     check_found(found, expected.histories)
     feeding.check_fed(fed_positions, fed, expected.fed)

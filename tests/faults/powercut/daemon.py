@@ -1,7 +1,7 @@
 """The daemon, with limits so low that rare events happen constantly.
 
-It also logs the start of each compaction, so that cuts can target it, and feeds one table with
-simulated Kafka batches.
+It also logs the start of each compaction, so that cuts can target it, feeds one table with
+simulated Kafka batches, and rolls another one back.
 If DEATH is not 0, it kills itself just before its DEATH-th directory sync. If CHECKPOINT is not 0,
 it kills itself after writing its CHECKPOINT-th checkpoint, before syncing it.
 Usage: python -m tests.faults.powercut.daemon NOTES DEATH CHECKPOINT SIGN [flags of the daemon]
@@ -23,12 +23,16 @@ from regatta.storage.checkpoint import CheckpointFile
 from regatta.tables.engine import Engine
 from tests.faults.powercut.feeding import feed
 from tests.faults.powercut.remaking import remake
+from tests.faults.powercut.rewinding import KEPT, ROLLED_BACK, Writer
 
 short_logs = (
     "--raft.log-kept-bytes=0",
     "--raft.snapshot-entries=15",
     "--raft.compaction-overhead=0",
 )
+short_history = "--history.max-bytes=512KiB"
+limits.history_bytes_min = 512 * limits.KIB
+limits.rollback_step_keys = 5
 limits.checkpoint_interval_s = 0.02
 limits.journal_bytes = journal.bytes_min = 512 * limits.KIB
 
@@ -53,12 +57,13 @@ def die_of(task: asyncio.Task[None]) -> None:
 
 
 def work_beside(notes: int) -> None:
-    """Once the engine runs, feed one table and keep recreating another; log both to *notes*."""
+    """Once the engine runs, feed, recreate and roll back a table each; log all to *notes*."""
     attach = Engine.attach
 
     def attached(engine: Engine, loop: asyncio.AbstractEventLoop) -> None:
         attach(engine, loop)
-        for work in (feed(engine, notes), remake(engine, notes)):
+        writers = [Writer(engine, notes, prefix).run() for prefix in (ROLLED_BACK, KEPT)]
+        for work in (feed(engine, notes), remake(engine, notes), *writers):
             task = loop.create_task(work)
             task.add_done_callback(die_of)
 
@@ -98,4 +103,4 @@ if __name__ == "__main__":
     work_beside(notes)
     die_at_directory_sync(int(sys.argv[2]))
     die_at_checkpoint(int(sys.argv[3]), Path(sys.argv[4]))
-    sys.exit(main.main(sys.argv[5:] + list(short_logs)))
+    sys.exit(main.main([*sys.argv[5:], *short_logs, short_history]))

@@ -7,9 +7,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.faults.powercut.clients import EmptyTable, make_clients
+from tests.faults.powercut import rewinding
+from tests.faults.powercut.clients import Client, EmptyTable, TableMaker, make_clients
 from tests.faults.powercut.disk import Disk
 from tests.faults.powercut.load import durable_files
+from tests.faults.powercut.rewinding import KnownPast, State, digest_of
 from tests.faults.powercut.trace import STRACE, Reader, Step
 from tests.integration.daemon.history import History
 
@@ -46,6 +48,12 @@ class Recording:
         """The number of acknowledged rounds of Kafka batches."""
         notes = [step.call for step in self.steps if step.call.name == "write" and step.ends]
         return sum(call.data.startswith(b"fed") for call in notes)
+
+    @property
+    def floors(self) -> list[int]:
+        """The oldest revision of the rewound table after each acknowledged step."""
+        notes = [step.call for step in self.steps if step.call.name == "write" and step.ends]
+        return [int(call.data.split()[-1]) for call in notes if call.data.startswith(b"reached")]
 
     @property
     def log_path(self) -> Path:
@@ -117,6 +125,10 @@ class Replay:
         self.fed: dict[int, int] = {}  # acknowledged offset of each partition of the fed table
         self.remade = ("deleted", 0)  # last reported state and index of the recreated table
         self.has_served = False
+        self.is_staging = False  # a rollback is under way
+        self._past = KnownPast()
+        self._floors = recording.floors
+        self._reached_count = 0
         self._starting = True
         self._compacting = False  # until there is a checkpoint
         self._log_turns_left = 0  # log batches until a compaction is over
@@ -139,6 +151,17 @@ class Replay:
     def histories(self) -> list[History]:
         """Return copies of all clients' current histories."""
         return [copy.deepcopy(client.history) for client in self.clients]
+
+    def past(self) -> KnownPast:
+        """Return what is known about the history. A cut may undo trimming, but never adds to it."""
+        floors = self._floors[: self._reached_count + 1]  # up to the next step
+        floor_max = max(floors) if len(floors) > self._reached_count else None
+        return KnownPast(list(self._past.states), dict(self._past.newest), floor_max)
+
+    @property
+    def is_trimming(self) -> bool:
+        """Whether the rewound table loses history between the last step and the next."""
+        return len(set(self._floors[max(self._reached_count - 1, 0) : self._reached_count + 1])) > 1
 
     @property
     def phase(self) -> str:
@@ -186,7 +209,9 @@ class Replay:
             client, revision = map(int, arguments)
             if isinstance(self.clients[client].history.in_flight, EmptyTable):
                 self._checkpoints_left = CHECKPOINTS_OF_DISCARD
-            self.clients[client].acknowledge(revision)
+            self._acknowledge(self.clients[client], revision)
+        elif word in ("changing", "staging", "reached"):
+            self._take_step(word, *arguments)
         elif word == "fed":
             partition, stop = map(int, arguments)
             self.fed[partition] = stop
@@ -202,9 +227,25 @@ class Replay:
         elif word == "starting":
             self._starting, self._compacting = True, False
             self._log_turns_left = self._checkpoints_left = 0
-            self._is_checkpointing = False
+            self._is_checkpointing = self.is_staging = False
         elif word == "killed":
             self._compare(self.recording.directory / arguments[0])
+
+    def _acknowledge(self, client: Client, revision: int) -> None:
+        client.acknowledge(revision)
+        pairs, prefix = client.history.acknowledged, client.history.prefix
+        if not isinstance(client, TableMaker):  # whose keys are spread over many tables
+            state = State(client.table, prefix, revision, digest_of(pairs, prefix))
+            self._past.states.append(state)
+
+    def _take_step(self, word: str, prefix: str, digest: str, *numbers: str) -> None:
+        if prefix == rewinding.ROLLED_BACK:
+            self.is_staging = word == "staging"
+        newest, key = self._past.newest, prefix.encode()
+        if word == "reached":
+            self._past.states.append(State(rewinding.TABLE, key, int(numbers[0]), digest))
+            self._reached_count += 1
+        newest[key] = (digest,) if word == "reached" else (newest[key][0], digest)
 
     def _compare(self, copies: Path) -> None:
         """Assert that the trace accounts for every byte of the environments."""

@@ -122,7 +122,9 @@ def cut_power(
                 node = root / "node"
                 lay_out(replay.disk.after_cut(chance), node, chance)
                 tables = tables_of(replay.clients)
-                expected = Expectation(replay.histories(), tables, dict(replay.fed), replay.remade)
+                expected = Expectation(
+                    replay.histories(), tables, dict(replay.fed), replay.remade, replay.past()
+                )
                 checks.add(name, root, partial(check, node, recording, expected))
                 outcome.phases[phase] += 1
     outcome.problems = checks.problems
@@ -153,6 +155,21 @@ def test_acknowledged_writes_survive_power_cuts(recordings: list[Recording], scr
     print(f"{phases.total()} cuts in {took_s:.0f} s, {len(problems)} with problems")
     assert not problems, "\n".join(problems)
     assert all(feeds)
+
+
+@pytest.mark.timeout(300 + CUT_COUNT)
+@pytest.mark.parametrize("activity", ["is_staging", "is_trimming"])
+@pytest.mark.long
+def test_history_survives_power_cuts(
+    recordings: list[Recording], scratch: Path, activity: str
+) -> None:
+    for number, recording in enumerate(recordings):
+        replay, seed = Replay(recording), f"{SEED}/{number}"
+        during = [(one, activity) for one in replay.positions() if getattr(replay, activity)]
+        cuts = sorted(random.Random(seed).choices(during, k=CUT_COUNT // 4 // len(recordings)))
+        outcome = cut_power(recording, cuts, seed, scratch, problem_after_cut)
+        print(f"{len(cuts)} cuts; {len(replay.past().states)} known revisions in the end")
+        assert not outcome.problems, "\n".join(outcome.problems)
 
 
 @pytest.mark.long
