@@ -125,7 +125,7 @@ def test_pages_have_one_revision(
 ) -> None:
     monkeypatch.setattr(table_module, "page_pairs", 1)
     table.set_retention(retention_s)
-    items = table.items()
+    items = table.items(at=Snapshot())
     first = next(items)
     spoil(table)
     assert dict([first, *items]) == FIRST

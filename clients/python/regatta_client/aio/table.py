@@ -27,7 +27,6 @@ from regatta_client.arguments import (
 from regatta_client.blocking_only import blocking_only
 from regatta_client.errors import (
     Aborted,
-    Compacted,
     DeadlineExceeded,
     KeyNotFound,
     NotFound,
@@ -341,11 +340,10 @@ class AsyncTable(AsyncPast):
         return mirror
 
     async def keys(self, *, at: At | None = None) -> AsyncIterator[bytes]:
-        """Yield all keys in order, page by page, from one revision.
+        """Yield all keys in order, page by page.
 
-        The caller may take any amount of time, and may write to the table meanwhile. If the
-        revision is compacted before the last page, the rest comes from a newer one; with *at*,
-        Compacted is raised instead.
+        The caller may take any amount of time, and may write to the table meanwhile. Each page is
+        read at its own time, unless *at* is set: a new Snapshot keeps the first page's revision.
         """
         async for pair in self._pages(at, keys_only=True):
             yield pair.key
@@ -362,22 +360,16 @@ class AsyncTable(AsyncPast):
 
     async def _pages(self, at: At | None, *, keys_only: bool = False) -> AsyncIterator[Pair]:
         request = pb.RangeRequest(
-            key=ZERO, range_end=ZERO, limit=page_pairs, keys_only=keys_only, hold=True
+            key=ZERO, range_end=ZERO, limit=page_pairs, keys_only=keys_only, hold=at is not None
         )
-        page_at, affinity = at, Affinity()
+        affinity = None if at is None else Affinity()
         while True:
-            try:
-                answer = await self._range(request, page_at, affinity=affinity)
-            except (Compacted, Unimplemented):
-                if at is not None or page_at is None:
-                    raise
-                page_at = None
-                continue
+            answer = await self._range(request, at, affinity=affinity)
             for pair in answer.kvs:
                 yield to_pair(pair)
             if not answer.more or (start := behind(answer.kvs[-1].key)) == ZERO:
                 return
-            request.key, page_at = start, answer.revision or None  # old nodes report none
+            request.key, at = start, None if at is None else answer.revision
 
     async def _fresh_node(self, key: bytes) -> Affinity:
         affinity = Affinity()
