@@ -3,12 +3,13 @@
 import sys
 
 from testing.mutation import main
+from tests.faults.history_model.mutants import HISTORY
 from tests.faults.simulation.mutants import RAFT
 from tests.integration.kafka.mutants import KAFKA
 from tests.unit.raft.mutants import CORE
 from tests.unit.tables.expiry.mutants import EXPIRY
 
-SETS = EXPIRY, KAFKA, RAFT, CORE
+SETS = EXPIRY, HISTORY, KAFKA, RAFT, CORE
 
 if __name__ == "__main__":
     sys.exit(main(SETS))

@@ -9,9 +9,10 @@ test-all: $(DEV) ## run the tests of test and test-long together, without long-c
 
 # The compiler prints a path if it has the library, and otherwise the bare name.
 HAS_SANITIZERS = $(and $(wildcard $(shell cc -print-file-name=libasan.so)),$(wildcard $(shell cc -print-file-name=libubsan.so)))
-long-checks: $(DEV) ## run the short forms of sanitize, fuzz, h2spec, simulate and both soaks
+long-checks: $(DEV) ## run the short forms of sanitize, fuzz, h2spec, simulate, history-model and both soaks
 	$(MAKE) --jobs=2 --output-sync=target INPUTS=5000 $(if $(HAS_SANITIZERS),sanitize-short fuzz) h2spec simulate
 	$(MAKE) --jobs=2 --output-sync=target SECONDS=45 soak soak-cluster
+	$(MAKE) history-model RUNS=1 ARGS=--setup=single
 	$(if $(HAS_SANITIZERS),,@echo "!!! SKIPPED sanitize-short and fuzz: the compiler has no sanitizers" >&2)
 
 conformance: $(DEV) ## compare the Raft core with recorded scenarios; DIR=directory
@@ -61,7 +62,10 @@ simulate: $(DEV) ## simulate a Raft group under faults; SEEDS=300, or SEED=4711 
 simulate-long: $(DEV) ## run the simulation for 10,000 seeds
 	@.venv/bin/python -m tests.faults.simulation --seeds 10000 $(ARGS)
 
-mutants: $(DEV) ## check that the Raft, expiry and Kafka tests detect every mutant
+history-model: $(DEV) ## compare the history with a reference that keeps everything; RUNS=5, FIRST=100
+	@.venv/bin/python -m tests.faults.history_model --runs=$(or $(RUNS),5) --first=$(or $(FIRST),100) $(ARGS)
+
+mutants: $(DEV) ## check that the Raft, expiry, history and Kafka tests detect every mutant
 	@.venv/bin/python -m tests.faults.mutants $(ARGS)
 
 nemesis: $(DEV) ## check clusters under faults for linearizability; RUNS=10, SECONDS=60
