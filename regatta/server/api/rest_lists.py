@@ -217,7 +217,7 @@ def range_request(table: bytes, parameters: Parameters, *, is_paged: bool) -> Ra
         linearizable=parameters.flag("linearizable"),
         revision=point.revision,
         time_ms=point.time_ms,
-        hold=(parameters.flag("hold") or any(point)) and has_pages,
+        hold=parameters.flag("hold") or (any(point) and has_pages),
     )
 
 

@@ -8,7 +8,7 @@ from urllib.parse import quote
 import pytest
 
 from regatta.base import clock
-from regatta.base.limits import list_limit_default
+from regatta.base.limits import MIB, list_limit_default
 from testing.daemon import Daemon
 from testing.waiting import wait_until
 from tests.integration.rest.connections import Connection, Response, connected, events_of
@@ -131,6 +131,15 @@ def test_held_pages_read_one_revision(
         token = page.json.get("next_page_token")
         query = f"page_token={token}" if token else ""
     assert found == expected
+
+
+def test_held_stream_is_resumed_without_history(http: Connection, table: str, keys: str) -> None:
+    call(http, "tables/setretention", name=table, off=True)
+    for key in "abc":
+        put(http, f"{keys}/{key}", key * 2 * MIB)
+    at = seen(http.get(f"{keys}?format=jsonl&hold"))
+    http.delete(f"{keys}/c")
+    assert list(values(http.get(f"{keys}?format=jsonl&at={at}&start=a%00"))) == ["b", "c"]
 
 
 def test_page_token_keeps_its_revision(http: Connection, keys: str) -> None:

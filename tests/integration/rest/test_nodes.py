@@ -152,6 +152,19 @@ def test_follower_has_same_tags_and_forwards_conditional_writes(site: Site) -> N
         assert at_hub.get(URL).status == 404
 
 
+def test_follower_reads_the_past_and_forwards_rollbacks(site: Site) -> None:
+    hub = site.node("hub")
+    site.start(hub, edge := site.node("edge", leaders=(hub,)))
+    with connected(hub) as at_hub, connected(edge) as at_edge:
+        at_edge.put(f"{KEYS}/other", b"")  # the follower's history begins when it has the table
+        at = at_edge.put(URL, b"old").headers["regatta-revision"]
+        at_edge.put(URL, b"new")
+        past = at_edge.get(f"{URL}?at={at}")
+        assert (past.body, past.tag) == (b"old", at_hub.get(f"{URL}?at={at}").tag)
+        assert at_edge.post("/v1/history/rollback", table_text="t", to_revision=at).status == 200
+        assert at_hub.get(URL).body == b"old"
+
+
 @pytest.mark.parametrize("is_reset", [False, True])
 def test_long_poll_at_lagging_follower_never_goes_back(site: Site, is_reset: bool) -> None:
     hub = site.node("hub")

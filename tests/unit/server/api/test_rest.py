@@ -35,7 +35,8 @@ class Node:
         names = {name.replace("_", "-"): value for name, value in headers.items()}
         status, response_headers, answer = await self.rest.handle("POST", path, names, data)
         how_to_ask = [("WWW-Authenticate", "Bearer")] if status == 401 else []
-        assert response_headers == [("Content-Type", "application/json"), *how_to_ask]
+        read = [("Regatta-Read-Revision", "0")] if b"key not found" in answer else []
+        assert response_headers == [("Content-Type", "application/json"), *how_to_ask, *read]
         return status, json.loads(answer)
 
 
@@ -131,7 +132,7 @@ async def test_unknown_path_is_not_found_and_lists_routes(node, method, path):
     assert (status, headers) == (404, [("Content-Type", "application/json")])
     found = json.loads(body)
     assert found["code"] == Code.NOT_FOUND
-    assert all(route in found["error"] for route in ROUTES)
+    assert all(route in found["error"] for route in ROUTES if "/history/" not in route)
 
 
 @pytest.mark.parametrize("method", ["GET", "PUT", "DELETE", "OPTIONS", "post"])
@@ -167,7 +168,13 @@ async def test_defaults_are_returned_on_request(node):
     every = PAIR | {"range_end": b64(b"\0")}
     assert await node.post("/v1/kv/range?text=1&defaults=1", every) == (
         200,
-        {"header": HEADER | {"revision": "0"}, "kvs": [], "more": False, "count": "0"},
+        {
+            "header": HEADER | {"revision": "0"},
+            "kvs": [],
+            "more": False,
+            "count": "0",
+            "revision": "0",
+        },
     )
 
 
