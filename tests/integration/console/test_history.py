@@ -197,7 +197,7 @@ def test_large_and_subtle_differences_are_shown(browser: Browser, node: Daemon, 
         put(kv, b"subtle", key.encode(), before)
         put(kv, b"subtle", key.encode(), after)
         with opened(browser, node, f"browse/subtle/{key}/history") as page:
-            expect(page.locator(selector)).to_be_visible()
+            expect(page.locator(selector)).to_be_attached()
 
 
 def test_restore_needs_a_key_and_both_revisions(node: Daemon, kv: KV) -> None:

@@ -96,7 +96,8 @@ class History {
     const added = changes.map((change) => ({ ...change, at: change.revision }));
     // The value that the oldest change replaced can be read, although its own change is no longer known.
     const oldest = this.changes.at(-1);
-    if (!after && oldest?.before) added.push({ revision: oldest.before, at: oldest.revision - 1, exists: true });
+    if (!after && oldest?.before)
+      added.push({ revision: oldest.before, at: oldest.revision - 1, exists: true });
     for (const version of added) {
       const onclick = () => this.select(version);
       const button = h("button", { type: "button", class: "change", "aria-pressed": "false", onclick });
