@@ -24,6 +24,7 @@ from tests.faults.powercut.cutting import Checks, lay_out, problem_in_child
 from tests.faults.powercut.disk import Disk
 from tests.faults.powercut.load import read_all
 from tests.faults.powercut.recording import Recording, Replay, record
+from tests.faults.powercut.rewinding import TABLE as REWOUND_TABLE, KnownPast
 from tests.faults.powercut.trace import Call
 
 pytestmark = needs_tracing
@@ -194,6 +195,31 @@ def test_daemon_starts_after_power_cuts(
     outcome = cut_power(recordings[0], cuts, SEED, scratch, problem_of_daemon)
     print(f"{outcome.phases.total()} starts of the daemon, {len(outcome.problems)} with problems")
     assert not outcome.problems, "\n".join(outcome.problems)
+
+
+def one_revision_earlier(past: KnownPast) -> None:
+    past.states = [one._replace(revision=one.revision - 1) for one in past.states]
+
+
+def without_trimming(past: KnownPast) -> None:
+    past.floor_max = 0
+
+
+@pytest.mark.parametrize(
+    ("falsify", "told"), [(one_revision_earlier, "has other keys"), (without_trimming, "is lost")]
+)
+@pytest.mark.long
+def test_wrong_and_missing_history_is_noticed(
+    recordings: list[Recording], scratch: Path, falsify: Callable[[KnownPast], None], told: str
+) -> None:
+    def problem(root: Path, recording: Recording, expected: Expectation) -> str:
+        expected.past.states = [one for one in expected.past.states if one.table == REWOUND_TABLE]
+        falsify(expected.past)
+        return problem_after_cut(root, recording, expected)
+
+    last = max(Replay(recordings[0]).positions())
+    (found,) = cut_power(recordings[0], [(last, "end")], SEED, scratch, problem).problems
+    assert told in found
 
 
 class WithoutLogSyncs(Disk):
