@@ -56,7 +56,7 @@ def restore(run: Run) -> None:
 def reset(run: Run) -> None:
     """Empty the table through the Maintenance service, which ends its watches."""
     run.write("Maintenance/Reset", node := run.leaders[0], operation=ResetRequest.CLUSTER)
-    listed = node.read("History/Changes", table=run.table, from_revision=run.newest)
+    listed = node.read("History/Changes", table=run.table, limit=1)
     revision = listed.changes[0].revision if listed.changes else listed.oldest_revision
     step = run.reference.draft(revision, HistoryChange.TABLE_EMPTIED)
     step.delete(ALL_KEYS)
@@ -153,11 +153,14 @@ def shorten_retention(run: Run) -> None:
     retention_ms = max(now_ms() - due.time_ms, 200)
     run.is_trimming = True
     set_retention(run, retention_ms, retention_ms=retention_ms)
+
+    def has_trimmed(node: Node) -> bool:
+        reads.check_floor(run)
+        # A follower cluster has its own times for the revisions at which it copied the table.
+        return run.status(node).oldest_revision >= due.revision or bool(node.gaps)
+
     for node in run.nodes:
-        wait_until(
-            lambda node=node: run.status(node).oldest_revision >= due.revision or node.gaps,
-            f"{node} trimming revision {due.revision}",
-        )
+        wait_until(lambda node=node: has_trimmed(node), f"{node} trimming to {due.revision}")
         age_ms = now_ms() - run.reference.at(node.floor).time_ms
         is_due = age_ms >= retention_ms - CLOCK_ERROR_MS
         assert is_due or node.gaps or node.has_small_budget, f"{node} has trimmed too early"

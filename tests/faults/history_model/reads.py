@@ -133,6 +133,7 @@ def pages_of(run: Run, node: Node, method: str, **fields: Any) -> Iterator[Any]:
         page = node.read(method, table=run.table, limit=limit, page_token=token, **fields)
         items = page.changes if method == "History/Changes" else page.differences
         assert len(items) <= (limit or len(items))
+        assert page.next_page_token != (token or None), f"{method} repeats a page of {fields}"
         yield page
         token, count = page.next_page_token, count + 1
 
@@ -145,7 +146,11 @@ def check_changes(run: Run) -> None:
     first, last = (one if is_exact else Moment(one.revision) for one in (first, last))
     first, last = Moment(0) if run.chance(0.3) else first, Moment(0) if run.chance(0.5) else last
     fields = {**keys._asdict(), **first.fields("from_"), **last.fields("to_")}
-    pages = list(pages_of(run, node, "History/Changes", keys_only=keys_only, **fields))
+    pages = []
+    with run.unless_compacted([node], *(one for one in (first, last) if any(one)), is_lazy=True):
+        pages = list(pages_of(run, node, "History/Changes", keys_only=keys_only, **fields))
+    if not pages:
+        return
     floor = pages[-1].oldest_revision
     assert node.floor <= floor <= run.status(node).oldest_revision
 

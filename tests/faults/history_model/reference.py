@@ -55,8 +55,14 @@ def pair_of(version: Version | None, keys_only: bool = False) -> KeyValue | None
     return KeyValue(**{**vars(version), "value": b"" if keys_only else version.value})
 
 
+def identity(version: Version | None) -> tuple[int, bool] | None:
+    """Return what a change of a key alters, and a renewal does not."""
+    return version and (version.mod_revision, version.deadline_ms > 0)
+
+
 def selected(state: State, keys: Keys) -> list[Version]:
-    return [state[key] for key in sorted(filter(keys.has, state))]
+    candidates = state if keys.range_end else state.keys() & {keys.key}
+    return [state[key] for key in sorted(filter(keys.has, candidates))]
 
 
 class Deletion(NamedTuple):
@@ -73,13 +79,13 @@ class Step:
     revision: int
     before: State
     after: State
-    kind: int = HistoryChange.PUT  # also EXPIRE, or a table event
+    kind: int = HistoryChange.PUT  # also EXPIRE, TTL_ADDED, or a table event
     operations: list[Version | Deletion] = field(default_factory=list)
     time_ms: int = 0  # 0 if unknown
 
     @property
     def is_table_event(self) -> bool:
-        return self.kind >= HistoryChange.TABLE_EMPTIED
+        return HistoryChange.Kind.Name(self.kind).startswith("TABLE_")
 
     def put(self, key: bytes, value: bytes, deadline_ms: int | None = 0) -> None:
         """Write a key. None keeps its expiry time."""
@@ -87,6 +93,11 @@ class Step:
         deadline_ms = old.deadline_ms if deadline_ms is None else deadline_ms
         self.after[key] = Version(key, value, old.create_revision, self.revision, deadline_ms)
         self.operations.append(replace(self.after[key]))
+
+    def add_ttl(self, key: bytes, deadline_ms: int) -> None:
+        """Give a key its first expiry time. It keeps its mod_revision."""
+        self.after[key] = replace(self.after[key], deadline_ms=deadline_ms)
+        self.operations.append(self.after[key])
 
     def delete(self, keys: Keys) -> None:
         if found := [version.key for version in selected(self.after, keys)]:
@@ -109,7 +120,7 @@ class Step:
                 continue
             before, after = (pair_of(one.get(key), keys_only) for one in (self.before, self.after))
             kind = self.kind or (HistoryChange.DELETE if after is None else HistoryChange.PUT)
-            if before != after:
+            if identity(self.before.get(key)) != identity(self.after.get(key)):
                 yield HistoryChange(
                     revision=self.revision, kind=kind, key=key, before=before, after=after
                 )
@@ -124,7 +135,7 @@ class Step:
             return Change(prev_kv=previous, **fields)
 
         deleted = {"revision": self.revision, "expired": self.kind == HistoryChange.EXPIRE}
-        for one in self.operations:
+        for one in self.operations if self.kind != HistoryChange.TTL_ADDED else ():
             if isinstance(one, Version):
                 if keys.has(one.key):
                     yield event(one.key, put=pair_of(one, keys_only))

@@ -23,25 +23,33 @@ class Plan(NamedTuple):
 
     differences: list[Difference]
     expired: int
-    keeps_ttl: set[bytes]  # keys whose earlier expiry time has passed
+    kept_ttls: int  # of keys whose earlier expiry time has passed
 
     @property
     def is_staged(self) -> bool:
-        return len(self.differences) > OPERATIONS_MAX
+        return sum(1 + is_replaced(one) for one in self.differences) > OPERATIONS_MAX
+
+
+def is_replaced(difference: Difference) -> bool:
+    """Return whether a key with a TTL is created again, so that its present owner loses it."""
+    before, after = difference.before, difference.after
+    has_ttls = bool(before.deadline_ms and after.deadline_ms)
+    return has_ttls and before.create_revision != after.create_revision
 
 
 def plan_of(run: Run, keys: Keys, revision: int, to_revision: int) -> Plan:
-    differences, expired, keeps_ttl = [], 0, set()
+    differences, expired, kept_ttls = [], 0, 0
     for one in run.reference.differences(revision, to_revision, keys):
         if 0 < one.after.deadline_ms < now_ms() + writes.HOUR_MS:  # a short TTL, which has ended
             if one.before.deadline_ms:
-                keeps_ttl.add(one.key)
+                kept_ttls += 1
+                one.after.deadline_ms = one.before.deadline_ms
             else:
                 expired += 1
                 one.ClearField("after")
         if one.HasField("before") or one.HasField("after"):
             differences.append(one)
-    return Plan(differences, expired, keeps_ttl)
+    return Plan(differences, expired, kept_ttls)
 
 
 def checked_plan(run: Run, keys: Keys, to: Moment, response: RollbackResponse) -> Plan:
@@ -63,12 +71,12 @@ def apply(run: Run, plan: Plan, compared: int, revision: int) -> None:
     step = run.reference.draft(revision, kind)
     if plan.is_staged:  # renewals no longer reach the former table
         step.after = {key: replace(version) for key, version in step.after.items()}
-    for one in sorted(plan.differences, key=lambda one: not one.HasField("after")):
-        if one.HasField("after"):
-            deadline_ms = None if one.key in plan.keeps_ttl else one.after.deadline_ms
-            step.put(one.key, one.after.value, deadline_ms)
-        else:
+    for one in plan.differences:
+        if is_replaced(one) or not one.HasField("after"):
             step.delete(Keys(one.key))
+    for one in plan.differences:
+        if one.HasField("after"):
+            step.put(one.key, one.after.value, one.after.deadline_ms)
     if plan.is_staged:  # each key has the revision of the entry that staged it
         for pair in run.current(revision=revision):
             version = step.after.get(pair.key)
@@ -78,7 +86,8 @@ def apply(run: Run, plan: Plan, compared: int, revision: int) -> None:
     run.append(step)
     run.seen[f"rollback: {'staged' if plan.is_staged else 'transaction'}"] += 1
     run.seen["rollback: expired key"] += plan.expired > 0
-    run.seen["rollback: kept TTL"] += bool(plan.keeps_ttl)
+    run.seen["rollback: kept TTL"] += plan.kept_ttls > 0
+    run.seen["rollback: replaced key"] += any(map(is_replaced, plan.differences))
     run.seen["rollback: over 1,000 keys"] += len(plan.differences) > 1000
 
 
@@ -160,7 +169,7 @@ def roll_back_under_writes(run: Run) -> None:
     to = Moment(run.newest)
     writes.put_many(run) if run.chance(0.8) else writes.put(run, b"c")
     run.settle()
-    node, keys, is_inside = run.draw.choice(run.leaders), Keys(b"a/", END), run.chance(0.4)
+    node, keys, is_inside = run.draw.choice(run.leaders), Keys(b"a/", END), run.chance(0.5)
     request = request_of("History/Rollback", table=run.table, **keys._asdict(), **to.fields("to_"))
     draws = [any_concurrent(run, is_inside) for _ in range(CONCURRENT_WRITES_MAX)]
     is_staged = plan_of(run, keys, run.newest, to.revision).is_staged
@@ -179,7 +188,7 @@ def roll_back_under_writes(run: Run) -> None:
 
 def any_concurrent(run: Run, is_inside: bool) -> list[RequestOp]:
     """Return a write of the keys before "a/", or sometimes of another key if *is_inside*."""
-    key = run.any_key() if is_inside and run.chance(0.4) else run.draw.choice((b"a", b"a\0"))
+    key = run.any_key() if is_inside and run.chance(0.6) else run.draw.choice((b"a", b"a\0"))
     if key < b"a/" and run.chance(0.3):
         return [RequestOp(request_delete_range={"key": key, "range_end": b"a/"})]
     return writes.put_operations(**writes.any_put(run, key))

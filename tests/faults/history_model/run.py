@@ -144,13 +144,14 @@ class Run:
         if not (step.operations or step.is_table_event):
             return
         self.reference.steps.append(step)
-        bounds = {"from_revision": step.revision - 1, "to_revision": step.revision}
         if self.is_off:
             return
-        listed = self.leaders[0].read("History/Changes", table=self.table, limit=1, **bounds)
-        step.time_ms = listed.changes[0].time_ms if listed.changes else 0
+        fields = {"table": self.table, "limit": 1, "to_revision": step.revision}
+        for change in self.leaders[0].read("History/Changes", **fields).changes:
+            step.time_ms = change.time_ms if change.revision == step.revision else 0
         earlier_ms = self.reference.steps[-2].time_ms - CLOCK_ERROR_MS
-        assert not step.time_ms or earlier_ms <= step.time_ms <= now_ms() + CLOCK_ERROR_MS
+        is_plausible = earlier_ms <= step.time_ms <= now_ms() + CLOCK_ERROR_MS
+        assert is_plausible or not step.time_ms, f"revision {step.revision} has a wrong time"
 
     # The present.
 
@@ -204,8 +205,8 @@ class Run:
 
     def note_copy(self, node: Node, synced: int) -> None:
         """Note that a follower cluster has copied the table. Its list of changes must say so."""
-        listed = node.read("History/Changes", table=self.table, from_revision=synced)
-        kinds = {change.kind for change in listed.changes}
+        listed = node.read("History/Changes", table=self.table, keys_only=True)
+        kinds = {change.kind for change in listed.changes if change.revision > synced}
         is_told = kinds & {HistoryChange.TABLE_COPIED, HistoryChange.TABLE_DELETED}
         assert is_told or listed.oldest_revision > synced, f"{node} does not list its copy"
         node.gaps.append((synced, listed.revision))

@@ -52,6 +52,7 @@ BASIC = (
     Action(writes.transact, 20, named("write", "one key several times", "created and deleted")),
     Action(writes.increment, 5, ("write: increment",)),
     Action(writes.renew, 4, ("write: renewal",)),
+    Action(writes.add_ttl, 4, ("write: added TTL", "changes: TTL_ADDED")),
     Action(writes.put_many, 2),
     Action(writes.put_split, 1, ("watch: resumed within a revision",)),
     Action(writes.empty, 1, ("write: empty", "changes: TABLE_EMPTIED")),
@@ -79,7 +80,7 @@ NEED_ROOM = (
 # These wait in real time, or take long.
 SLOW = (
     Action(writes.expire, 1, ("write: expiry", "changes: EXPIRE", *watched("expired"))),
-    Action(rollbacks.undo_expiry, 1, named("rollback", "expired key", "kept TTL")),
+    Action(rollbacks.undo_expiry, 1, named("rollback", "expired key", "kept TTL", "replaced key")),
     Action(
         rollbacks.undo_large_delete,
         1,
@@ -143,7 +144,7 @@ def play(nodes: list[Node], setup: str, seed: int, rounds: int) -> Counter[str]:
         for action in scans:
             doing = action.operation.__name__
             action.operation(run)
-    except (AssertionError, grpc.RpcError) as error:
+    except (AssertionError, TimeoutError, grpc.RpcError) as error:
         reason = error.details() if isinstance(error, grpc.RpcError) else error
         raise Mismatch(f"{setup}, seed {seed}, step {number} ({doing}): {reason}") from error
     finally:

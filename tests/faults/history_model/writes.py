@@ -88,6 +88,21 @@ def renew(run: Run) -> None:
         version.deadline_ms = version.deadline_ms and pair.deadline_ms
 
 
+def add_ttl(run: Run) -> None:
+    """Add a TTL to the keys that have none, and renew the others."""
+    key = run.any_key()
+    keys = Keys(key, key + b"/3" if run.chance(0.3) else b"")
+    response = run.write("KV/Touch", add_ttl_ms=5 * HOUR_MS, **keys._asdict())
+    step = run.reference.draft(response.header.revision, HistoryChange.TTL_ADDED)
+    for version, pair in zip(selected(step.before, keys), run.current(keys), strict=True):
+        if version.deadline_ms:
+            version.deadline_ms = max(version.deadline_ms, pair.deadline_ms)
+        else:
+            step.add_ttl(version.key, pair.deadline_ms)
+    run.append(step)
+    run.seen["write: added TTL"] += bool(step.operations)
+
+
 def any_operations(run: Run) -> list[RequestOp]:
     """Return operations on only a few keys, so that they often change one key several times."""
     keys = sorted({run.any_key() for _ in range(2)})
