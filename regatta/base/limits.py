@@ -366,4 +366,5 @@ author_bytes_max = 255
 scan_visits_max = 250_000  # keys that a stream or a diff visits in one read snapshot
 rollback_listed_max = 100  # differences in the response to a rollback
 rollback_forwarded_s_max = 3600.0  # for the leader cluster, if the client sets no timeout
+rollback_idle_s_max = 60.0  # without progress, a staged rollback is cancelled
 rollback_step_keys = 1000  # keys in each log entry of a staged rollback

@@ -95,7 +95,7 @@ class CopyRequest(_message.Message):
     def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., last_key: _Optional[bytes] = ..., origin: _Optional[bytes] = ..., known: _Optional[_Union[TablePosition, _Mapping]] = ..., knows_added_ttls: _Optional[bool] = ...) -> None: ...
 
 class CopyResponse(_message.Message):
-    __slots__ = ("position", "entries", "pairs", "last_key", "is_last", "key_count", "known_revision", "known_checksum")
+    __slots__ = ("position", "entries", "pairs", "last_key", "is_last", "key_count", "known_revision", "known_checksum", "oldest_revision")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     PAIRS_FIELD_NUMBER: _ClassVar[int]
@@ -104,6 +104,7 @@ class CopyResponse(_message.Message):
     KEY_COUNT_FIELD_NUMBER: _ClassVar[int]
     KNOWN_REVISION_FIELD_NUMBER: _ClassVar[int]
     KNOWN_CHECKSUM_FIELD_NUMBER: _ClassVar[int]
+    OLDEST_REVISION_FIELD_NUMBER: _ClassVar[int]
     position: TablePosition
     entries: bytes
     pairs: bytes
@@ -112,7 +113,8 @@ class CopyResponse(_message.Message):
     key_count: int
     known_revision: int
     known_checksum: int
-    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., entries: _Optional[bytes] = ..., pairs: _Optional[bytes] = ..., last_key: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., key_count: _Optional[int] = ..., known_revision: _Optional[int] = ..., known_checksum: _Optional[int] = ...) -> None: ...
+    oldest_revision: int
+    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., entries: _Optional[bytes] = ..., pairs: _Optional[bytes] = ..., last_key: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., key_count: _Optional[int] = ..., known_revision: _Optional[int] = ..., known_checksum: _Optional[int] = ..., oldest_revision: _Optional[int] = ...) -> None: ...
 
 class DigestsRequest(_message.Message):
     __slots__ = ("position", "last_key")

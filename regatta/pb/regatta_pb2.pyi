@@ -160,20 +160,24 @@ class TxnResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., succeeded: _Optional[bool] = ..., responses: _Optional[_Iterable[_Union[_mvcc_pb2.ResponseOp, _Mapping]]] = ..., revision: _Optional[int] = ...) -> None: ...
 
 class TouchRequest(_message.Message):
-    __slots__ = ("table", "key", "range_end", "ttl_ms", "create_revision", "add_ttl_ms")
+    __slots__ = ("table", "key", "range_end", "ttl_ms", "create_revision", "add_ttl_ms", "forwarded_for", "forwarded_by")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
     TTL_MS_FIELD_NUMBER: _ClassVar[int]
     CREATE_REVISION_FIELD_NUMBER: _ClassVar[int]
     ADD_TTL_MS_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     key: bytes
     range_end: bytes
     ttl_ms: int
     create_revision: int
     add_ttl_ms: int
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., ttl_ms: _Optional[int] = ..., create_revision: _Optional[int] = ..., add_ttl_ms: _Optional[int] = ...) -> None: ...
+    forwarded_for: bytes
+    forwarded_by: bytes
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., ttl_ms: _Optional[int] = ..., create_revision: _Optional[int] = ..., add_ttl_ms: _Optional[int] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
 
 class TouchResponse(_message.Message):
     __slots__ = ("header", "touched")
@@ -324,6 +328,7 @@ class HistoryChange(_message.Message):
         PUT: _ClassVar[HistoryChange.Kind]
         DELETE: _ClassVar[HistoryChange.Kind]
         EXPIRE: _ClassVar[HistoryChange.Kind]
+        TTL_ADDED: _ClassVar[HistoryChange.Kind]
         TABLE_EMPTIED: _ClassVar[HistoryChange.Kind]
         TABLE_RESTORED: _ClassVar[HistoryChange.Kind]
         TABLE_ROLLED_BACK: _ClassVar[HistoryChange.Kind]
@@ -332,6 +337,7 @@ class HistoryChange(_message.Message):
     PUT: HistoryChange.Kind
     DELETE: HistoryChange.Kind
     EXPIRE: HistoryChange.Kind
+    TTL_ADDED: HistoryChange.Kind
     TABLE_EMPTIED: HistoryChange.Kind
     TABLE_RESTORED: HistoryChange.Kind
     TABLE_ROLLED_BACK: HistoryChange.Kind
@@ -426,7 +432,7 @@ class RollbackRequest(_message.Message):
     def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., to_revision: _Optional[int] = ..., to_time_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ..., unchanged_since: _Optional[int] = ..., refuse_staging: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
 
 class RollbackResponse(_message.Message):
-    __slots__ = ("header", "to_revision", "revision", "created", "changed", "deleted", "expired", "differences", "is_staged")
+    __slots__ = ("header", "to_revision", "revision", "created", "changed", "deleted", "expired", "differences", "is_staged", "drops_history")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     TO_REVISION_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -436,6 +442,7 @@ class RollbackResponse(_message.Message):
     EXPIRED_FIELD_NUMBER: _ClassVar[int]
     DIFFERENCES_FIELD_NUMBER: _ClassVar[int]
     IS_STAGED_FIELD_NUMBER: _ClassVar[int]
+    DROPS_HISTORY_FIELD_NUMBER: _ClassVar[int]
     header: ResponseHeader
     to_revision: int
     revision: int
@@ -445,7 +452,8 @@ class RollbackResponse(_message.Message):
     expired: int
     differences: _containers.RepeatedCompositeFieldContainer[Difference]
     is_staged: bool
-    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., to_revision: _Optional[int] = ..., revision: _Optional[int] = ..., created: _Optional[int] = ..., changed: _Optional[int] = ..., deleted: _Optional[int] = ..., expired: _Optional[int] = ..., differences: _Optional[_Iterable[_Union[Difference, _Mapping]]] = ..., is_staged: _Optional[bool] = ...) -> None: ...
+    drops_history: bool
+    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., to_revision: _Optional[int] = ..., revision: _Optional[int] = ..., created: _Optional[int] = ..., changed: _Optional[int] = ..., deleted: _Optional[int] = ..., expired: _Optional[int] = ..., differences: _Optional[_Iterable[_Union[Difference, _Mapping]]] = ..., is_staged: _Optional[bool] = ..., drops_history: _Optional[bool] = ...) -> None: ...
 
 class HistoryStatusRequest(_message.Message):
     __slots__ = ("name",)

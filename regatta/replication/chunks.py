@@ -15,7 +15,7 @@ from regatta.replication.downgrade import without_added_ttls
 from regatta.replication.known_values import PAIRS_FIELD, leave_out
 from regatta.replication.offers import Offer, Offers
 from regatta.storage import ReadSnapshot, TableState
-from regatta.tables.engine import Engine
+from regatta.tables.engine import Engine, Timeline
 from regatta.tables.history import chunk_after
 from regatta.tables.history.entry_batches import BatchCursor, check_no_promotion_gap, checksum_of
 from regatta.tables.watch.watching import WAS_REPLACED
@@ -68,6 +68,7 @@ class TableSender:
                 await asyncio.to_thread(leave_out, chunk, known.revision)
         if chunk.is_last:
             chunk.position.checksum = checksum_of(snapshot, offer.replica, table, cursor.revision)
+            chunk.oldest_revision = Timeline(snapshot, table.name).oldest.floor
         return chunk
 
     def _cursor_of(self, snapshot: ReadSnapshot, offer: Offer) -> BatchCursor:

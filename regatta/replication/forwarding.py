@@ -58,17 +58,17 @@ class UpstreamWriter:
         request: bytes,
         left_s: float,
         metadata: Sequence[tuple[str, str]],
-        author: bytes | None = None,
+        author: bytes,
     ) -> bytes:
         """Return the leader's response to a write once this node has applied the write.
 
-        *author* is the client's name here, or None if the request has no field for it.
+        *author* is the client's name in this cluster.
         """
         end_s = asyncio.get_running_loop().time() + time_share * left_s
         before = self._origin(name).revision
         if self._follower.follows_original:
             check_known(path, request)
-        elif author is not None:  # the fields have the same numbers in all requests
+        else:  # the fields have the same numbers in all requests
             by = self._follower.name.encode()
             request += PutRequest(
                 forwarded_for=author or b"anonymous", forwarded_by=by

@@ -12,7 +12,7 @@ from contextlib import aclosing
 from regatta.base.errors import Aborted, DataLoss, OutOfRange, RegattaError
 from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
-from regatta.pb.members_pb2 import ADDED_TTLS
+from regatta.pb.members_pb2 import ADDED_TTLS, HISTORY
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.known_values import put_back
 from regatta.replication.proposals import Proposals, check_entries
@@ -119,7 +119,11 @@ class TableCopy:
         end.restore.CopyFrom(
             Command.Restore(id=self._id, previous=at, next=at, incarnation=self._id)
         )
-        await self._engine.change(self._replica, end)
+        changes = [self._engine.change(self._replica, end)]
+        if last.oldest_revision and self._engine.peers.all_have(HISTORY):
+            compact = Command(type=Command.COMPACT_HISTORY, compact_revision=last.oldest_revision)
+            changes.append(self._engine.change(self._replica, compact))
+        await asyncio.gather(*changes)
 
     def _check(self) -> None:
         if self._errors:

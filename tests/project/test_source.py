@@ -85,6 +85,7 @@ GO_BY_IT = {
     "regatta/server/node/certificate_authority.py",
     "regatta/server/net/certificate_expiry.py",
     "regatta/storage/revision_floors.py",
+    "regatta/tables/history/timeline.py",
     "ext/regatta/storage/_recorder.pyx",
     "regatta/base/clock.pyi",
     "ext/regatta/base/clock.pxd",
@@ -98,6 +99,7 @@ SYSTEM_CLOCK = re.compile(
 READ_THE_SYSTEM_CLOCK = {
     "ext/regatta/base/clock.pxd",
     "clients/python/regatta_client/clock.py",
+    "regatta/tables/history/timeline.py",  # compares a time in a request with the present
     # These set the kernel's timers, or wait for sockets in C.
     "regatta/server/net/loop.py",
     "regatta/server/net/_alarm.pyi",

@@ -380,8 +380,8 @@ cdef int touch(Execution *run, MDB_txn *txn, Group *group, Slice message,
     else:
         memset(&query, 0, sizeof(query))
         query.key, query.range_end = command.kv.key, command.range_end
-        code = pairs_touch(txn, run.data, &group.table, &query, &command.kv, adds_ttl, &step,
-                           &touched)
+        code = pairs_touch(txn, run.data, &group.table, &run.tables.recorder, &query, &command.kv,
+                           adds_ttl, &step, &touched)
     if code == 0 and write_varint(&run.results, RESULT_NUMBER_FIELD, touched.count) < 0:
         return ENOMEM
     if code == 0 and touched.count == 0 and command.kv.create_revision:

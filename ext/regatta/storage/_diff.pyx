@@ -141,9 +141,15 @@ cdef class DiffScan:
             return UNDO_DAMAGED
         if before != NULL and after != NULL and is_same(&old, &new):
             return 0
+        # A key with a TTL, such as a lock, is renewed by whoever created it. If that has changed, the
+        # key is created again, so that its present owner loses it.
+        cdef bint is_replaced = (self.now_ms and before != NULL and after != NULL and old.deadline_ms
+                                 and new.deadline_ms and old.create_revision != new.create_revision)
+        if is_replaced and write_change(&self.delete_bytes, key, old.mod_revision, NULL) < 0:
+            return ENOMEM
         if after != NULL and 0 < new.deadline_ms <= self.now_ms:
-            if before != NULL and old.deadline_ms:
-                new.deadline_ms = <uint64_t>-1      # keep the current expiry time
+            if before != NULL and old.deadline_ms:      # keep the current expiry time
+                new.deadline_ms = max(old.deadline_ms, self.now_ms + 1) if is_replaced else <uint64_t>-1
             else:
                 self.expired += 1
                 after = NULL

@@ -19,6 +19,9 @@ cdef struct Trim:               # which of the oldest history of a name to delet
 
 # Make the recorder write to the history of *group*, which may be the catalogue.
 cdef int history_select(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil
+# If the entry has changed keys without undo records, drop the table's ended eras, so that all
+# revisions from the oldest on are known.
+cdef int history_close_gap(Tables *tables, MDB_txn *txn, const Group *group) noexcept nogil
 # Begin the history of a group's table at *revision*.
 cdef int era_begin(Tables *tables, MDB_txn *txn, Group *group, uint64_t revision,
                    uint64_t time_ms) noexcept nogil

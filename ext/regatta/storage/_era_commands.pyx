@@ -24,7 +24,7 @@ from regatta.storage._recorder cimport (
 )
 from regatta.storage._scan cimport compare_bytes
 from regatta.storage._undo cimport (
-    TOMBSTONE_SIZE, UNDO_DELETED, UNDO_KEY_MAX, Era, Undo, change_up_to, record_cost,
+    TOMBSTONE_SIZE, UNDO_IN_TOMBSTONE, UNDO_KEY_MAX, Era, Undo, change_up_to, record_cost,
     tombstone_open, undo_key, undo_key_parse, undo_parse, undo_prefix,
 )
 
@@ -53,12 +53,24 @@ cdef int touch(Tables *tables, Slice name) noexcept nogil:
 cdef int history_select(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil:
     cdef Recorder *recorder = &tables.recorder
     recorder.era, recorder.table = &group.local.era, group.table.id
-    recorder.is_on = is_kept(tables, group)
+    recorder.is_on, recorder.has_loss = is_kept(tables, group), False
     if group.name_size and group.id != tables.touched_group:
         tables.touched_group = group.id
         if touch(tables, name_of(group)) != 0:
             return ENOMEM
     return recorder_open(recorder, txn) if recorder.is_on else 0
+
+
+cdef int history_close_gap(Tables *tables, MDB_txn *txn, const Group *group) noexcept nogil:
+    if not tables.recorder.has_loss or tables.gapless_group == group.id:
+        return 0
+    cdef EndedEra ended
+    cdef int code = ended_from(txn, tables.meta, name_of(group), 0, &ended)
+    tables.gapless_group = group.id
+    if code != 0:
+        return 0 if code == MDB_NOTFOUND else code
+    tables.has_garbage = True
+    return ended_drop_between(txn, tables.meta, name_of(group), 0, ENDLESS)
 
 
 # Beginning and ending eras.
@@ -79,7 +91,7 @@ cdef int era_end(Tables *tables, MDB_txn *txn, const Group *group, const Table *
     cdef const Recorder *recorder = &tables.recorder
     cdef EndedEra ended
     cdef int code = touch(tables, name_of(group))
-    tables.has_garbage = True
+    tables.has_garbage, tables.gapless_group = True, 0
     if code == 0 and (cause == END_UNRECORDED or not is_kept(tables, group)
                       or damage_covers(tables.damage, old.id)):
         code = ended_drop_between(txn, tables.meta, name_of(group), 0, ENDLESS)
@@ -199,7 +211,7 @@ cdef int pass_records(Recorder *recorder, uint64_t table, Era *era, Trim *trim,
         memcpy(end.mv_data, key.mv_data, key.mv_size)
         (<uint8_t *>end.mv_data)[key.mv_size] = 0
         end.mv_size = key.mv_size + 1
-        if undo.flags & UNDO_DELETED:
+        if undo.flags & UNDO_IN_TOMBSTONE:
             code = delete_tombstone(recorder.tombstones, table, changed_key, revision, &freed)
         era.byte_count -= min(era.byte_count, freed)
         trim.free_bytes -= min(trim.free_bytes, freed)
@@ -211,7 +223,7 @@ cdef int pass_records(Recorder *recorder, uint64_t table, Era *era, Trim *trim,
 
 cdef int delete_tombstone(MDB_cursor *cursor, uint64_t table, Slice key, uint64_t revision,
                           uint64_t *freed) noexcept nogil:
-    """Delete a key's tombstone, unless the key was deleted again after *revision*."""
+    """Delete a key's tombstone, unless it names a later change than *revision*."""
     cdef uint8_t[STORED_KEY_MAX] room
     cdef MDB_val stored, value
     cdef uint64_t deleted = 0

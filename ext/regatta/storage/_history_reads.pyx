@@ -12,10 +12,12 @@ from regatta.storage._eras cimport (
     EndedEra, ended_cost, ended_next_name, ended_seek, ended_seek_before, ended_step,
 )
 from regatta.storage._lmdb_h cimport (
-    MDB_LAST, MDB_NOTFOUND, MDB_PREV, MDB_SET_RANGE, MDB_cursor, MDB_dbi, MDB_val,
+    MDB_LAST, MDB_NEXT, MDB_NOTFOUND, MDB_PREV, MDB_SET_RANGE, MDB_cursor, MDB_dbi, MDB_val,
 )
 from regatta.storage._read_snapshot cimport ReadSnapshot, check, era_state
-from regatta.storage._record cimport STORED_KEY_MAX, USER_KEY_MAX, Record, record_open, stored_key
+from regatta.storage._record cimport (
+    STORED_KEY_MAX, USER_KEY_MAX, Record, number_read, record_open, stored_key,
+)
 from regatta.storage._scan cimport compare_bytes, write_pair
 from regatta.storage._undo cimport (
     PAST_WALKING, UNDO_DAMAGED, UNDO_EXPIRED, UNDO_KEY_MAX, Era, Past, Undo, change_up_to,
@@ -93,6 +95,18 @@ def names_with_ended_eras(ReadSnapshot snapshot not None):
         code = ended_next_name(on.cursor, &name)
     check(0 if code == MDB_NOTFOUND else code)
     return names
+
+
+def staging_groups(ReadSnapshot snapshot not None):
+    cdef OpenCursor on = cursor_on(snapshot, snapshot.environment.meta)
+    cdef MDB_val value, key = MDB_val(1, <char *>b"m")
+    cdef int code = cursor_get(on.cursor, &key, &value, MDB_SET_RANGE)
+    groups = []
+    while code == 0 and key.mv_size == 9 and (<char *>key.mv_data)[0] == c'm':
+        groups.append(number_read(<uint8_t *>key.mv_data + 1))
+        code = cursor_get(on.cursor, &key, &value, MDB_NEXT)
+    check(0 if code == MDB_NOTFOUND else code)
+    return groups
 
 
 def history_usage(ReadSnapshot snapshot not None, bytes name not None):
@@ -197,7 +211,8 @@ def version_at(ReadSnapshot snapshot not None, uint64_t table_id, bytes key not 
     if code == MDB_NOTFOUND:
         return None, past.next
     check(code or (UNDO_DAMAGED if record_open(&stored, &value, &record) < 0 else 0))
-    return encoded_pair(&stored, &value, keys_only), record.mod_revision
+    changed = max(record.mod_revision, past.next if record.deadline_ms else 0)
+    return encoded_pair(&stored, &value, keys_only), changed
 
 
 def undo_record(ReadSnapshot snapshot not None, uint64_t table_id, uint64_t revision,

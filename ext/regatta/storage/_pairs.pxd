@@ -42,8 +42,8 @@ cdef int pair_put_at(MDB_cursor *cursor, Table *table, Recorder *recorder, const
 # Extend the expiry times of the keys in the range of *query*; with *adds_ttl*, also set one on keys
 # that have none. An expiry time is never moved earlier. *renewal* holds the new expiry time and,
 # for a single key, the required create_revision. *step* limits the keys visited; NULL for no limit.
-cdef int pairs_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, const Query *query, const Pair *renewal,
-                     bint adds_ttl, Step *step, Touched *touched) noexcept nogil
+cdef int pairs_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, const Query *query,
+                     const Pair *renewal, bint adds_ttl, Step *step, Touched *touched) noexcept nogil
 # Extend the expiry time of each key in a command's batch to the time given in the batch.
 cdef int batch_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Slice command, Touched *touched) noexcept nogil
 # Delete a key if it has that expiry time; *expired* is set to whether it did.

@@ -23,6 +23,7 @@ from regatta.storage._scan cimport (
     key_in_range, scan_begin, scan_step, work_count_freed, work_count_pairs, work_count_pair,
     write_pair,
 )
+from regatta.storage._undo cimport UNDO_DELETED, UNDO_TTL_ADDED
 
 from regatta.base.errors import Code
 
@@ -77,7 +78,7 @@ cdef inline int _record_put(Recorder *recorder, const MDB_val *key, const MDB_va
         return 0
     if put_notes_add(&recorder.notes, note) < 0:
         return ENOMEM
-    return record_change(recorder, key, old, False)
+    return record_change(recorder, key, old, 0)
 
 
 cdef int _replace(MDB_cursor *cursor, Table *table, Recorder *recorder, MDB_val *stored,
@@ -126,8 +127,8 @@ cdef int _move_deadline(MDB_cursor *cursor, const Table *table, Slice key, uint6
     return code
 
 
-cdef int _touch(MDB_cursor *cursor, Table *table, const Pair *renewal, bint adds_ttl, Buffer *room,
-                Touched *touched) noexcept nogil:
+cdef int _touch(MDB_cursor *cursor, Table *table, Recorder *recorder, const Pair *renewal, bint adds_ttl,
+                Buffer *room, Touched *touched) noexcept nogil:
     """Extend the expiry time of one key, and count it in *touched*. *room* is scratch space."""
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_val stored, value
@@ -151,6 +152,10 @@ cdef int _touch(MDB_cursor *cursor, Table *table, const Pair *renewal, bint adds
         return ENOMEM
     record.value.data = room.data
     stored_key(key_bytes, table.id, renewal.key, &stored)
+    if before_ms == 0 and recorder != NULL:
+        code = record_change(recorder, &stored, &value, UNDO_TTL_ADDED)
+        if code != 0:
+            return code
     table.byte_count -= value.mv_size
     value.mv_data = NULL
     value.mv_size = record_size(record.create_revision, record.mod_revision, deadline_ms,
@@ -164,8 +169,8 @@ cdef int _touch(MDB_cursor *cursor, Table *table, const Pair *renewal, bint adds
     return _move_deadline(cursor, table, renewal.key, before_ms, deadline_ms)
 
 
-cdef int pairs_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, const Query *query, const Pair *renewal,
-                     bint adds_ttl, Step *step, Touched *touched) noexcept nogil:
+cdef int pairs_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, const Query *query,
+                     const Pair *renewal, bint adds_ttl, Step *step, Touched *touched) noexcept nogil:
     cdef Buffer room = [NULL, 0, 0]
     cdef MDB_cursor *cursor = NULL
     cdef int code = cursor_open(txn, dbi, &cursor)
@@ -173,16 +178,18 @@ cdef int pairs_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, const Query *query
     if code != 0:
         return code
     if query.range_end.size:
-        code = _touch_range(cursor, table, query, renewal.deadline_ms, adds_ttl, step, &room, touched)
+        code = _touch_range(cursor, table, recorder, query, renewal.deadline_ms, adds_ttl, step, &room,
+                            touched)
     else:
-        code = _touch(cursor, table, renewal, adds_ttl, &room, touched)
+        code = _touch(cursor, table, recorder, renewal, adds_ttl, &room, touched)
     buffer_free(&room)
     cursor_close(cursor)
     return code
 
 
-cdef int _touch_range(MDB_cursor *cursor, Table *table, const Query *query, uint64_t deadline_ms,
-                      bint adds_ttl, Step *step, Buffer *room, Touched *touched) noexcept nogil:
+cdef int _touch_range(MDB_cursor *cursor, Table *table, Recorder *recorder, const Query *query,
+                      uint64_t deadline_ms, bint adds_ttl, Step *step, Buffer *room,
+                      Touched *touched) noexcept nogil:
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_val key, value
     cdef Record record
@@ -201,7 +208,7 @@ cdef int _touch_range(MDB_cursor *cursor, Table *table, const Query *query, uint
             memcpy(key_bytes, key.mv_data, key.mv_size)
             renewal.key.data = key_bytes + TABLE_ID_SIZE
             renewal.key.size = key.mv_size - TABLE_ID_SIZE
-            code = _touch(cursor, table, &renewal, adds_ttl, room, touched)
+            code = _touch(cursor, table, recorder, &renewal, adds_ttl, room, touched)
             if code != 0:
                 return code
             # The cursor may have moved to the expiry index.
@@ -223,7 +230,7 @@ cdef int batch_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Slice command, Tou
         return code
     while code == 0 and next_message(&command, COMMAND_BATCH_FIELD, &message) > 0:
         if pair_decode(message, &pair) == 0 and 1 <= pair.key.size <= USER_KEY_MAX:
-            code = _touch(cursor, table, &pair, False, &room, touched)
+            code = _touch(cursor, table, NULL, &pair, False, &room, touched)
     buffer_free(&room)
     cursor_close(cursor)
     return code
@@ -256,7 +263,7 @@ cdef int pair_expire(MDB_cursor *cursor, Table *table, Recorder *recorder, uint6
 cdef inline int _delete_record(MDB_cursor *cursor, Recorder *recorder, const MDB_val *key,
                                const MDB_val *value) noexcept nogil:
     """Delete the record at the cursor."""
-    cdef int code = 0 if recorder == NULL else record_change(recorder, key, value, True)
+    cdef int code = 0 if recorder == NULL else record_change(recorder, key, value, UNDO_DELETED)
     return code or cursor_delete(cursor)
 
 

@@ -30,6 +30,7 @@ cdef struct Recorder:           # initialize with zeroes, then set *history* and
     uint64_t time_ms
     Slice author
     bint expires                # it deletes expired keys
+    bint has_loss               # it has changed keys without undo records
 
 cdef struct RecorderMark:       # a savepoint for recorder_undo
     Era era
@@ -62,9 +63,9 @@ cdef void recorder_free(Recorder *recorder) noexcept nogil
 # Begin an entry. A *time_ms* of 0, from an older proposer, stands for the current time.
 cdef void recorder_stamp(Recorder *recorder, uint64_t revision, uint64_t time_ms,
                          Slice author) noexcept nogil
-# Record that the entry writes or deletes the stored *key*. *old* is its record, or NULL for none.
-cdef int record_change(Recorder *recorder, const MDB_val *key, const MDB_val *old,
-                       bint deletes) noexcept nogil
+# Record that the entry changes the stored *key*. *old* is its record, or NULL for none. *how* is
+# UNDO_DELETED, UNDO_TTL_ADDED, or 0 for a put.
+cdef int record_change(Recorder *recorder, const MDB_val *key, const MDB_val *old, int how) noexcept nogil
 # Record that the entry has changed keys without undo records.
 cdef void record_loss(Recorder *recorder) noexcept nogil
 # Return *code*, and set met_damage if it means that the history is damaged.

@@ -3,15 +3,17 @@ from libc.stdint cimport uint8_t, uint32_t
 
 from regatta.base.clock cimport unix_ns
 from regatta.base.wire._buffer cimport buffer_append, buffer_free, buffer_recycle
-from regatta.storage._env cimport cursor_close, cursor_open, cursor_put
+from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, cursor_put
 from regatta.storage._lmdb_h cimport (
-    MDB_CORRUPTED, MDB_CURRENT, MDB_KEYEXIST, MDB_NOOVERWRITE, MDB_PAGE_NOTFOUND, MDB_RESERVE,
+    MDB_CORRUPTED, MDB_CURRENT, MDB_KEYEXIST, MDB_NOOVERWRITE, MDB_NOTFOUND, MDB_PAGE_NOTFOUND,
+    MDB_RESERVE, MDB_SET_KEY,
 )
 from regatta.storage._recent_changes cimport recent_add, recent_hash
+from regatta.storage._record cimport Record, record_parse
 from regatta.storage._undo cimport (
-    AUTHOR_SIZE_MAX, TOMBSTONE_SIZE, UNDO_DAMAGED, UNDO_DELETED, UNDO_EXPIRED, UNDO_KEY_MAX, Undo,
-    record_cost, tombstone_open, tombstone_write, undo_key, undo_open, undo_size, undo_write,
-    user_key,
+    AUTHOR_SIZE_MAX, TOMBSTONE_SIZE, UNDO_AFTER_TTL, UNDO_DAMAGED, UNDO_DELETED, UNDO_EXPIRED,
+    UNDO_KEY_MAX, Undo, record_cost, tombstone_open, tombstone_write, undo_key, undo_open, undo_size,
+    undo_write, user_key,
 )
 
 cdef enum:
@@ -70,11 +72,11 @@ cdef void record_loss(Recorder *recorder) noexcept nogil:
     cdef Era *era = recorder.era
     era.floor = era.changed = max(era.changed, recorder.revision)
     era.floor_ms = era.changed_ms = recorder.time_ms
+    recorder.has_loss = True
 
 
-cdef int record_change(Recorder *recorder, const MDB_val *key, const MDB_val *old,
-                       bint deletes) noexcept nogil:
-    cdef Undo undo = Undo(0, recorder.time_ms, 0, recorder.author, MDB_val(0, NULL))
+cdef int record_change(Recorder *recorder, const MDB_val *key, const MDB_val *old, int how) noexcept nogil:
+    cdef Undo undo = Undo(how, recorder.time_ms, 0, recorder.author, MDB_val(0, NULL))
     cdef int code = 0
     if not is_recording(recorder):
         record_loss(recorder)
@@ -83,10 +85,12 @@ cdef int record_change(Recorder *recorder, const MDB_val *key, const MDB_val *ol
     recorder.era.changed, recorder.era.changed_ms = recorder.revision, recorder.time_ms
     if old != NULL and _set_old(recorder, &undo, old) < 0:
         return ENOMEM
-    if deletes:
-        undo.flags = UNDO_DELETED | (UNDO_EXPIRED if recorder.expires else 0)
-        code = _store_tombstone(recorder, key, &undo.previous_delete)
-    if code == 0 and undo.previous_delete != recorder.revision:     # else it has its record
+    if how:
+        undo.flags |= UNDO_EXPIRED if recorder.expires else 0
+        code = _store_tombstone(recorder, key, &undo.link)
+    elif old != NULL:
+        code = _link_added_ttl(recorder, key, &undo)
+    if code == 0 and undo.link != recorder.revision:     # else it has its record
         code = _store_undo(recorder, user_key(key), &undo)
     if old != NULL:
         recent_add(hash, recorder.revision)
@@ -100,6 +104,21 @@ cdef inline int _set_old(Recorder *recorder, Undo *undo, const MDB_val *old) noe
         return -1
     undo.old = MDB_val(old.mv_size, recorder.old.data)
     return 0
+
+
+cdef inline int _link_added_ttl(Recorder *recorder, const MDB_val *key, Undo *undo) noexcept nogil:
+    """If the replaced record got its TTL from a touch, link to the undo record of that touch."""
+    cdef MDB_val stored = key[0], value
+    cdef uint64_t revision = 0
+    cdef Record record
+    if record_parse(&undo.old, &record) < 0 or record.deadline_ms == 0:
+        return 0
+    cdef int code = cursor_get(recorder.tombstones, &stored, &value, MDB_SET_KEY)
+    if code == 0:
+        code = tombstone_open(key, &value, &revision)
+    if revision > record.mod_revision:
+        undo.flags, undo.link = UNDO_AFTER_TTL, revision
+    return 0 if code == MDB_NOTFOUND else code
 
 
 cdef int _store_tombstone(Recorder *recorder, const MDB_val *key, uint64_t *previous) noexcept nogil:

@@ -300,7 +300,8 @@ cdef int _touch(Run *run, const Pair *pair, Slice range_end, bint adds_ttl) noex
         return sink.touch(sink, pair, range_end, adds_ttl, run.revision)
     if not _clip(run.part, pair.key, range_end, &query):
         return 0
-    return pairs_touch(run.txn, run.data, &run.part.table, &query, pair, adds_ttl, NULL, &touched)
+    return pairs_touch(run.txn, run.data, &run.part.table, run.part.recorder, &query, pair, adds_ttl, NULL,
+                       &touched)
 
 
 cdef int _tell_deleted(Run *run, Slice key, Slice range_end) noexcept nogil:

@@ -29,7 +29,7 @@ from regatta.storage._deletions cimport deletions_free, deletions_reset
 from regatta.storage._durable cimport DurableCount
 from regatta.storage._env cimport Environment, error_text, txn_abort, txn_begin
 from regatta.storage._era_commands cimport (
-    Trim, era_begin, era_end, history_abandon, history_discard, history_select, history_trim,
+    Trim, era_begin, era_end, history_abandon, history_close_gap, history_discard, history_select, history_trim,
 )
 from regatta.storage._eras cimport END_UNRECORDED
 from regatta.storage._expiry_index cimport DEADLINES_OF
@@ -433,7 +433,10 @@ cdef class StateMachine(BatchWriter):
         code = (code or history_select(&self.tables, txn, group)
                 or command_run(run, txn, group, message, revision, status))
         # A command of the catalogue may have freed *group*.
-        if code != 0 or item.group == META_GROUP or not group.local.is_staging:
+        if code != 0 or item.group == META_GROUP:
+            return code
+        code = history_close_gap(&self.tables, txn, group)
+        if code != 0 or not group.local.is_staging:
             return code
         code = staging_follow(txn, run.data, self.environment.meta, group, message, revision,
                               Slice(run.marks.bytes.data, run.marks.stored_size),
@@ -602,7 +605,7 @@ cdef class StateMachine(BatchWriter):
     cdef void _end_recording(self) noexcept nogil:
         recorder_reset(&self.tables.recorder)
         self.tables.recorder.era, self.tables.recorder.expires = NULL, False
-        self.tables.touched.size = self.tables.touched_group = 0
+        self.tables.touched.size = self.tables.touched_group = self.tables.gapless_group = 0
         self.has_abandoned, self.batch_trim_count = False, 0
 
     cdef inline bint _must_abandon(self) noexcept nogil:

@@ -21,3 +21,4 @@ cdef struct Tables:             # initialize with zeroes, then set *meta*, *dama
     # The tables whose history may have changed in this transaction: each name after its size.
     Buffer touched
     uint64_t touched_group      # the last of them
+    uint64_t gapless_group      # in this transaction, it is known to have no ended eras

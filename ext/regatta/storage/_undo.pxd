@@ -2,11 +2,11 @@
 
 - Undo record: table id with the highest bit set, revision (8 bytes each, big-endian), user key. It
   holds the record that this revision replaced, and the time and author of the change.
-- Tombstone: table id, user key. It holds the revision of the key's last delete.
+- Tombstone: table id, user key. It holds the revision that last deleted the key or added a TTL.
 
-The versions of a key form a chain: a record's mod_revision addresses the next older undo record,
-and the undo record of a delete names the previous delete. Functions return 0, an LMDB code or one
-of the codes below.
+The versions of a key form a chain: a record's mod_revision addresses the next older undo record.
+Deletes and added TTLs leave no mod_revision, so they form a second chain from the tombstone: their
+undo records link to the previous one. Functions return 0, an LMDB code or one of the codes below.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint64_t
@@ -22,6 +22,10 @@ cdef enum:
 
     UNDO_DELETED = 1            # flags: the revision deleted the key
     UNDO_EXPIRED = 2            # it did so because the key had expired
+    UNDO_TTL_ADDED = 4          # it gave the key a TTL
+    UNDO_AFTER_TTL = 8          # it replaced a record whose TTL was added
+    UNDO_IN_TOMBSTONE = UNDO_DELETED | UNDO_TTL_ADDED
+    UNDO_LINKED = UNDO_IN_TOMBSTONE | UNDO_AFTER_TTL
 
     UNDO_KEY_HEAD = 16          # bytes of an undo record's key before the user key
     UNDO_KEY_MAX = 1041         # fits a user key and one more byte
@@ -40,7 +44,7 @@ cdef struct Era:                # stored verbatim, little-endian
 cdef struct Undo:               # a parsed undo record; borrows its bytes
     int flags                   # UNDO_*
     uint64_t time_ms
-    uint64_t previous_delete    # with UNDO_DELETED: the revision of the delete before, or 0
+    uint64_t link               # with UNDO_LINKED: the revision that the tombstone had before, or 0
     Slice author
     MDB_val old                 # the replaced record as it was stored; empty for none
 
@@ -49,8 +53,8 @@ cdef struct Past:               # reads the keys of one table id as of a revisio
     MDB_dbi history
     uint64_t table
     uint64_t revision
-    # The revision of the next undo record to read. Once a key is found to be missing: the revision
-    # that deleted it, or 0.
+    # The revision of the next undo record to read. Once a key is found to be missing or to have a
+    # TTL: the revision that last deleted it or added a TTL, or 0.
     uint64_t next
 
 
@@ -96,6 +100,8 @@ cdef int undo_open(const MDB_val *key, const MDB_val *value, Undo *undo) noexcep
 # MDB_NOTFOUND if the revision did not change the key.
 cdef int undo_load(MDB_txn *txn, MDB_dbi history, uint64_t table, uint64_t revision, Slice key,
                    Undo *undo) noexcept nogil
+# *revision* is 0 if the key has no tombstone.
+cdef int tombstone_load(MDB_txn *txn, MDB_dbi history, const MDB_val *key, uint64_t *revision) noexcept nogil
 cdef void tombstone_write(const MDB_val *key, MDB_val *room, uint64_t revision) noexcept nogil
 cdef int tombstone_open(const MDB_val *key, const MDB_val *value, uint64_t *revision) noexcept nogil
 # Find the last change of an era up to *revision*. Both results are 0 if no record of it is left.

@@ -28,7 +28,7 @@ cdef inline void seal(const MDB_val *key, MDB_val *room) noexcept nogil:
 # Undo records.
 
 cdef size_t undo_size(const Undo *undo) noexcept nogil:
-    return UNDO_HEAD + (8 if undo.flags & UNDO_DELETED else 0) + undo.author.size + undo.old.mv_size
+    return UNDO_HEAD + (8 if undo.flags & UNDO_LINKED else 0) + undo.author.size + undo.old.mv_size
 
 
 cdef void undo_write(const MDB_val *key, MDB_val *room, const Undo *undo) noexcept nogil:
@@ -36,8 +36,8 @@ cdef void undo_write(const MDB_val *key, MDB_val *room, const Undo *undo) noexce
     at[0], at[1] = <uint8_t>undo.flags, <uint8_t>undo.author.size
     memcpy(at + 2, &undo.time_ms, 8)
     at += UNDO_HEAD - CHECKSUM_SIZE
-    if undo.flags & UNDO_DELETED:
-        memcpy(at, &undo.previous_delete, 8)
+    if undo.flags & UNDO_LINKED:
+        memcpy(at, &undo.link, 8)
         at += 8
     if undo.author.size:
         memcpy(at, undo.author.data, undo.author.size)
@@ -52,13 +52,13 @@ cdef int undo_parse(const MDB_val *value, Undo *undo) noexcept nogil:
     if value.mv_size < UNDO_HEAD:
         return UNDO_DAMAGED
     undo.flags, undo.author.size = at[CHECKSUM_SIZE], at[CHECKSUM_SIZE + 1]
-    undo.previous_delete = undo.old.mv_size = 0
+    undo.link = undo.old.mv_size = 0
     head = undo_size(undo)
     if value.mv_size < head:
         return UNDO_DAMAGED
     memcpy(&undo.time_ms, at + CHECKSUM_SIZE + 2, 8)
-    if undo.flags & UNDO_DELETED:
-        memcpy(&undo.previous_delete, at + UNDO_HEAD, 8)
+    if undo.flags & UNDO_LINKED:
+        memcpy(&undo.link, at + UNDO_HEAD, 8)
     undo.author.data = at + head - undo.author.size
     undo.old.mv_data, undo.old.mv_size = <void *>(at + head), value.mv_size - head
     return 0
@@ -101,6 +101,15 @@ cdef int change_up_to(MDB_txn *txn, MDB_dbi history, uint64_t table, uint64_t *r
 
 # Tombstones.
 
+cdef int tombstone_load(MDB_txn *txn, MDB_dbi history, const MDB_val *key, uint64_t *revision) noexcept nogil:
+    cdef MDB_val value
+    cdef int code = get(txn, history, <MDB_val *>key, &value)
+    revision[0] = 0
+    if code == 0:
+        return tombstone_open(key, &value, revision)
+    return 0 if code == MDB_NOTFOUND else code
+
+
 cdef void tombstone_write(const MDB_val *key, MDB_val *room, uint64_t revision) noexcept nogil:
     memcpy(<uint8_t *>room.mv_data + CHECKSUM_SIZE, &revision, 8)
     seal(key, room)
@@ -117,26 +126,26 @@ cdef int tombstone_open(const MDB_val *key, const MDB_val *value, uint64_t *revi
 
 cdef int past_begin(Past *past, const MDB_val *key, MDB_val *value,
                     const uint64_t *deleted) noexcept nogil:
-    cdef MDB_val tombstone
     cdef Record record
-    cdef int code
+    cdef int code, unchanged = MDB_NOTFOUND     # the result if the tombstone has nothing later
     if value.mv_data != NULL:
         # The caller verifies the record that it gets.
         if record_parse(value, &record) == 0 and record.mod_revision <= past.revision:
-            return 0
-        if record_open(key, value, &record) < 0:
+            if record.deadline_ms == 0:
+                return 0
+            unchanged = 0
+        elif record_open(key, value, &record) < 0:
             return UNDO_DAMAGED
-        if record.create_revision <= past.revision:
+        elif record.create_revision <= past.revision:
             past.next = record.mod_revision
             return _skip_ahead(past, key, value)
-    past.next = 0 if deleted == NULL else deleted[0]
-    if deleted == NULL:
-        code = get(past.txn, past.history, <MDB_val *>key, &tombstone)
-        if code == 0:
-            code = tombstone_open(key, &tombstone, &past.next)
+    if deleted != NULL:
+        past.next = deleted[0]
+    else:
+        code = tombstone_load(past.txn, past.history, key, &past.next)
         if code != 0:
             return code
-    return _skip_ahead(past, key, value) if past.next > past.revision else MDB_NOTFOUND
+    return _skip_ahead(past, key, value) if past.next > past.revision else unchanged
 
 
 cdef int _skip_ahead(Past *past, const MDB_val *key, MDB_val *value) noexcept nogil:
@@ -147,9 +156,10 @@ cdef int _skip_ahead(Past *past, const MDB_val *key, MDB_val *value) noexcept no
         return PAST_WALKING
     # Any change after the revision leads to the right version, if it leads to one at all.
     cdef int code = past_step(&hinted, key, value)
-    if code == PAST_WALKING:
-        past.next = hinted.next
-    return 0 if code == 0 else PAST_WALKING
+    if code != 0 and code != PAST_WALKING:
+        return PAST_WALKING
+    past.next = hinted.next
+    return code
 
 
 cdef int past_step(Past *past, const MDB_val *key, MDB_val *value) noexcept nogil:
@@ -162,12 +172,14 @@ cdef int past_step(Past *past, const MDB_val *key, MDB_val *value) noexcept nogi
     if undo.old.mv_size and record_open(key, &undo.old, &record) < 0:
         return UNDO_DAMAGED     # it was damaged before it was replaced
     if undo.old.mv_size == 0 or record.create_revision > past.revision:
-        past.next = undo.previous_delete
+        past.next = undo.link
     elif record.mod_revision > past.revision:
         past.next = record.mod_revision
     else:
-        value[0] = undo.old
-        return 0
+        past.next = undo.link
+        if undo.link <= past.revision:      # else the record got its TTL later
+            value[0] = undo.old
+            return 0
     if past.next >= revision:
         return UNDO_DAMAGED
     return PAST_WALKING if past.next > past.revision else MDB_NOTFOUND

@@ -114,7 +114,7 @@ GET = (
 REVISION_NAMES = "revision revison rev at at_revision as_of"
 PAST = (
     Hint(REVISION_NAMES, "revision", "did you mean revision, or time_ms in Unix milliseconds?"),
-    Hint("time at_time as_of_time", "time_ms", "did you mean time_ms, in Unix milliseconds?"),
+    Hint("at_time as_of_time", "time_ms", "did you mean time_ms, in Unix milliseconds?"),
 )
 PAST_IN_OPERATION = Hint(
     REVISION_NAMES, advice="a transaction reads one revision; set revision or time_ms at its top"
@@ -147,6 +147,8 @@ STRICT = (
     "regatta.v1.SetRetentionRequest",
     "regatta.v1.CompactRequest",
 )
+# Fields that select everything if they are absent. An empty one is probably an unset variable.
+NEVER_EMPTY = ("regatta.v1.RollbackRequest.key",)
 # Fields whose names resemble those of unrelated fields, such as timeout_ms or schema_revision. Only
 # a hint makes an unknown name mean one of them.
 COMMON_WORDS = {

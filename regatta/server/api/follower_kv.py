@@ -89,7 +89,7 @@ class FollowerKV(KV):
         metadata = [response_sizes.forwarded_limit(context)] if method == "Txn" else []
         context.proposed = True
         path = f"/{self.descriptor.full_name}/{method}"
-        author = None if method == "Touch" else context.author(request)
+        author = context.author(request)
         return await self._forwarder.write(path, request.table, encoded, left_s, metadata, author)
 
 

@@ -8,7 +8,15 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, ClassVar
 
 from regatta.base import limits
-from regatta.base.errors import TABLE_READ_ONLY, DataLoss, InvalidArgument, NotFound, Unavailable
+from regatta.base.errors import (
+    TABLE_READ_ONLY,
+    DataLoss,
+    FailedPrecondition,
+    InvalidArgument,
+    NotFound,
+    Unavailable,
+    Unimplemented,
+)
 from regatta.pb.regatta_pb2 import (
     DESCRIPTOR,
     ChangesRequest,
@@ -87,6 +95,8 @@ class HistoryService:
             if position is not None:
                 after, cursor = position[0], ChangeCursor(*position[1:])
             else:
+                if 0 < first.revision < oldest:
+                    timeline.view(first)  # raises
                 after, cursor = timeline.bound(first, 0), ChangeCursor(timeline.bound(last))
             response = ChangesResponse(revision=timeline.newest, oldest_revision=oldest)
             page = ChangePage(timeline, keys, cursor, after, limit)
@@ -109,11 +119,13 @@ class HistoryService:
             first, last, key = Moment(position[0]), Moment(position[1]), max(key, position[2])
             if not keys.range_end:
                 raise invalid_token()
-            await self._recency.wait_until(request.table, max(position[:2]), context)
+            await self._recency.wait_until(request.table, Moment(max(position[:2])), context)
         count_max = request.limit or limits.scan_visits_max
 
         def start(snapshot: ReadSnapshot) -> tuple[tuple[int, int, int], DiffScan]:
             timeline = Timeline(snapshot, request.table)
+            if not any(last):
+                timeline.check_not_deleted()
             before, after = timeline.view(first), timeline.view(last)
             return (timeline.group, before.revision, after.revision), DiffScan(
                 *(snapshot, before[1:], after[1:], key, keys.range_end),
@@ -142,7 +154,8 @@ class HistoryService:
         last = Moment(request.to_revision, request.to_time_ms).checked("to_")
         self._engine.require_history()
         await self._recency.wait_for(request.table, context, linearizable=False)
-        await self._recency.wait_until(request.table, max(first.revision, last.revision), context)
+        for moment in first, last:
+            await self._recency.wait_until(request.table, moment, context)
         return KeySelection(*selected(request), request.keys_only), first, last
 
     async def rollback(self, request: RollbackRequest, context: Context) -> RollbackResponse:
@@ -180,9 +193,14 @@ class HistoryService:
         await writer.check(request.table)
         encoded = request.SerializeToString()
         author = context.author(request)
-        return RollbackResponse.FromString(
-            await writer.write(ROLLBACK, request.table, encoded, left_s, (), author)
-        )
+        try:
+            response = await writer.write(ROLLBACK, request.table, encoded, left_s, (), author)
+        except Unimplemented:
+            raise FailedPrecondition(
+                "the leader cluster runs a version without history, and nothing was written: "
+                "upgrade the leader cluster"
+            ) from None
+        return RollbackResponse.FromString(response)
 
     async def status(
         self, request: HistoryStatusRequest, context: Context

@@ -403,9 +403,11 @@ def _fill(message: Message, value: Any, where: str) -> None:
     seen: dict[str, str] = {}  # field name to the name in the request
     unknown = []
     for name, item in value.items():
+        named = names.get(name)
+        if item in (None, "") and named and named.field.full_name in field_hints.NEVER_EMPTY:
+            raise _wrong(name, "must not be empty: omit it to select the whole table")
         if item is None:
             continue
-        named = names.get(name)
         if named is None:
             unknown.append(name)
             continue

@@ -115,7 +115,9 @@ class KV:
         check_range(request)
         check_names(request)
         await self._recency.wait_for(request.table, context, linearizable=request.linearizable)
-        await self._recency.wait_until(request.table, request.revision, context)
+        await self._recency.wait_until(
+            request.table, Moment(request.revision, request.time_ms), context
+        )
         return RangeReader(self._engine, request, context)
 
     def _page(self, page: RangePage) -> bytes:
@@ -171,7 +173,9 @@ class KV:
         touched = result.number
         while result.more:
             request.key = result.rest
-            applied = await self._next_step(group, self._checked(request), "renewed")
+            applied = await self._next_step(
+                group, self._checked(request), "renewed", context.author(request)
+            )
             result = CommandResult.FromString(applied.result)
             touched += result.number
         return TouchResponse(header=self._header(group.id, applied.revision), touched=touched)
@@ -201,7 +205,7 @@ class KV:
         return write
 
     async def _next_step(
-        self, group: Replica, write: SingleWrite, done: str, author: bytes = b""
+        self, group: Replica, write: SingleWrite, done: str, author: bytes
     ) -> Applied:
         """Propose the write for the rest of a range; *done* describes the completed part."""
         try:
@@ -244,7 +248,7 @@ class KV:
         moment = Moment(request.revision, request.time_ms).checked()
         if request.serializable or moment.revision:
             await self._recency.wait_for(request.table, context, linearizable=False)
-            await self._recency.wait_until(request.table, moment.revision, context)
+            await self._recency.wait_until(request.table, moment, context)
         else:
             await self._engine.catch_up(request.table)
 

@@ -6,7 +6,7 @@ import re
 from regatta.base import limits
 from regatta.base.errors import Internal, InvalidArgument, Unavailable
 from regatta.server.api.call_context import Context
-from regatta.tables.engine import Engine, patience_s
+from regatta.tables.engine import Engine, Moment, patience_s
 
 min_revision_header = "regatta-min-revision"
 max_age_header = "regatta-max-age"
@@ -34,14 +34,23 @@ class Recency:
         if revision:
             await self._engine.wait_for_revision(table, revision, context.deadline_s)
 
-    async def wait_until(self, table: bytes, revision: int, context: Context) -> None:
-        """Wait for a revision that a request names, if this node may just be lagging."""
+    async def wait_until(self, table: bytes, moment: Moment, context: Context) -> None:
+        """Wait for a revision or a time that a request names, if this node may be lagging."""
+        revision = moment.revision
+        if moment.time_ms and moment.time_ms >= self._changed_ms(table):
+            await self._engine.catch_up(table)
         if not revision or self._engine.revision_of(table)[0] >= revision:
             return
         if self._engine.tables.is_followed(table):
             await self._engine.wait_for_revision(table, revision, context.deadline_s)
         else:
             await self._engine.catch_up(table)
+
+    def _changed_ms(self, table: bytes) -> int:
+        """Return the time of the last change that this node has of a table; 0 if unknown."""
+        with self._engine.snapshot() as snapshot:
+            found = snapshot.find(table)
+        return found.era.changed_ms if found else 0
 
     async def _catch_up(self, table: bytes, age_s: float, context: Context) -> None:
         """Wait until this node has all writes acknowledged *age_s* ago. Raises Unavailable."""

@@ -44,7 +44,6 @@ if TYPE_CHECKING:  # only follower clusters load the gRPC client
 
 log = logging.getLogger("regatta.history")
 
-ALL_REVISIONS = 2**63
 TableRequest = (
     CreateTableRequest
     | DeleteTableRequest
@@ -146,7 +145,7 @@ class TablesService:
             timeline = Timeline(snapshot, name)
             if timeline.table is None and timeline.deleted is None:
                 raise NotFound(TABLE_NOT_FOUND)
-            revision = timeline.bound(moment, ALL_REVISIONS)
+            revision = timeline.bound(moment)
         context.proposed = True
         await engine.tables.compact(name, revision)
         log.info("compacted the history of table %s for %s", table_name(name), context.caller_name)

@@ -64,6 +64,7 @@ from regatta.storage.opening import Stores, open_stores
 from regatta.storage.recovery_mark import check_ended
 from regatta.tables.engine import Engine, HistoryBounds
 from regatta.tables.kv.table_limit import TableLimit
+from regatta.tables.rollback.abandoned import cancel_abandoned_rollbacks
 
 if TYPE_CHECKING:
     from regatta.replication.leader_connection import LeaderConnection
@@ -245,7 +246,11 @@ async def running_engine(
     """Run the engine during the block, then close the storage."""
     try:
         engine.attach(asyncio.get_running_loop())
-        yield
+        cancelling = asyncio.create_task(cancel_abandoned_rollbacks(engine))
+        try:
+            yield
+        finally:
+            cancelling.cancel()
     finally:
         if not await engine.close():
             log.error("the disk is not responding: exiting now; acknowledged writes are safe")

@@ -93,7 +93,7 @@ class ChangePage:
         while revision > after:
             before, change = self._change(table_id, revision, key, version)
             yield ChangeCursor(revision), change
-            if before is None:
+            if before is None or before.deadline_ms:  # a TTL may have been added after its put
                 version, revision = self._version(table_id, key, revision - 1)
             else:
                 version, revision = before, before.mod_revision
@@ -128,12 +128,15 @@ class ChangePage:
         before = decoded(encoded)
         if before is None and after is None:
             return None, None
-        kind = HistoryChange.EXPIRE if has_expired else HistoryChange.DELETE
+        if after is None:
+            kind = HistoryChange.EXPIRE if has_expired else HistoryChange.DELETE
+        else:
+            kind = HistoryChange.PUT if after.mod_revision == revision else HistoryChange.TTL_ADDED
         return before, HistoryChange(
             revision=revision,
             time_ms=time_ms,
             author=author.decode(errors="replace"),
-            kind=kind if after is None else HistoryChange.PUT,
+            kind=kind,
             key=key,
             before=before,
             after=after,
@@ -149,7 +152,7 @@ class ChangePage:
                 with suppress(OutOfRange):
                     view = self._timeline.view(Moment(ended.end))
                     after = self._version(view.table_id, key, ended.end)[0]
-            if before == after:
+            if without_renewals(before) == without_renewals(after):
                 return None
         return HistoryChange(
             revision=ended.end,
@@ -160,6 +163,11 @@ class ChangePage:
             before=before,
             after=after,
         )
+
+
+def without_renewals(pair: KeyValue | None) -> tuple[int, bytes, bool] | None:
+    """Return what only a change of a key can alter."""
+    return None if pair is None else (pair.mod_revision, pair.value, pair.deadline_ms > 0)
 
 
 def decoded(encoded: bytes | None) -> KeyValue | None:

@@ -1,5 +1,6 @@
 """Finds the table id and the undo records that hold a table's state at a revision or a time."""
 
+import time
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cached_property
@@ -11,6 +12,8 @@ from regatta.storage import ReadSnapshot
 from regatta.storage._history_reads import era_before, era_from, history_usage, revision_at
 from regatta.storage.eras import EndedEra, Era
 from regatta.tables.history.revisions import RevisionMap, readable
+
+clock_error_ms_max = 60_000  # a later time than the present is accepted by this much
 
 
 class Moment(NamedTuple):
@@ -93,6 +96,8 @@ class Timeline:
 
     def view(self, moment: Moment = NEWEST) -> View:
         """Return the state at *moment*. Raises NotFound, and OutOfRange if it cannot be read."""
+        if moment.time_ms:
+            self._check_has_passed(moment.time_ms)
         revision = self.revision_at(moment.time_ms) if moment.time_ms else moment.revision
         if not revision:
             table = readable(self.table)
@@ -148,6 +153,18 @@ class Timeline:
         while ended is not None:
             yield ended
             ended = era_before(self.snapshot, self.name, ended.last)
+
+    def check_not_deleted(self) -> None:
+        """Raise NotFound with advice if the table is deleted."""
+        if self.deleted:
+            raise NotFound(
+                f"{TABLE_NOT_FOUND}: it was deleted: run `regatta tables undelete` to bring it back"
+            )
+
+    def _check_has_passed(self, time_ms: int) -> None:
+        changed_ms = self.current.era.changed_ms if self.current else 0
+        if time_ms > max(time.time() * 1000, changed_ms) + clock_error_ms_max:
+            raise OutOfRange(f"time {time_ms} is in the future: check its unit and time zone")
 
     def _era_of(self, ended: EndedEra | None) -> Era:
         if ended is None and self.table is None:

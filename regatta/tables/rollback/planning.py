@@ -22,7 +22,7 @@ class Writes(NamedTuple):
     """Some writes of a rollback, as the encoded field `batch` of two commands."""
 
     puts: bytes
-    deletes: bytes
+    deletes: bytes  # they come first: a key may be deleted and created again
     summary: RollbackResponse  # their counts, and the differences that were listed
 
 
@@ -62,6 +62,9 @@ class RollbackPlan:
             _, scan = await reading.begin(start)
             listed, puts, deletes, rest = scan.take()
         summary = RollbackResponse.FromString(listed)
+        for one in summary.differences:
+            if 0 < one.after.deadline_ms <= self.now_ms:
+                one.after.deadline_ms = one.before.deadline_ms
         summary.created, summary.changed = scan.created, scan.changed
         summary.deleted, summary.expired = scan.deleted, scan.expired
         return Writes(puts, deletes, summary), rest
@@ -93,8 +96,8 @@ def keys_changed(when: str = "during the rollback") -> Aborted:
     )
 
 
-def transaction(name: bytes, all_writes: list[Writes], now_ms: int) -> bytes:
-    """Return the encoded command that makes all writes, unless one of their keys has changed."""
+def transaction(name: bytes, all_writes: list[Writes], now_ms: int) -> Command:
+    """Return the command that makes all writes, unless one of their keys has changed."""
     command = Command(table=name, type=Command.TXN, time_ms=now_ms)
     txn = command.txn
     for writes in all_writes:
@@ -103,10 +106,10 @@ def transaction(name: bytes, all_writes: list[Writes], now_ms: int) -> bytes:
             txn.compare.add(
                 key=pair.key, target=Compare.MOD_REVISION, mod_revision=pair.mod_revision
             )
+        for pair in deletes:
+            txn.success.add().request_delete_range.key = pair.key
         for pair in puts:
             put = txn.success.add().request_put
             put.key, put.value, put.keep_ttl = pair.key, pair.value, pair.deadline_ms == KEEP_TTL
             put.ttl_ms = max(pair.deadline_ms - now_ms, 0)
-        for pair in deletes:
-            txn.success.add().request_delete_range.key = pair.key
-    return command.SerializeToString()
+    return command

@@ -67,6 +67,7 @@ async def roll_back(
                 "a rollback of this size replaces the table, which needs read and write "
                 "permission on all its keys: select fewer keys, or ask an administrator"
             )
+        response.drops_history = response.is_staged and exceeds_budget(engine, name)
         if not dry_run and change_count(response):
             response.header.revision = await apply(plan, command, requester.author)
             log.info(
@@ -83,10 +84,17 @@ def plan_of(
     """Return the plan of a rollback from the newest revision."""
     with engine.snapshot() as snapshot:
         timeline = Timeline(snapshot, name)
+        timeline.check_not_deleted()
         if readable(timeline.table).meta.role == TableRole.KAFKA:
             raise InvalidArgument(TABLE_READ_ONLY)
         revisions = timeline.newest, timeline.view(to).revision
     return RollbackPlan(engine, requester.client, name, keys, *revisions, engine.time_ms())
+
+
+def exceeds_budget(engine: Engine, name: bytes) -> bool:
+    """Return whether a table is too large to be kept as history."""
+    with engine.snapshot() as snapshot:
+        return readable(snapshot.find(name)).byte_count > engine.history.budget
 
 
 def change_count(response: RollbackResponse) -> int:
@@ -111,8 +119,11 @@ async def survey(plan: RollbackPlan) -> tuple[RollbackResponse, bytes]:
             kept.append(writes)
     if response.is_staged:
         return response, b""
-    command = await asyncio.to_thread(transaction, plan.name, kept, plan.now_ms)
-    response.is_staged = len(command) > limits.request_bytes_max
+    built = await asyncio.to_thread(transaction, plan.name, kept, plan.now_ms)
+    command = built.SerializeToString()
+    response.is_staged = (
+        len(command) > limits.request_bytes_max or len(built.txn.success) > count_max
+    )
     return response, b"" if response.is_staged else command
 
 
@@ -129,16 +140,21 @@ async def apply(plan: RollbackPlan, command: bytes, author: bytes) -> int:
 
 
 async def undelete(engine: Engine, requester: Requester, name: bytes) -> RollbackResponse:
-    """Create a deleted table again, and roll it back to its last revision."""
+    """Create a deleted table again, and roll it back to its last revision.
+
+    A table that exists but was never written counts as deleted, so a retry finishes the work.
+    """
     await engine.tables.refresh()
+    await engine.catch_up(name)
     async with engine.history.holds.hold(name):
         deleted = last_deletion(engine, name)
         advice = f"run `regatta rollback` on it with --to {deleted.last}"
-        if engine.tables.has(name):
+        if was_written(engine, name):
             raise FailedPrecondition(
                 f"the table exists again: to replace its keys with the deleted ones, {advice}"
             )
-        await engine.tables.for_write(name, is_explicit=True, client=requester.peer)
+        if not engine.tables.has(name):
+            await engine.tables.for_write(name, is_explicit=True, client=requester.peer)
         try:
             if deleted.retention_ms:
                 await engine.tables.set_retention(name, deleted.retention_ms)
@@ -148,10 +164,20 @@ async def undelete(engine: Engine, requester: Requester, name: bytes) -> Rollbac
                 engine, requester, name, ALL_KEYS, Moment(deleted.last), unchanged_since=created
             )
         except RegattaError as error:
-            reason = "it was written meanwhile" if isinstance(error, Aborted) else str(error)
+            if isinstance(error, Aborted):
+                reason = "it was written meanwhile"
+            else:
+                reason, advice = str(error), "run `regatta tables undelete` again"
             raise type(error)(
                 f"the table was created, but its keys were not restored ({reason}): {advice}"
             ) from None
+
+
+def was_written(engine: Engine, name: bytes) -> bool:
+    """Return whether a table exists, and has had a key since it was created."""
+    with engine.snapshot() as snapshot:
+        table = snapshot.find(name)
+    return table is not None and bool(table.key_count or table.era.changed_ms)
 
 
 def last_deletion(engine: Engine, name: bytes) -> EndedEra:

@@ -8,7 +8,7 @@ import asyncio
 import secrets
 from contextlib import suppress
 
-from regatta.base import limits
+from regatta.base import clock, limits
 from regatta.base.errors import Aborted, FailedPrecondition, RegattaError, Unavailable
 from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue
 from regatta.tables.engine import Applied, Replica
@@ -23,6 +23,7 @@ class StagedRollback:
     def __init__(self, plan: RollbackPlan, replica: Replica, author: bytes) -> None:
         self._plan, self._engine, self._replica, self._author = plan, plan.engine, replica, author
         self._id, self._position = secrets.token_bytes(id_bytes), 0
+        self._proposed_s = clock.monotonic()
 
     async def run(self) -> int:
         """Return the revision of the swap. After an error, the copy is deleted."""
@@ -53,10 +54,12 @@ class StagedRollback:
             while has_more:
                 has_more = await self._copy_keys()
             async for writes in self._plan.writes():
-                if writes.puts:
-                    await self._propose(Command(type=Command.PUT_BATCH), writes.puts)
                 if writes.deletes:
                     await self._propose(Command(type=Command.DELETE_BATCH), writes.deletes)
+                if writes.puts:
+                    await self._propose(Command(type=Command.PUT_BATCH), writes.puts)
+                if clock.monotonic() > self._proposed_s + limits.rollback_idle_s_max / 4:
+                    await self._copy_keys()  # copies none, but shows that the rollback is running
         except Unavailable as error:
             reason = str(error).partition(":")[0]
             raise Unavailable(f"{reason}: nothing was written, so retry the rollback") from None
@@ -74,7 +77,7 @@ class StagedRollback:
 
     async def _propose(self, head: Command, batch: bytes = b"") -> Applied:
         head.restore.id, head.restore.previous = self._id, self._position
-        self._position += 1
+        self._position, self._proposed_s = self._position + 1, clock.monotonic()
         head.restore.next = self._position
         command = batch + head.SerializeToString()
         try:

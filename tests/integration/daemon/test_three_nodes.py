@@ -84,6 +84,16 @@ def test_read_waits_for_min_revision(nodes: list[Daemon]) -> None:
     assert caught.value.code() is grpc.StatusCode.UNAVAILABLE
 
 
+def test_read_at_time_sees_all_earlier_writes(nodes: list[Daemon]) -> None:
+    with nodes[0].channel() as first, nodes[1].channel() as second:
+        stubs = [KV(first), KV(second)]
+        for number in range(50):
+            write = PutRequest(table=TABLE, key=b"key", value=b"%d" % number)
+            stubs[number % 2].put(write, timeout=TIMEOUT_S)
+            read = RangeRequest(table=TABLE, key=b"key", time_ms=int(time.time() * 1000) + 5000)
+            assert stubs[1 - number % 2].range(read, timeout=TIMEOUT_S).kvs[0].value == write.value
+
+
 def test_linearizable_single_key_reads_are_never_stale(nodes: list[Daemon]) -> None:
     """These reads wait in native code, many at a time."""
     put(nodes[0], b"key", b"0")

@@ -29,11 +29,12 @@ def test_forwarded_write_names_subject_and_follower(site: Site) -> None:
     wait_until_equal(there, here, NAME)
     there.table(NAME).put("a", "2")
     here.table(NAME).put("b", "1")
+    here.table(NAME).touch("a", 3600, add_ttl=True)
     here.table(NAME).delete("a")
     here.table(NAME).rollback(first, key="a")
     assert here.table(NAME)["a"] == b"1"
     at_leader = changes(there.table(NAME), first)
-    assert [one[2] for one in at_leader] == [*["alice via follower eu"] * 3, "bob"]
+    assert [one[2] for one in at_leader] == [*["alice via follower eu"] * 4, "bob"]
     assert changes(here.table(NAME), first) == at_leader
 
 
@@ -73,3 +74,29 @@ def test_undeleted_table_returns_to_follower(site: Site) -> None:
     there.tables.delete(NAME)
     there.undelete_table(NAME)
     assert [pair.value for pair in wait_until_equal(there, here, NAME)] == [b"1", b"2"]
+
+
+@pytest.mark.parametrize("is_compacted", [False, True])
+def test_follower_that_copies_table_again_learns_of_compaction(
+    site: Site, *, is_compacted: bool
+) -> None:
+    core = site.node("core", "--txn.max-operations=1")
+    follower = site.node("follower", leaders=(core,))
+    site.start(core, follower)
+    there, here = site.client(core), site.client(follower)
+    leader = there.table(NAME)
+    leaked = leader.put("password", "leaked").revision
+    wait_until_equal(there, here, NAME)
+    follower.kill_9()
+    good = leader.put("password", "new").revision
+    if is_compacted:
+        leader.compact()
+    leader.update({"a": "1"})
+    leader.update({"b": "1"})
+    assert leader.rollback(good).is_staged
+    site.start(follower)
+    wait_until_equal(there, here, NAME)
+    if is_compacted:
+        wait_until(lambda: here.table(NAME).history_status().oldest_revision > leaked)
+    else:
+        assert here.table(NAME).get("password", at=leaked).value == b"leaked"

@@ -215,6 +215,8 @@ def test_rollback_never_ignores_a_selection(http: Connection, table: str, keys: 
     for query, more in (
         ("", {"prefix": "b"}),
         ("", {"only": "b"}),
+        ("", {"key_text": ""}),
+        ("", {"key": None}),
         ("", {"keys": ["b"]}),
         ("", {"preview": True}),
         ("?dry_run", {}),

@@ -237,7 +237,7 @@ def test_other_unknown_fields_are_skipped(more):
         ("Touch", "add_ttl addTtl", "add_ttl_ms"),
         ("Range", "prefix prefix_text recurse end to", "range_end"),
         ("Range", "at rev as_of", "did you mean revision"),
-        ("Txn", "at_time time", "did you mean time_ms"),
+        ("Txn", "at_time", "did you mean time_ms"),
         ("Watch", "previous prev", "prev_kv"),
         ("Changes", "since from", "from_revision"),
         ("Diff", "to until", "to_revision"),

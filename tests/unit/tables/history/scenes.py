@@ -30,6 +30,10 @@ async def fill(engine: Engine, mark: bytes, count: int = 10, table: bytes = TABL
     """Write *count* keys whose values consist of *mark*, and return the table's revision."""
     puts = [put(b"%03d" % number, mark * VALUE_BYTES) for number in range(count)]
     await write(engine, *puts, table=table)
+    return newest(engine, table)
+
+
+def newest(engine: Engine, table: bytes = TABLE) -> int:
     with engine.snapshot() as snapshot:
         return Timeline(snapshot, table).newest
 
