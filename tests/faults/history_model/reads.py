@@ -73,6 +73,8 @@ def check_floor(run: Run) -> None:
     node = run.any_node()
     floor, query = run.status(node).oldest_revision, ALL_KEYS._asdict()
     for revision in {max(floor - 1, 1), floor, run.newest}:
+        if run.is_ambiguous(node, revision):
+            continue
         with run.unless_compacted([node], Moment(revision)):
             page = node.read("KV/Range", table=run.table, revision=revision, **query)
             check_pages([page], run.reference.at(revision).after, query, (node, revision))

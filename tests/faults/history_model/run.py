@@ -108,12 +108,17 @@ class Run:
         first = self.draw.choice((0, kept, kept, kept, kept, max(kept, len(steps) - 8)))
         index = self.draw.randrange(first, len(steps))
         index = max(kept - self.draw.randrange(2), 0) if self.chance(0.1) else index
+        index -= self.is_ambiguous(node, steps[index].revision)
         step, later = steps[index], steps[index + 1 :]
         end_ms = later[0].time_ms if later else step.time_ms + 1
         if 0 < step.time_ms < end_ms and self.chance(time_share):
             return Moment(step.revision, self.draw.choice((step.time_ms, end_ms - 1)))
         last = later[0].revision - 1 if later else self.newest
         return Moment(self.draw.choice((step.revision, last)))
+
+    def is_ambiguous(self, node: Node, revision: int) -> bool:
+        """Return whether a follower cluster may still show a table that a revision has deleted."""
+        return node.is_follower and self.reference.at(revision).kind == HistoryChange.TABLE_DELETED
 
     def revision_of(self, moment: Moment, reported: int) -> int:
         """Check the revision that a node reports for a moment, and return it."""
