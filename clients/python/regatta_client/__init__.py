@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from regatta_client.aio.batch import AsyncBatch as AsyncBatch
+    from regatta_client.aio.change_list import AsyncChangeList as AsyncChangeList
     from regatta_client.aio.client import AsyncClient as AsyncClient
     from regatta_client.aio.lock import AsyncElection as AsyncElection, AsyncLock as AsyncLock
     from regatta_client.aio.mirror import AsyncMirror as AsyncMirror
@@ -15,6 +16,7 @@ if TYPE_CHECKING:
     from regatta_client.aio.table import AsyncTable as AsyncTable
     from regatta_client.aio.watch import AsyncWatch as AsyncWatch
     from regatta_client.blocking.batch import Batch as Batch
+    from regatta_client.blocking.change_list import ChangeList as ChangeList
     from regatta_client.blocking.client import Client as Client
     from regatta_client.blocking.lock import Election as Election, Lock as Lock
     from regatta_client.blocking.mirror import Mirror as Mirror
@@ -84,6 +86,7 @@ __version__ = "0.8.0"
 # The module of each public name. Type checkers use the imports above instead.
 _PLACES = {
     "AsyncBatch": "aio.batch",
+    "AsyncChangeList": "aio.change_list",
     "AsyncClient": "aio.client",
     "AsyncElection": "aio.lock",
     "AsyncLock": "aio.lock",
@@ -92,6 +95,7 @@ _PLACES = {
     "AsyncTable": "aio.table",
     "AsyncWatch": "aio.watch",
     "Batch": "blocking.batch",
+    "ChangeList": "blocking.change_list",
     "Client": "blocking.client",
     "Election": "blocking.lock",
     "Lock": "blocking.lock",

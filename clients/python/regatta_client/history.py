@@ -8,6 +8,7 @@ Kind = Literal[
     "put",
     "delete",
     "expire",
+    "ttl-added",
     "table-emptied",
     "table-restored",
     "table-rolled-back",
@@ -18,7 +19,7 @@ Kind = Literal[
 # Indexed by HistoryChange.Kind. A later version may have more kinds.
 KINDS: tuple[Kind, ...] = (
     *("put", "delete", "expire", "table-emptied", "table-restored", "table-rolled-back"),
-    *("table-deleted", "table-copied"),
+    *("table-deleted", "table-copied", "ttl-added"),
 )
 
 
@@ -57,6 +58,7 @@ class Rollback(NamedTuple):
     expired: int  # keys that do not come back, because their expiry time has passed
     differences: tuple[Difference, ...]  # up to 100; `before` is the current key
     is_staged: bool  # too large for a transaction, so the table is replaced as in a restore
+    drops_history: bool  # it cannot be undone, and the table's history starts over
 
 
 class TableHistory(NamedTuple):
@@ -114,6 +116,7 @@ def to_rollback(message: Any) -> Rollback:
         expired=message.expired,
         differences=tuple(map(to_difference, message.differences)),
         is_staged=message.is_staged,
+        drops_history=message.drops_history,
     )
 
 

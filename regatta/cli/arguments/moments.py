@@ -39,7 +39,7 @@ def check_order(since: Moment | None, until: Moment | None) -> None:
 
 
 def past_moment(text: str) -> Moment:
-    """Parse like parse_moment(), but reject a future time, which nodes take for the present."""
+    """Parse like parse_moment(), but reject a future time, with the local time as a hint."""
     found = parse_moment(text)
     if isinstance(found, datetime) and found.timestamp() > clock.unix_time() + ahead_s_max:
         now = time_text(int(clock.unix_time() * 1000))

@@ -154,6 +154,10 @@ def explained(error: "RegattaError", table: str = "", found: Target | None = Non
     if error.text == TABLE_NOT_FOUND and table:
         remedy = "Run `regatta tables` to list the tables. The table name comes before the key."
         return CommandError(f"{error.text}: {table}", remedy, exit_code=NOT_FOUND)
+    if error.text.startswith(f"{TABLE_NOT_FOUND}: it was deleted"):
+        problem = f"{TABLE_NOT_FOUND}: {table} was deleted" if table else error.text
+        remedy = "Run `regatta tables undelete` to bring it back." if table else ""
+        return CommandError(problem, remedy, exit_code=NOT_FOUND)
     # Multi-table commands prefix the table name, and undelete adds where the node has looked.
     if error.text.endswith(TABLE_NOT_FOUND) or f"{TABLE_NOT_FOUND} in the history" in error.text:
         return CommandError(error.text, exit_code=NOT_FOUND)

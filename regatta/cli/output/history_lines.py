@@ -20,6 +20,7 @@ TABLE_EVENTS = {
     "table-copied": "the table was copied from the leader cluster; single changes are not known",
     "unknown": "an event that this version of the command does not know",
 }
+NOTES = {"expired": "  (expired)", "ttl-added": "  (TTL added)"}
 
 
 def event_of(change: "HistoryChange") -> str:
@@ -74,8 +75,8 @@ def for_people(
         if event in TABLE_EVENTS:
             yield f"  {TABLE_EVENTS[event]}"
         if change.before is not None or change.after is not None:
-            for line in differences.for_people(change, keys_only=keys_only):
-                yield f"  {line}{'  (expired)' * (event == 'expired')}"
+            *lines, last = differences.for_people(change, keys_only=keys_only)
+            yield from (f"  {line}" for line in (*lines, last + NOTES.get(event, "")))
     if more_count := sum(1 for _ in changes):
         yield f"  and {counted(more_count, 'more key')}"
 

@@ -17,7 +17,7 @@ from regatta.cli.output import differences, history_lines
 from regatta.cli.output.text import is_terminal, print_notice, time_text
 
 if TYPE_CHECKING:
-    from regatta_client import Client, HistoryChange, Table, TableHistory
+    from regatta_client import HistoryChange, TableHistory
 
 shown_revisions_max, shown_keys_max = 20, 10  # on a terminal, without --limit
 
@@ -56,8 +56,7 @@ def run(arguments: Sequence[str]) -> int:
         else:
             lines = (history_lines.as_columns(one, keys_only=keys_only) for one in changes)
             differences.print_lines(lines)
-        if status := status_of(client, table):
-            print_notice(f"regatta: {beginning(status)}")
+        print_notice(f"regatta: {beginning(changes.status())}")
     return SUCCESS
 
 
@@ -71,14 +70,6 @@ def show(changes: "Iterable[HistoryChange]", options: argparse.Namespace) -> Non
         )
     if rest := next(revisions, None):
         print_notice(f"regatta: for earlier changes, use --to={next(rest).revision}")
-
-
-def status_of(client: "Client", table: "Table") -> "TableHistory | None":
-    """Return the extent of a table's history. A name that is not UTF-8 can only be listed."""
-    listed = table.name.decode(errors="backslashreplace")
-    if listed.encode() == table.name:
-        return table.history_status()
-    return next((one for one in client.history_status().tables if one.name == listed), None)
 
 
 def beginning(status: "TableHistory") -> str:

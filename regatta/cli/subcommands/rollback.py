@@ -25,7 +25,8 @@ USAGE = "TABLE [KEY | --prefix P] --to REVISION|TIME [--yes | --dry-run] [flags]
 DESCRIPTION = f"""\
 Return a table, a key or a prefix to its state at an earlier revision or time: deleted keys come
 back, changed keys get their earlier values, and newer keys are deleted. This happens in one step,
-as a new revision, so it can be undone in turn. `regatta history` shows which --to undoes a change.
+as a new revision, so it can be undone in turn, unless the preview warns that it cannot.
+`regatta history` shows which --to undoes a change.
 
 The command shows what will change, and asks for confirmation; without a terminal, it requires
 --yes. If a selected key changes after the preview, nothing is written, and the exit code is 4.
@@ -35,6 +36,10 @@ STAGED = """\
 regatta: this rollback is too large for one transaction. The node will copy the whole table, which
 needs time, disk space and permissions on all keys, and then switch to the copy in one step.
 Watchers and follower clusters will read the table again, as after a restore."""
+DROPS_HISTORY = """\
+regatta: warning: this rollback cannot be undone. The table is larger than --history.max-bytes
+allows, so its history starts over, and no earlier revision can be read afterwards. To keep the
+present state, take a backup first."""
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -55,8 +60,7 @@ def run(arguments: Sequence[str]) -> int:
             print_result(preview, options.format)
             return SUCCESS
         print_notice("\n".join(preview_lines(preview)))
-        if preview.is_staged:
-            print_notice(STAGED)
+        print_warnings(preview)
         if options.yes or is_confirmed(f"Roll back {subject} to revision {preview.to_revision}?"):
             print_result(applied(table, keys, preview, options), options.format)
         else:
@@ -128,8 +132,16 @@ def print_result(rollback: "Rollback", form: str) -> None:
         print_text(f"rolled back to {revisions}: {counts}")
     else:
         differences.print_lines(preview_lines(rollback))
-    if rollback.is_staged and not rollback.written_revision:
+    if not rollback.written_revision:
+        print_warnings(rollback)
+
+
+def print_warnings(preview: "Rollback") -> None:
+    """Print what a large rollback involves."""
+    if preview.is_staged:
         print_notice(STAGED)
+    if preview.drops_history:
+        print_notice(DROPS_HISTORY)
 
 
 def parser() -> Parser:

@@ -3,14 +3,16 @@
 import json
 import re
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 
 from regatta.cli.exits import FAILED, NOT_FOUND, SUCCESS, WRONG_USAGE
 from regatta_client import Table
+from testing.nodes import make_nodes, running
 from testing.waiting import wait_until
-from tests.integration.cli.user import User, failure
-from tests.integration.cli.watching import watching
+from tests.integration.cli.user import User, failure, variables_of
+from tests.integration.cli.watching import client_of, watching
 
 pytestmark = pytest.mark.long
 TIME = r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d"
@@ -54,7 +56,8 @@ def test_unreadable_revision_is_error_with_remedy(user: User, users: Table) -> N
     name, old = users.name.decode(), users.put("a", "1").revision
     users.put("a", "2")
     oldest = users.compact()
-    for line in (["get", name, "a", "--at"], ["dump", name, "--at"], ["diff", name, "--from"]):
+    reads = ["get", name, "a", "--at"], ["dump", name, "--at"]
+    for line in (*reads, ["diff", name, "--from"], ["history", name, "--from"]):
         done = user.run(*line, old)
         problem = f"revision {old} has been compacted: the oldest available revision is {oldest}"
         assert failure(done) == (FAILED, problem)
@@ -157,6 +160,35 @@ def test_expiry_is_not_offered_for_undo(user: User, users: Table) -> None:
     wait_until(lambda: next(users.history("a")).kind == "expire", "the expiry")
     _, undo, _, _, *rest = rows(user, "history", users.name.decode())[0]
     assert (undo, rest) == ("", ["expired", "a", "1", ""])
+
+
+def test_added_ttl_is_offered_for_undo(user: User, users: Table) -> None:
+    name = users.name.decode()
+    users.put("a", "1")
+    users.touch("a", 600, add_ttl=True)
+    _, undo, _, _, *rest = rows(user, "history", name)[0]
+    assert rest == ["ttl-added", "a", "1", "1"]
+    seen = user.see("history", name)[1]
+    assert re.search(rf"  - a\t1\n  \+ a\t1  \(expires {TIME}\)  \(TTL added\)\n", seen)
+    assert user.run("rollback", name, undo, "--yes").code == SUCCESS
+    assert users.get("a").deadline_ms == 0
+
+
+def test_history_is_that_of_all_listed_nodes(tmp_path: Path) -> None:
+    nodes = make_nodes(tmp_path, 3)
+    for node in nodes[:2]:
+        node.flags = *node.flags, "--history.retention=0"
+    with running(nodes), client_of(nodes[2]) as client:
+        table, user = client.table("t"), User(tmp_path, variables_of(nodes[0]))
+        first, *_ = (table.put("a", value).revision for value in "123")
+        begins = f"the history of t begins at revision {table.history_status().oldest_revision}"
+        for order in nodes, nodes[::-1]:
+            address = "--address=" + ",".join(f"127.0.0.1:{node.port}" for node in order)
+            for flags, count in ([], 3), ([f"--from={first}"], 2), (["--limit=1"], 1):
+                done = user.run("history", "t", address, *flags)
+                assert (done.code, len(done.out.splitlines())) == (SUCCESS, count)
+                assert begins in done.err
+        assert "has been compacted" in failure(user.run("history", "t", f"--from={first}"))[1]
 
 
 def test_history_accepts_table_name_that_is_not_text(user: User) -> None:

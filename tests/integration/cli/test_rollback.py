@@ -1,6 +1,7 @@
 """Commands that change the history or return to it: rollback, compact, undelete, set-retention."""
 
 import json
+import os
 import re
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from regatta_client import Table
 from testing.daemon import Certificate, Daemon
 from tests.integration.cli.terminal import interactive_shell
 from tests.integration.cli.user import User, failure, variables_of
+from tests.integration.cli.watching import client_of
 from tests.integration.upgrade import releases
 
 pytestmark = pytest.mark.long
@@ -91,9 +93,39 @@ def test_staged_rollback_is_announced(user: User, users: Table) -> None:
     done = user.run(*line, "--yes")
     assert "and 9,901 more keys\n" in done.err
     assert done.err.count("copy the whole table") == 1
+    assert "cannot be undone" not in done.err
     assert done.out.endswith(b": 10,001 keys created\n")
     assert users.count() == 10_001
     assert b"\ttable-rolled-back\t" in user.run("history", users.name.decode(), "--limit=1").out
+
+
+def test_rollback_that_drops_history_is_announced(tmp_path: Path, certificate: Certificate) -> None:
+    with (
+        Daemon(tmp_path, certificate, "--history.max-bytes=3000000") as node,
+        client_of(node) as db,
+    ):
+        table, user = db.table("t"), User(tmp_path, variables_of(node))
+        for number in range(8):
+            table.put(f"large{number}", os.urandom(1 << 20))
+        line = "rollback", "t", "--prefix=k", f"--to={table.revision}"
+        with table.batch() as batch:
+            for number in range(10_001):
+                batch.put(f"k{number}", "1")
+        assert table.rollback(table.revision - 1, key="k0", dry_run=True).drops_history is False
+        preview = user.run(*line, "--dry-run", "-o=json")
+        assert json.loads(preview.out)["drops_history"] is True
+        assert "cannot be undone" in preview.err
+        seen = user.see(*line, typed="n\n")[1]
+        assert seen.index("history starts over") < seen.index("[y/N]")
+
+
+def test_deleted_table_must_be_undeleted_first(user: User, users: Table) -> None:
+    name, revision = users.name.decode(), users.put("a", "1").revision
+    assert user.run("tables", "delete", name, "--yes").code == SUCCESS
+    for line in ["rollback", name, f"--to={revision}"], ["diff", name, f"--from={revision}"]:
+        done = user.run(*line)
+        assert failure(done) == (NOT_FOUND, f"table not found: {name} was deleted")
+        assert "`regatta tables undelete`" in done.err
 
 
 def test_compact_asks_and_keeps_later_revisions(user: User, users: Table) -> None:

@@ -20,6 +20,7 @@ from regatta.server.console.versions import changes_max
 from testing.daemon import KV, Certificate, Daemon, unary
 from testing.waiting import wait_until
 from tests.integration.auth import files
+from tests.integration.cli.watching import client_of
 from tests.integration.console.page_objects import opened
 from tests.integration.console.requests import ask
 
@@ -119,6 +120,20 @@ def test_restore_does_not_overwrite_a_later_change(browser: Browser, node: Daemo
         page.get_by_role("button", name="Cancel").click()
         page.get_by_role("button", name="Show them").click()
         expect_diff(page, ["two"], ["three"])
+
+
+def test_added_ttl_is_shown_and_undone(browser: Browser, node: Daemon, kv: KV) -> None:
+    first = put(kv, b"touched", b"k", b"lasting")
+    with client_of(node) as client:
+        table = client.table("touched")
+        table.touch("k", 600, add_ttl=True)
+        with opened(browser, node, "browse/touched/k/history") as page:
+            expect(page.get_by_role("button", name="TTL added")).to_be_visible()
+            choose(page, first)
+            page.get_by_role("button", name=RESTORE).click()
+            page.get_by_role("button", name="Restore", exact=True).click()
+            expect(page.get_by_role("button", name="Edit")).to_be_visible()
+        assert table.get("k").deadline_ms == 0
 
 
 def test_reason_replaces_button_that_would_fail(browser: Browser, node: Daemon, kv: KV) -> None:

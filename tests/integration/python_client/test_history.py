@@ -75,6 +75,8 @@ def test_read_of_compacted_or_future_revision_fails(table: Table, read: Read) ->
     with pytest.raises(OutOfRange, match="future") as caught:
         read(table, oldest + 1000)
     assert type(caught.value) is OutOfRange
+    with pytest.raises(OutOfRange, match="future"):
+        read(table, datetime.now(UTC) + timedelta(hours=1))
 
 
 @pytest.mark.long
@@ -165,6 +167,41 @@ def test_history_lists_changes(table: Table, monkeypatch: pytest.MonkeyPatch) ->
     assert values(next(table.history("a"))) == (b"a", b"bad", None)
 
 
+def test_history_since_compacted_revision_fails(table: Table) -> None:
+    good = spoil(table)
+    oldest = table.compact(good + 1)
+    with pytest.raises(Compacted) as caught:
+        next(table.history(since=good))
+    assert caught.value.oldest_revision == oldest
+    for since in None, oldest, datetime(2001, 1, 1, tzinfo=UTC):
+        changes = table.history(since=since)
+        assert [one.key for one in changes] == [b"c", b"d", b"ab"]
+        assert changes.status() == table.history_status()
+
+
+def test_history_notices_compaction_between_pages(
+    table: Table, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(history_module, "page_changes", 1)
+    good = spoil(table)
+    plain, strict = table.history(), table.history(since=good)
+    assert next(plain) == next(strict)
+    oldest = table.compact(good + 1)
+    assert [one.key for one in plain] == [b"d", b"ab"]
+    assert plain.status().oldest_revision == oldest
+    with pytest.raises(Compacted):
+        list(strict)
+
+
+def test_added_ttl_is_listed_and_undone(table: Table) -> None:
+    table.touch("a", 600, add_ttl=True)
+    change = next(table.history())
+    assert (change.kind, *values(change)) == ("ttl-added", b"a", FIRST[b"a"], FIRST[b"a"])
+    assert change.before.deadline_ms == 0 < change.after.deadline_ms
+    assert table.rollback(change.revision - 1).changed == 1
+    assert table.get("a").deadline_ms == 0
+
+
 def test_diff_lists_differences(table: Table) -> None:
     good, now = spoil(table), Snapshot()
     assert [values(one) for one in table.diff(good, now)] == [
@@ -216,7 +253,7 @@ def test_mirror_and_watch_follow_rollback(node: Daemon, table: Table, count: int
     ):
         assert next(watch).value == b"bad"
         done = db.table(table.name).rollback(good)
-        assert done.is_staged == (count == STAGED_COUNT)
+        assert (done.is_staged, done.drops_history) == (count == STAGED_COUNT, False)
         assert mirror.snapshot() == (done.written_revision, FIRST)
         assert len(heard) == count + 4
         assert (heard[b"a"], heard[b"c"]) == (b"value of a", None)
@@ -283,6 +320,22 @@ def test_rollback_to_earlier_holder_never_lowers_token(
         assert lock.holder().create_revision >= token
         if lock.holder().create_revision != token:
             assert lock.wait_until_lost(TIMEOUT_S)
+
+
+@pytest.mark.long
+def test_leader_steps_down_if_rollback_returns_to_earlier_leader(
+    node: Daemon, db: Client, table: Table
+) -> None:
+    election = db.election("E", table=table.name, ttl_s=600)
+    with election.campaign("hostA"):
+        good = table.get("E").mod_revision
+    with Client(**options(node)) as other:
+        leader = other.election("E", table=table.name, ttl_s=600).campaign("hostB")
+        with leader:
+            table.rollback(good)
+            assert election.leader().value == b"hostA"
+            assert leader.wait_until_lost(TIMEOUT_S)
+            assert not leader.is_held
 
 
 def test_watch_has_previous_values(table: Table) -> None:

@@ -3,7 +3,8 @@
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from itertools import islice
+from datetime import UTC, datetime
+from itertools import islice, permutations
 
 import pytest
 
@@ -17,7 +18,7 @@ from regatta_client import (
     Unavailable,
     Unimplemented,
 )
-from regatta_client.blocking import table as table_module
+from regatta_client.blocking import history as history_module, table as table_module
 from testing.daemon import Certificate, Daemon, free_port
 from testing.network import Line, Network
 from testing.nodes import make_nodes, running
@@ -120,6 +121,55 @@ def test_compacted_revision_is_read_at_another_node(nodes: list[Daemon]) -> None
     assert caught.value.oldest_revision == good + 1
     for db in clients:
         db.close()
+
+
+@pytest.mark.long
+def test_history_is_complete_in_any_order_of_nodes(nodes: list[Daemon]) -> None:
+    with client(nodes[2], nodes[2].port) as db:
+        table = db.table("listed")
+        first, *_, last = (table.put_many({"a": value, "b": value}) for value in "1234")
+        table.set_retention(3600)  # the other nodes begin their history here
+        table.put_many({"a": "5", "b": "5"})
+        expected, status = list(table.history()), table.history_status()
+    assert len(expected) == 10
+    for order in permutations(node.port for node in nodes):
+        for arguments, wanted in (
+            ({}, expected),
+            ({"limit": 1}, expected[:1]),
+            ({"limit": 5}, expected[:5]),
+            ({"key": "a"}, expected[::2]),
+            ({"since": first}, expected[:-2]),
+            ({"since": datetime(2001, 1, 1, tzinfo=UTC)}, expected),
+            ({"until": last - 1}, expected[4:]),
+        ):
+            with client(nodes[0], *order) as db:
+                changes = db.table("listed").history(**arguments)
+                assert list(changes) == wanted
+                assert changes.status().oldest_revision == status.oldest_revision
+    with client(nodes[0], nodes[0].port, free_port(), nodes[1].port) as db:
+        changes = db.table("listed").history()
+        assert list(changes) == expected[:2]
+        assert changes.status().oldest_revision >= last
+        with pytest.raises(Compacted):
+            next(db.table("listed").history(since=first))
+
+
+@pytest.mark.long
+def test_history_returns_to_node_that_has_rest_of_revision(
+    nodes: list[Daemon], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(history_module, "page_changes", 2)
+    node = nodes[2]
+    with closing(Network({})) as network, client(node, node.port) as writer:
+        since = writer.table("interrupted").put("old", "").revision
+        writer.table("interrupted").put_many(dict.fromkeys("abcde", ""))
+        port = network.add_line(0, 1, node.port, 0.0)
+        with client(node, port, nodes[0].port, node.port) as db:
+            changes = db.table("interrupted").history(since=since)
+            first = next(changes)
+            network.do(Line.block)
+            network.do(Line.cut)
+            assert b"".join(one.key for one in (first, *changes)) == b"abcde"
 
 
 @pytest.mark.long

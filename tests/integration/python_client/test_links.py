@@ -65,6 +65,53 @@ def test_child_can_scan_after_parent_has_scanned(node: Daemon) -> None:
     assert subprocess.check_output(command, timeout=TIMEOUT_S) == b"[0, 0, 0] b'1' True\n"
 
 
+@pytest.mark.parametrize("call", ["scan()", "items(at=good)", "history()", "diff(empty)"])
+def test_child_continues_iterator_of_parent(node: Daemon, call: str) -> None:
+    rest = f"""
+from regatta_client.blocking import table as table_module
+table_module.page_pairs = 2
+table = Client(sys.argv[1], ca=sys.argv[2], timeout_s=30).table("forked {call}")
+empty = table.put("first", "").revision
+for number in range(40):
+    good = table.put(f"n/{{number:02}}", bytes(1 << 20)).revision
+expected, found, dropped = list(table.{call}), table.{call}, table.{call}
+assert next(found) == next(dropped) == expected[0]
+table["n/39"] = "changed"
+if (child := os.fork()) == 0:
+    del dropped
+    sys.exit(list(found) != expected[1:])
+print(os.waitpid(child, 0)[1], list(found) == list(dropped) == expected[1:])
+"""
+    assert subprocess.check_output(program(node, rest), timeout=TIMEOUT_S) == b"0 True\n"
+
+
+def test_asyncio_scan_fails_in_child(node: Daemon) -> None:
+    rest = """
+import asyncio
+from regatta_client import AsyncClient, Cancelled
+async def begin():
+    table = AsyncClient(sys.argv[1], ca=sys.argv[2], timeout_s=30).table("forked asyncio")
+    for number in range(10):
+        await table.put(str(number), bytes(1 << 20))
+    await anext(scan := table.scan())
+    return scan
+async def count(scan):
+    try:
+        print(len([pair async for pair in scan]))
+    except Cancelled as error:
+        print(error.text, flush=True)
+loop = asyncio.new_event_loop()
+scan = loop.run_until_complete(begin())
+if (child := os.fork()) == 0:
+    asyncio.run(count(scan))
+    os._exit(0)
+os.waitpid(child, 0)
+loop.run_until_complete(count(scan))
+"""
+    found = subprocess.check_output(program(node, rest), timeout=TIMEOUT_S)
+    assert found == b"the process was forked during the read\n9\n"
+
+
 def test_call_works_in_atexit_handler(node: Daemon) -> None:
     rest = """
 import atexit

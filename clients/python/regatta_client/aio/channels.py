@@ -14,6 +14,7 @@ from regatta_client.async_streams import AsyncGrpcStream
 from regatta_client.async_time_limit import time_limit
 from regatta_client.connection import Connection
 from regatta_client.errors import (
+    Cancelled,
     DeadlineExceeded,
     NoConnection,
     RegattaError,
@@ -40,7 +41,7 @@ os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would also print the err
 
 import grpc
 
-from regatta_client import clock
+from regatta_client import clock, forks
 
 # For a channel that replaces a lost one: the first address of a name may be the one that hangs.
 SHUFFLED = '{"loadBalancingConfig": [{"pick_first": {"shuffleAddressList": true}}]}'
@@ -85,7 +86,7 @@ class AsyncChannels:
     ) -> AsyncIterator[Answer]:
         """Yield the responses to a streaming read. It is retried only before the first response."""
         metadata = [*self._metadata, *needs]
-        has_begun = False
+        has_begun, process_id = False, os.getpid()
         while True:
             await self._find_node(tries, feature)
             connection = self._connection(tries.node)
@@ -103,6 +104,8 @@ class AsyncChannels:
                     while has_begun and found is not None:
                         connection.note_answer()
                         yield found
+                        if os.getpid() != process_id:
+                            raise fork_error(connection)
                         found = await anext(responses, None)
                 if has_begun:
                     return
@@ -118,7 +121,10 @@ class AsyncChannels:
                     raise failure from None
                 wait_s = tries.wait_s(error)
             finally:
-                call.cancel()  # the caller may not want the rest
+                if os.getpid() == process_id:
+                    call.cancel()  # the caller may not want the rest
+                else:
+                    forks.inherited.append(call)
             await asyncio.sleep(wait_s)
 
     def listen(self, node: Node, path: str, request: bytes) -> AsyncGrpcStream:
@@ -206,6 +212,15 @@ class AsyncChannels:
         if was_lost:
             options.append(("grpc.service_config", SHUFFLED))
         return open_channel(self._settings, node.address, options)
+
+
+def fork_error(connection: Connection) -> RegattaError:
+    """Return the error for a stream that a child has inherited. Only Unavailable is resumed."""
+    text = "the process was forked during the read"
+    if connection.loop is None:
+        return Unavailable(text)
+    # The gRPC library's asyncio calls hang in the child of a process that has used them.
+    return Cancelled(text, remedy="Use the blocking client, or start the process with `spawn`.")
 
 
 def open_channel(

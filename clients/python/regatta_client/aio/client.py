@@ -9,7 +9,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Literal, Self
 
 from regatta_client import credentials, features, pb
-from regatta_client.aio.history import STATUS
+from regatta_client.aio.change_list import STATUS
 from regatta_client.aio.holders import new_holders
 from regatta_client.aio.lock import AsyncElection, AsyncLock
 from regatta_client.aio.membership import AsyncMembership

@@ -5,30 +5,17 @@ from __future__ import annotations
 import math
 from collections.abc import AsyncIterator
 
-from google.protobuf.message import Message
-
 from regatta_client import features, pb
+from regatta_client.aio.change_list import AsyncChangeList, status_at
 from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.arguments import Text, check_count, check_seconds, to_milliseconds
-from regatta_client.errors import NotFound
-from regatta_client.history import (
-    Difference,
-    HistoryChange,
-    Rollback,
-    TableHistory,
-    to_difference,
-    to_history_change,
-    to_history_status,
-    to_rollback,
-)
-from regatta_client.messages import Answer
+from regatta_client.history import Difference, Rollback, TableHistory, to_difference, to_rollback
 from regatta_client.revisions import Revisions
 from regatta_client.settings import Settings
 from regatta_client.snapshot import At, Snapshot, to_snapshot
 from regatta_client.tries import Affinity
 from regatta_client.values import watched_range
 
-STATUS = "/regatta.v1.History/Status"
 page_changes = 1000
 compact_timeout_s = 60.0
 
@@ -45,7 +32,7 @@ class AsyncPast:
     _revisions: Revisions
     name: bytes
 
-    async def history(
+    def history(
         self,
         key: Text | None = None,
         *,
@@ -56,11 +43,11 @@ class AsyncPast:
         until: At | None = None,
         limit: int = 0,
         keys_only: bool = False,
-    ) -> AsyncIterator[HistoryChange]:
-        """Yield the changes after *since* and up to *until*, newest first.
+    ) -> AsyncChangeList:
+        """Iterate over the changes after *since* and up to *until*, newest first.
 
-        The list ends where the node's history begins, even if *since* is earlier. A *limit* of 0
-        means no limit.
+        If *since* is a revision that no node has, iterating raises Compacted. Otherwise the list
+        ends at the latest where the longest history begins. A *limit* of 0 means no limit.
         """
         check_count("limit", limit)
         if limit and limit < 0:
@@ -72,16 +59,7 @@ class AsyncPast:
         request.to_revision, request.to_time_ms = to_snapshot(until, self.name, "until")._moment
         # The pages of one request must have the same limit.
         request.limit = min(limit or page_changes, page_changes)
-        affinity, count = await self._fresh_node(request.key), 0
-        while True:
-            page = await self._page("Changes", request, pb.ChangesResponse, affinity)
-            for change in page.changes:
-                yield to_history_change(change)
-                if (count := count + 1) == limit:
-                    return
-            if not page.next_page_token:
-                return
-            request.page_token = page.next_page_token
+        return AsyncChangeList(self._nodes, request, limit, self._fresh_node)
 
     async def diff(
         self,
@@ -105,7 +83,7 @@ class AsyncPast:
         while True:
             request.from_revision, request.from_time_ms = older._moment
             request.to_revision, request.to_time_ms = newer._moment
-            page = await self._page("Diff", request, pb.DiffResponse, affinity)
+            page = await self._diff_page(request, affinity)
             is_settled = older._settle(request.from_revision, page.from_revision)
             if is_settled and newer._settle(request.to_revision, page.to_revision):
                 break
@@ -115,7 +93,7 @@ class AsyncPast:
             if not page.next_page_token:
                 return
             request.page_token = page.next_page_token
-            page = await self._page("Diff", request, pb.DiffResponse, affinity)
+            page = await self._diff_page(request, affinity)
 
     async def rollback(
         self,
@@ -190,15 +168,7 @@ class AsyncPast:
 
     async def history_status(self) -> TableHistory:
         """Return the retention, extent and size of the history on one node."""
-        answer = await self._nodes.call(
-            *(STATUS, pb.HistoryStatusRequest(name=self.name.decode()), pb.HistoryStatusResponse),
-            is_read=True,
-            feature=features.HISTORY,
-        )
-        for table in to_history_status(answer).tables:
-            if table.name.encode() == self.name:
-                return table
-        raise NotFound("table not found")
+        return await status_at(self._nodes, self.name, None)
 
     async def _fresh_node(self, key: bytes) -> Affinity:
         """Return a node that is as up to date as reads must be: history comes from its replica."""
@@ -211,11 +181,9 @@ class AsyncPast:
             raise ValueError(f"{name}: must be a revision, a datetime, or a snapshot that was read")
         return snapshot
 
-    async def _page(
-        self, method: str, request: Message, answer: type[Answer], affinity: Affinity
-    ) -> Answer:
+    async def _diff_page(self, request: pb.DiffRequest, affinity: Affinity) -> pb.DiffResponse:
         return await self._nodes.call(
-            *(f"/regatta.v1.History/{method}", request, answer),
+            *("/regatta.v1.History/Diff", request, pb.DiffResponse),
             is_read=True,
             feature=features.HISTORY,
             affinity=affinity,

@@ -13,6 +13,7 @@ from regatta_client.address import Address
 from regatta_client.blocking.probe import require
 from regatta_client.connection import Connection
 from regatta_client.errors import (
+    Cancelled,
     DeadlineExceeded,
     NoConnection,
     RegattaError,
@@ -40,6 +41,8 @@ from regatta_client.trust import system_roots
 os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would also print the errors that it raises
 
 import grpc
+
+from regatta_client import forks
 
 # For a channel that replaces a lost one: the first address of a name may be the one that hangs.
 SHUFFLED = '{"loadBalancingConfig": [{"pick_first": {"shuffleAddressList": true}}]}'
@@ -82,7 +85,7 @@ class Channels:
     ) -> Iterator[Answer]:
         """Yield the responses to a streaming read. It is retried only before the first response."""
         metadata = [*self._metadata, *needs]
-        has_begun = False
+        has_begun, process_id = False, os.getpid()
         while True:
             self._find_node(tries, feature)
             connection = self._connection(tries.node)
@@ -100,6 +103,8 @@ class Channels:
                     while has_begun and found is not None:
                         connection.note_answer()
                         yield found
+                        if os.getpid() != process_id:
+                            raise fork_error(connection)
                         found = next(responses, None)
                 if has_begun:
                     return
@@ -115,7 +120,10 @@ class Channels:
                     raise failure from None
                 wait_s = tries.wait_s(error)
             finally:
-                call.cancel()  # the caller may not want the rest
+                if os.getpid() == process_id:
+                    call.cancel()  # the caller may not want the rest
+                else:
+                    forks.inherited.append(call)
             clock.sleep(wait_s)
 
     def listen(self, node: Node, path: str, request: bytes) -> GrpcStream:
@@ -203,6 +211,15 @@ class Channels:
         if was_lost:
             options.append(("grpc.service_config", SHUFFLED))
         return open_channel(self._settings, node.address, options)
+
+
+def fork_error(connection: Connection) -> RegattaError:
+    """Return the error for a stream that a child has inherited. Only Unavailable is resumed."""
+    text = "the process was forked during the read"
+    if connection.loop is None:
+        return Unavailable(text)
+    # The gRPC library's asyncio calls hang in the child of a process that has used them.
+    return Cancelled(text, remedy="Use the blocking client, or start the process with `spawn`.")
 
 
 def open_channel(

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Literal, Self
 
 from regatta_client import credentials, features, pb
 from regatta_client.arguments import Text, check_seconds, to_bytes, wrong_type
-from regatta_client.blocking.history import STATUS
+from regatta_client.blocking.change_list import STATUS
 from regatta_client.blocking.holders import new_holders
 from regatta_client.blocking.lock import Election, Lock
 from regatta_client.blocking.membership import Membership

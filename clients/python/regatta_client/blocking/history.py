@@ -6,30 +6,17 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 
-from google.protobuf.message import Message
-
 from regatta_client import features, pb
 from regatta_client.arguments import Text, check_count, check_seconds, to_milliseconds
+from regatta_client.blocking.change_list import ChangeList, status_at
 from regatta_client.blocking.nodes import Nodes
-from regatta_client.errors import NotFound
-from regatta_client.history import (
-    Difference,
-    HistoryChange,
-    Rollback,
-    TableHistory,
-    to_difference,
-    to_history_change,
-    to_history_status,
-    to_rollback,
-)
-from regatta_client.messages import Answer
+from regatta_client.history import Difference, Rollback, TableHistory, to_difference, to_rollback
 from regatta_client.revisions import Revisions
 from regatta_client.settings import Settings
 from regatta_client.snapshot import At, Snapshot, to_snapshot
 from regatta_client.tries import Affinity
 from regatta_client.values import watched_range
 
-STATUS = "/regatta.v1.History/Status"
 page_changes = 1000
 compact_timeout_s = 60.0
 
@@ -57,11 +44,11 @@ class Past:
         until: At | None = None,
         limit: int = 0,
         keys_only: bool = False,
-    ) -> Iterator[HistoryChange]:
-        """Yield the changes after *since* and up to *until*, newest first.
+    ) -> ChangeList:
+        """Iterate over the changes after *since* and up to *until*, newest first.
 
-        The list ends where the node's history begins, even if *since* is earlier. A *limit* of 0
-        means no limit.
+        If *since* is a revision that no node has, iterating raises Compacted. Otherwise the list
+        ends at the latest where the longest history begins. A *limit* of 0 means no limit.
         """
         check_count("limit", limit)
         if limit and limit < 0:
@@ -73,16 +60,7 @@ class Past:
         request.to_revision, request.to_time_ms = to_snapshot(until, self.name, "until")._moment
         # The pages of one request must have the same limit.
         request.limit = min(limit or page_changes, page_changes)
-        affinity, count = self._fresh_node(request.key), 0
-        while True:
-            page = self._page("Changes", request, pb.ChangesResponse, affinity)
-            for change in page.changes:
-                yield to_history_change(change)
-                if (count := count + 1) == limit:
-                    return
-            if not page.next_page_token:
-                return
-            request.page_token = page.next_page_token
+        return ChangeList(self._nodes, request, limit, self._fresh_node)
 
     def diff(
         self,
@@ -106,7 +84,7 @@ class Past:
         while True:
             request.from_revision, request.from_time_ms = older._moment
             request.to_revision, request.to_time_ms = newer._moment
-            page = self._page("Diff", request, pb.DiffResponse, affinity)
+            page = self._diff_page(request, affinity)
             is_settled = older._settle(request.from_revision, page.from_revision)
             if is_settled and newer._settle(request.to_revision, page.to_revision):
                 break
@@ -116,7 +94,7 @@ class Past:
             if not page.next_page_token:
                 return
             request.page_token = page.next_page_token
-            page = self._page("Diff", request, pb.DiffResponse, affinity)
+            page = self._diff_page(request, affinity)
 
     def rollback(
         self,
@@ -189,15 +167,7 @@ class Past:
 
     def history_status(self) -> TableHistory:
         """Return the retention, extent and size of the history on one node."""
-        answer = self._nodes.call(
-            *(STATUS, pb.HistoryStatusRequest(name=self.name.decode()), pb.HistoryStatusResponse),
-            is_read=True,
-            feature=features.HISTORY,
-        )
-        for table in to_history_status(answer).tables:
-            if table.name.encode() == self.name:
-                return table
-        raise NotFound("table not found")
+        return status_at(self._nodes, self.name, None)
 
     def _fresh_node(self, key: bytes) -> Affinity:
         """Return a node that is as up to date as reads must be: history comes from its replica."""
@@ -210,11 +180,9 @@ class Past:
             raise ValueError(f"{name}: must be a revision, a datetime, or a snapshot that was read")
         return snapshot
 
-    def _page(
-        self, method: str, request: Message, answer: type[Answer], affinity: Affinity
-    ) -> Answer:
+    def _diff_page(self, request: pb.DiffRequest, affinity: Affinity) -> pb.DiffResponse:
         return self._nodes.call(
-            *(f"/regatta.v1.History/{method}", request, answer),
+            *("/regatta.v1.History/Diff", request, pb.DiffResponse),
             is_read=True,
             feature=features.HISTORY,
             affinity=affinity,

@@ -239,8 +239,8 @@ class Nodes:
         else:
             check_seconds("timeout_s", timeout_s)
         nodes = self._in_turn(self._nodes)
-        if first is not None:
-            nodes.sort(key=lambda node: node is not first)
+        if first is not None:  # it may be from before a fork
+            nodes.sort(key=lambda node: node.address is not first.address)
         return Tries(nodes, timeout_s, is_read, is_renewal)
 
     def _in_turn(self, nodes: list[Node]) -> list[Node]:

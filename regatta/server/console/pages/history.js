@@ -10,6 +10,7 @@ import { showVersion } from "./version.js";
 const kinds = {
   DELETE: ["deleted", "bad"],
   EXPIRE: ["expired", "warn"],
+  TTL_ADDED: ["TTL added", "warn"],
   TABLE_EMPTIED: ["table emptied", "bad"],
   TABLE_RESTORED: ["table restored", "warn"],
   TABLE_ROLLED_BACK: ["table rolled back", "warn"],
