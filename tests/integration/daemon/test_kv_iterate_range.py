@@ -78,10 +78,10 @@ def test_single_key_returns_one_message(large: Table) -> None:
     check_order(large.pages(b"07"), [b"07"])
 
 
-def test_empty_result_is_one_message_with_only_header(large: Table) -> None:
+def test_empty_result_is_one_message_with_only_header_and_revision(large: Table) -> None:
     for key, range_end in [(b"x", b""), (b"x", b"y"), (b"5", b"1"), (b"x", ZERO)]:
         (page,) = large.pages(key, range_end)
-        assert [field.name for field, _ in page.ListFields()] == ["header"]
+        assert [field.name for field, _ in page.ListFields()] == ["header", "revision"]
 
 
 def test_last_page_with_single_key_is_sent(large: Table) -> None:

@@ -236,9 +236,9 @@ def test_count_only_is_capped_by_the_limit(filled: Table) -> None:
     assert answer.more
 
 
-def test_empty_result_has_only_header(filled: Table) -> None:
+def test_empty_result_has_only_header_and_revision(filled: Table) -> None:
     for answer in (filled.range(b"missing"), filled.range(b"d", b"e"), filled.range(b"x", b"a")):
-        assert [field.name for field, _ in answer.ListFields()] == ["header"]
+        assert [field.name for field, _ in answer.ListFields()] == ["header", "revision"]
 
 
 @pytest.mark.parametrize("linearizable", [False, True])

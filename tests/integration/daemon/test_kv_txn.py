@@ -364,7 +364,7 @@ def test_delete_with_oversized_prev_kvs_rolls_back_transaction(table: Table) -> 
         "RESOURCE_EXHAUSTED",
         "the previous values exceed 4 MiB; nothing was changed",
     )
-    assert table.range(ZERO, ZERO, keys_only=True) == before
+    assert table.range(ZERO, ZERO, keys_only=True).kvs == before.kvs
     # The stored key count was rolled back as well.
     assert table.delete(ZERO, ZERO, count=True).deleted == 3
 
@@ -378,7 +378,7 @@ def test_response_over_4_mib_rolls_back_write_transaction(table: Table) -> None:
         "the transaction's response exceeds 4 MiB, the default limit of many clients; "
         "nothing was changed",
     )
-    assert table.range(ZERO, ZERO, keys_only=True) == before
+    assert table.range(ZERO, ZERO, keys_only=True).kvs == before.kvs
     assert len(table.txn(success=[op_put(b"new"), *reads[:2]]).responses) == 3
 
 

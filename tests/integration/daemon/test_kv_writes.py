@@ -125,7 +125,7 @@ def test_prev_kvs_over_page_size_are_rejected_and_nothing_is_deleted(
     expected = ("RESOURCE_EXHAUSTED", TOO_LARGE)
     assert refusal(table.delete, key, range_end, prev_kv=True) == expected
     assert refusal(table.delete, key, range_end, prev_kv=True, count=True) == expected
-    assert table.range(ZERO, ZERO, keys_only=True) == before
+    assert table.range(ZERO, ZERO, keys_only=True).kvs == before.kvs
     assert table.delete(key, range_end, count=True).deleted == 3
 
 
@@ -201,8 +201,9 @@ def test_restart_changes_only_term_for_clients(stopped_daemon: Daemon) -> None:
     with stopped_daemon.channel() as channel:
         table, emptied = Table(KV(channel), b"kept"), Table(KV(channel), b"emptied")
         after = [table.range(b"a"), table.range(ZERO, ZERO), emptied.range(ZERO, ZERO)]
-        for answer in before:
-            answer.header.raft_term += 1
+        for answer, later in zip(before, after, strict=True):
+            assert later.revision > answer.revision
+            answer.header.raft_term, answer.revision = answer.header.raft_term + 1, later.revision
         assert after == before
         # The delete and the new term's no-op entry lie between the two puts.
         again = table.put(b"b").header

@@ -89,7 +89,7 @@ def test_range_returns_keys_with_revisions(client: Client, table: Table) -> None
     assert answer.body.decode() == (
         f'{{"header":{header_of(table)},"kvs":[{{"key":"a2V5XzE=",'
         f'"create_revision":"{first}","mod_revision":"{second}",'
-        '"value":"dGFibGVfMXZhbHVlXzE="}],"count":"1"}'
+        f'"value":"dGFibGVfMXZhbHVlXzE="}}],"count":"1","revision":"{second}"}}'
     )
 
 
@@ -98,7 +98,7 @@ def test_json_has_more_as_boolean_and_omits_empty_value(client: Client, table: T
     answer = client.post(RANGE, table=table.name, key=b"a", range_end=b"\0", limit=1)
     assert answer.body.decode() == (
         f'{{"header":{header_of(table)},"kvs":[{{"key":"YQ==","create_revision":"{revision}",'
-        f'"mod_revision":"{revision}"}}],"more":true,"count":"1"}}'
+        f'"mod_revision":"{revision}"}}],"more":true,"count":"1","revision":"{revision}"}}'
     )
 
 
@@ -154,7 +154,9 @@ def test_revision_filters_accept_snake_case_and_camel_case(client: Client, table
         for value in (revision + 1, str(revision + 1)):
             answer = client.post(RANGE, table=table.name, key=b"a", rangeEnd=b"z", **{bound: value})
             assert answer.status == 200
-            assert answer.body.decode() == f'{{"header":{header_of(table)}}}'
+            assert (
+                answer.body.decode() == f'{{"header":{header_of(table)},"revision":"{revision}"}}'
+            )
 
 
 @pytest.mark.parametrize("table_field", ["b25l", "b25l\\n"])
@@ -228,7 +230,7 @@ def test_missing_key_returns_404(client: Client, table: Table) -> None:
     counted = client.post(RANGE, table=table.name, key=b"missing", count_only=True)
     assert (counted.status, counted.body) == (404, error_body("key not found", 5))
     answer = client.post(RANGE, table=table.name, key=b"x", range_end=b"y")
-    assert (answer.status, answer.json.keys()) == (200, {"header"})
+    assert (answer.status, answer.json.keys()) == (200, {"header", "revision"})
 
 
 def test_unknown_table_returns_404(client: Client, table: Table) -> None:

@@ -230,6 +230,33 @@ def tables() -> list[Case]:
     ]
 
 
+def history() -> list[Case]:
+    """Return the cases of History, and of the methods of Tables that concern the history."""
+    name, table, put = "past", b"past", pb.PutRequest(table=b"past", key=b"key")
+    retention = pb.SetRetentionRequest(name=name, retention_ms=3_600_000)
+    rollback = pb.RollbackRequest(table=table, to_revision=2)
+    delete = Case("Tables/Delete", "the table", pb.DeleteTableRequest(name=name))
+    compact = Case("Tables/Compact", "all revisions", pb.CompactRequest(name=name))
+    undelete = pb.UndeleteTableRequest(name=name)
+    return [
+        *[Case("KV/Put", "a version", put)] * 2,
+        Case("Tables/SetRetention", "an hour", retention),
+        Case("History/Changes", "all keys", pb.ChangesRequest(table=table)),
+        Case("History/Changes", "unknown table", pb.ChangesRequest(table=b"none"), NO_TABLE),
+        Case("History/Diff", "all keys", pb.DiffRequest(table=table, from_revision=2)),
+        Case("History/Diff", "no start", pb.DiffRequest(table=table), (BAD, "from_revision or")),
+        Case("History/Rollback", "all keys", rollback),
+        Case("History/Status", "all tables", pb.HistoryStatusRequest()),
+        compact,
+        Case("History/Rollback", "too far", rollback, ("OUT_OF_RANGE", "revision 2 has been")),
+        delete,
+        Case("Tables/Undelete", "the table", undelete),
+        delete,
+        compact,
+        Case("Tables/Undelete", "without history", undelete, NO_TABLE),
+    ]
+
+
 def backups() -> list[Case]:
     """Return the cases of backups and restores, which leave the table unchanged."""
 
@@ -298,6 +325,7 @@ CASES = [
     *watches(),
     *transactions(),
     *deletes(),
+    *history(),
     *tables(),
     Case("Cluster/MemberList", "all", pb.MemberListRequest()),
     Case("Cluster/Status", "with settings", pb.StatusRequest(config=True)),

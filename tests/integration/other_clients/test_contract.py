@@ -110,7 +110,7 @@ def shortened(text: str) -> str:
     return text.rstrip() if is_short else f"{text[:shown_bytes_max]}... ({len(text)} bytes)"
 
 
-@pytest.mark.parametrize("service", ["KV", "Watch", "Tables", "Cluster", "Maintenance"])
+@pytest.mark.parametrize("service", ["KV", "Watch", "History", "Tables", "Cluster", "Maintenance"])
 def test_every_method_has_successful_case(service: str) -> None:
     methods = pb.DESCRIPTOR.services_by_name[service].methods
     fine = {case.method for case in CASES if case.outcome == FINE}

@@ -49,7 +49,7 @@ def test_golden_file_has_every_kind_of_record() -> None:
     assert lines(f"record data/meta {b'm'.hex()}00"), "the progress of a staged rollback"
     assert lines("record data/history 00"), "tombstones"
     flags = {bytes.fromhex(line.split()[3])[4] for line in lines("record data/history 80")}
-    assert flags == {0, 1, 3}, "undo records of writes, deletes and expiry"
+    assert flags == {0, 1, 3, 4}, "undo records of writes, deletes, expiry and added TTLs"
 
 
 def formats_in(*paths: Path) -> list[int]:

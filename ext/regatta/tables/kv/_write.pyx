@@ -335,7 +335,7 @@ cdef class WriteHandler(NativeHandler):
             return self.decline_new(name, write.adds_data, calls, reply)
         if self.batch_begun_ns == 0:
             self.batch_begun_ns, self.batch_begun_ms = clock_ns(), self.clock.stamp_ms()
-        author = self.author_of(write, reply)
+        author = self.author_for(write, reply)
         write.written_ms, write.author = self.batch_begun_ms, slice_of(author)
         command = encode_command(write)
         share = <Backlog?>group.backlog
@@ -366,7 +366,7 @@ cdef class WriteHandler(NativeHandler):
         calls.begin_pending()
         return PENDING
 
-    cdef inline bytes author_of(self, const Write *write, const Reply *reply):
+    cdef inline bytes author_for(self, const Write *write, const Reply *reply):
         """Return the author of a write that is allowed."""
         cdef bytes subject = b"" if self.access is None else (<Rights>self.access.rights_of(reply)).author
         if write.forwarded_for.size or write.forwarded_by.size:

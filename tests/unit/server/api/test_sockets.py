@@ -14,7 +14,8 @@ from grpc_reflection.v1alpha.proto_reflection_descriptor_database import (
 
 from regatta.base.http2 import Call
 from regatta.pb import regatta_pb2
-from regatta.server.api.rest import NO_SUCH_PATH, USE_POST
+from regatta.server.api.rest import USE_POST, no_such_path
+from regatta.server.api.rest_routes import ROUTES
 from regatta.server.api.standard import with_standard_services
 from regatta.server.net import listen
 from testing.prerequisites import grpcurl_path, needs_curl
@@ -187,6 +188,9 @@ def error(code: int, text: str) -> str:
     return f'{{"error":"{text}","code":{code},"message":"{text}"}}'
 
 
+SERVED = {path: route for path, route in ROUTES.items() if "/history/" not in path}
+
+
 @needs_curl
 @pytest.mark.parametrize("version", ["--http1.1", "--http2-prior-knowledge"])
 @pytest.mark.parametrize(
@@ -194,7 +198,7 @@ def error(code: int, text: str) -> str:
     [
         (["-d", "{}", "maintenance/reset"], 200, "{}"),
         (["kv/range"], 405, error(12, USE_POST)),
-        (["-d", "", "kv/other"], 404, error(5, NO_SUCH_PATH)),
+        (["-d", "", "kv/other"], 404, error(5, no_such_path(SERVED))),
         (
             ["-d", '{"table":"dA==","key":"aw=="}', "kv/range"],
             404,
