@@ -7,8 +7,10 @@ record: it stores what nodes announce about themselves, and drops nodes that hav
 import asyncio
 import logging
 from collections.abc import Callable, Sequence
-from functools import partial
+from contextlib import suppress
+from functools import partial, reduce
 from itertools import islice
+from operator import and_
 
 from regatta.base import limits
 from regatta.base.errors import Aborted, FailedPrecondition, RegattaError, Unavailable
@@ -27,6 +29,8 @@ from regatta.storage._env import Environment
 logger = logging.getLogger("regatta.members")
 
 poll_s, idle_poll_s = 0.1, 1.0  # between checks, with and without pending changes
+features_wait_s = 2.0  # for the features of a new or upgraded cluster to be recorded
+features_poll_s = 0.005
 change_tries_max = 3  # attempts when membership changes conflict
 announced_fields = ("client_url", "name", "features", "version")  # each node announces its own
 
@@ -79,6 +83,24 @@ class Reconciler:
         """
         self._driver.conditions.own.serves = True
         await self._released.wait()
+
+    async def wait_for_features(self) -> None:
+        """Wait, up to a time limit, until the record has the features that all members announce.
+
+        A new or upgraded cluster would otherwise refuse the first requests that need them.
+        """
+        with suppress(TimeoutError):
+            async with asyncio.timeout(features_wait_s):
+                while self._announced_features() & ~self.record.members.features:
+                    if self._catalogue.leads:
+                        with suppress(RegattaError):
+                            await self._replace(self._updated_record())
+                    await asyncio.sleep(features_poll_s)
+
+    def _announced_features(self) -> int:
+        """Return the features that all members are known to support."""
+        known = (self._announced.get(member.id, member).features for member in self.members)
+        return reduce(and_, known, self.own.features)
 
     def end_service(self) -> None:
         """Announce that this node no longer serves clients."""

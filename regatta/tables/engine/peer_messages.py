@@ -171,6 +171,8 @@ class Peers:
                     await asyncio.gather(*waits, return_exceptions=True)
         except (TimeoutError, RegattaError):
             return False
+        if self.reconciler is not None:
+            await self.reconciler.wait_for_features()
         return True
 
     async def copy_tables(self, client: str = "", only: bytes = b"") -> None:

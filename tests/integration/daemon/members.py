@@ -2,6 +2,7 @@
 
 import subprocess
 
+from regatta.cluster.members import reconciler
 from regatta.pb.regatta_pb2 import ListMembersRequest, MemberStatus
 from testing.daemon import Daemon
 from testing.nodes import call_members, make_joining_node
@@ -9,8 +10,10 @@ from testing.waiting import TIMEOUT_S
 
 PATCHED = """\
 import sys
+from regatta.cluster.members import reconciler
 from regatta.cluster.peer import identity
 identity.features = {features}
+reconciler.poll_s = {poll_s}
 from regatta.cli.main import main
 sys.exit(main())"""
 
@@ -59,7 +62,8 @@ class Patched(Daemon):
     """A node that advertises different features, as another version would."""
 
     features = 0
+    poll_s = reconciler.poll_s
 
     def command(self) -> list[str]:
         python, _, _, *flags = super().command()
-        return [python, "-c", PATCHED.format(features=self.features), *flags]
+        return [python, "-c", PATCHED.format(features=self.features, poll_s=self.poll_s), *flags]

@@ -10,6 +10,7 @@ import grpc
 import pytest
 
 from regatta.cli.subcommands.members import followed
+from regatta.cluster.peer import identity
 from regatta.pb.regatta_pb2 import MemberStatus, PutRequest
 from regatta_client.cluster import to_member_status
 from testing.daemon import KV, Certificate, Daemon, free_port
@@ -263,6 +264,17 @@ def test_single_node_grows_to_three(tmp_path: Path) -> None:
         first.kill_9()
         put(nodes[2], b"without it")
         assert keys(nodes[1], linearizable=True) == [b"key", b"more", b"without it"]
+
+
+@pytest.mark.long
+def test_new_cluster_accepts_ttl_as_soon_as_it_serves(tmp_path: Path) -> None:
+    [node] = make_nodes(tmp_path, 1)
+    node.__class__ = Patched
+    node.features, node.poll_s = identity.features, 3600  # no periodic update records the features
+    with running([node]), node.channel() as channel:
+        request = PutRequest(table=b"table", key=b"key", ttl_ms=60_000)
+        KV(channel).put(request, timeout=TIMEOUT_S)
+        assert keys(node) == [b"key"]
 
 
 @pytest.mark.long
