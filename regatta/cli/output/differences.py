@@ -12,7 +12,6 @@ from regatta.cli.output.text import time_text, write
 if TYPE_CHECKING:
     from regatta_client import Difference, HistoryChange, Pair
 
-    Changed = Difference | HistoryChange
 
 CREATED, CHANGED, DELETED = "created", "changed", "deleted"
 SIGNS = {CREATED: "+", CHANGED: "~", DELETED: "-"}
@@ -36,14 +35,14 @@ def add_format_flag(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def event_of(changed: "Changed") -> str:
+def event_of(changed: "Difference | HistoryChange") -> str:
     """Return whether a key was created, changed or deleted."""
     if changed.after is None:
         return DELETED
     return CREATED if changed.before is None else CHANGED
 
 
-def for_people(changed: "Changed", *, keys_only: bool) -> Iterator[str]:
+def for_people(changed: "Difference | HistoryChange", *, keys_only: bool) -> Iterator[str]:
     """Yield a line with - for the old version and one with + for the new, or one for the key."""
     key = readable(changed.key)
     if keys_only:
@@ -62,13 +61,13 @@ def version_text(pair: "Pair") -> str:
     return f"{text}  (expires {time_text(pair.deadline_ms)})" if pair.deadline_ms else text
 
 
-def columns(changed: "Changed", *, keys_only: bool) -> list[str]:
+def columns(changed: "Difference | HistoryChange", *, keys_only: bool) -> list[str]:
     """Return the escaped key, old value and new value. A missing value is empty."""
     pairs = () if keys_only else (changed.before, changed.after)
     return [escape(changed.key), *("" if pair is None else escape(pair.value) for pair in pairs)]
 
 
-def json_fields(changed: "Changed", *, keys_only: bool) -> dict[str, object]:
+def json_fields(changed: "Difference | HistoryChange", *, keys_only: bool) -> dict[str, object]:
     """Return the key and its two versions. A missing version is None."""
     found: dict[str, object] = {**field("key", changed.key)}
     for name, pair in (("before", changed.before), ("after", changed.after)):
