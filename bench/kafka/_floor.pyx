@@ -69,7 +69,8 @@ cdef class Floor:
             if error_of(message) is not None:
                 continue        # the end of a partition
             pair = Pair(slice_of(key_of(message)), slice_of(value_of(message)), 0, False, 0)
-            code = pair_put(txn, self.data.data, &self.table, &pair, self.revision, NULL, 0, NULL)
+            code = pair_put(txn, self.data.data, &self.table, NULL, &pair,
+                            self.revision, NULL, 0, NULL)
             if code != 0:
                 check(end(txn, code))
             positions[partition_of(message)] = offset_of(message) + 1

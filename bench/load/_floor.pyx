@@ -114,7 +114,8 @@ cdef class Floor:
             message_size = write_put(self.message, &self.spec, self.number_at(i))
             value.data = self.message + message_size - self.spec.value_size     # its last field
             pair = Pair(key, value, 0, False, 0)
-            code = pair_put(txn, self.data.data, &self.table, &pair, self.index + i + 1, NULL, 0, NULL)
+            code = pair_put(txn, self.data.data, &self.table, NULL, &pair,
+                            self.index + i + 1, NULL, 0, NULL)
             if code != 0:
                 break
         self.index += batch_size

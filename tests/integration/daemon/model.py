@@ -191,14 +191,18 @@ class Model:
     def range(self, request: RangeRequest) -> RangeResponse:
         """Return the response to Range. Like the other methods, raise Refusal for an error."""
         table = self._readable(request)
-        return Table.answer_of(next(table.pages(request)), request, RangeResponse())
+        answer = RangeResponse(revision=table.revision)
+        return Table.answer_of(next(table.pages(request)), request, answer)
 
     def iterate_range(self, request: RangeRequest) -> list[RangeResponse]:
         """Return all response messages of IterateRange."""
-        pages = list(self._readable(request).pages(request))
+        table = self._readable(request)
+        pages = list(table.pages(request))
         # The last message never sets `more`, even if a limit truncates the range.
         pages[-1] = pages[-1]._replace(more=False)
-        return [Table.answer_of(page, request, RangeResponse()) for page in pages]
+        return [
+            Table.answer_of(page, request, RangeResponse(revision=table.revision)) for page in pages
+        ]
 
     def put(self, request: PutRequest) -> PutResponse:
         """Return the response to Put."""
@@ -227,7 +231,9 @@ class Model:
             return self._write(request.table, lambda table: table.txn(request), adds_data=adds_data)
         if request.table not in self.tables:
             raise Refusal("NOT_FOUND", "table not found")
-        return self.tables[request.table].txn(request)
+        answer = self.tables[request.table].txn(request)
+        answer.revision = self.tables[request.table].revision
+        return answer
 
     def _readable(self, request: RangeRequest) -> Table:
         check_options(request)

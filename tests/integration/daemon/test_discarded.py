@@ -1,4 +1,4 @@
-"""After all keys of a table are deleted, their records are removed from disk in batches."""
+"""After all keys of a table are deleted and compacted, their records are removed in batches."""
 
 import subprocess
 import sys
@@ -42,5 +42,9 @@ def test_deleting_all_keys_leaves_no_records_on_disk(daemon: Daemon) -> None:
             assert table.delete(ZERO, ZERO, count=True).deleted == PAIR_COUNT
             table.put(b"new", b"value")
             assert table.pairs() == {b"new": b"value"}
+    assert stored_pair_count(daemon) > TABLE_COUNT * PAIR_COUNT  # the history keeps them
+    for table in tables:
+        compact = daemon.asking("compact", table.name.decode(), "--yes")
+        subprocess.run(compact, check=True, capture_output=True, timeout=TIMEOUT_S)
     wait_until(lambda: stored_pair_count(daemon) <= TABLE_COUNT, "the records to be removed")
     assert stored_pair_count(daemon) == TABLE_COUNT

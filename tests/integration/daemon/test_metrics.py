@@ -75,6 +75,9 @@ def test_every_method_starts_at_zero(daemon: Daemon) -> None:
         "Get": "unary",
         "Replicate": "server_stream",
         "Stream": "server_stream",
+        "Changes": "unary",
+        "Diff": "unary",
+        "Rollback": "unary",
     }
     for name, labels in methods.items():
         called = 1.0 if name == "Check" else 0.0  # the health check at startup

@@ -45,7 +45,8 @@ def wait_for_checkpoint(node: Daemon, table: Table) -> None:
 def test_unread_streams_do_not_grow_memory_or_disk(
     tmp_path: Path, certificate: Certificate
 ) -> None:
-    with Daemon(tmp_path, certificate, *SHORT_LOGS) as node, ExitStack() as stack:
+    flags = *SHORT_LOGS, "--history.retention=0s"
+    with Daemon(tmp_path, certificate, *flags) as node, ExitStack() as stack:
         credentials = certificate.client_credentials()
         channels = [
             stack.enter_context(

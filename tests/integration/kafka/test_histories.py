@@ -1,6 +1,7 @@
 """Tests with a real broker whose topic loses or removes records between a node's reads."""
 
 import asyncio
+import signal
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -44,14 +45,18 @@ def test_consumer_recovers_when_broker_loses_newest_records(
     daemon = daemon_of([topic])
     daemon.start()
     Scene(broker, daemon, account).wait_until_consumed(topic)
-    if not is_running:
+    if is_running:  # otherwise it could find the new log while that is still shorter
+        daemon.process.send_signal(signal.SIGSTOP)
+    else:
         assert daemon.stop() == 0
     broker.kill_9()
     broker.lose_records(topic)
     broker.start()
     # Write more than were lost, so that the stored position is also valid in the new log.
     Writer(broker.address, account, SMALL_BATCHES).send_all(topic, 0, numbered("new", 2_000))
-    if not is_running:
+    if is_running:
+        daemon.process.send_signal(signal.SIGCONT)
+    else:
         daemon.start()
     expected = dict(numbered("old", 1_000) + numbered("new", 2_000))
     wait_until(lambda: daemon.table(topic) == expected, lambda: daemon.stderr)

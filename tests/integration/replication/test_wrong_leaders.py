@@ -114,28 +114,34 @@ def test_diverged_history_with_same_revisions_is_detected(two: Two, tmp_path: Pa
     assert two.keys() == [b"first", b"lost"]
 
 
-def test_comparison_detects_divergence_before_equal_entries(two: Two, tmp_path: Path) -> None:
-    copy_directories(two.core, tmp_path / "copy")
-    two.write("lost", "same")
-    wait_until_equal(two.there(), two.here, "table")
+def diverge_before_equal_entries(two: Two, copy: Path, key: str) -> None:
+    """Stop the follower with a *key* that the core has lost, although their last entries match.
+
+    Writes carry their time, so those entries are the empty ones that begin a term.
+    """
+    copy_directories(two.core, copy)
+    two.write(key)
+    two.core.restart()
+    revision = two.there().table("table").history_status().revision
+    wait_until(lambda: two.here.table("table").history_status().revision == revision, "the entry")
     two.follower.kill_9()
-    put_back(two.core, tmp_path / "copy")
-    two.write("other", "same")
+    put_back(two.core, copy)
+    two.write("other")
+    two.core.restart()
+
+
+def test_comparison_detects_divergence_before_equal_entries(two: Two, tmp_path: Path) -> None:
+    diverge_before_equal_entries(two, tmp_path / "copy", "lost")
     two.follower.start()
     wait_for_state(two.here, "table", "the key lost is different or missing at the leader")
     assert "regatta_replication_stopped_tables 1.0" in fetch(two.follower, "/metrics").text
     two.here.tables.delete("table")
     wait_until_equal(two.there(), two.here, "table")
-    assert two.keys() == [b"first", b"other", b"same"]
+    assert two.keys() == [b"first", b"other"]
 
 
 def test_differing_key_is_shown_only_to_readers_of_table(two: Two, tmp_path: Path) -> None:
-    copy_directories(two.core, tmp_path / "copy")
-    two.write("secret", "same")
-    wait_until_equal(two.there(), two.here, "table")
-    two.follower.kill_9()
-    put_back(two.core, tmp_path / "copy")
-    two.write("other", "same")
+    diverge_before_equal_entries(two, tmp_path / "copy", "secret")
     subjects = {one: files.subject([{"rights": one}], one) for one in ("read", "write")}
     two.follower.flags += (f"--api.access-filename={files.write(tmp_path / 'acl', subjects)}",)
     two.follower.start()

@@ -21,7 +21,7 @@ from regatta.tables.kv._txn_request import TxnBytes
 from regatta.tables.kv.readers import ReaderThreads, ReadJob
 from testing import virtual_time
 from testing.waiting import TIMEOUT_S, wait_until, wait_until_async
-from tests.unit.cluster.replica.nodes import engine_in, put, write
+from tests.unit.cluster.replica.nodes import NO_HISTORY, engine_in, put, write
 
 PAIR_COUNT = 3000  # more than one slice
 EVERYTHING = RangeRequest(table=b"table", key=b"\0", range_end=b"\0")
@@ -40,7 +40,7 @@ def few(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @asynccontextmanager
 async def filled_engine(directory: Path) -> AsyncIterator[Engine]:
-    async with engine_in(directory) as engine:
+    async with engine_in(directory, history=NO_HISTORY) as engine:
         await write(engine, *[put(b"%05d" % i, bytes(200)) for i in range(PAIR_COUNT)])
         yield engine
 

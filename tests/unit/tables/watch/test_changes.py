@@ -40,13 +40,9 @@ class Model:
         self.pairs: dict[bytes, KeyValue] = {}
         self.position = 0
         self.changes: list[Change] = []
-        self.gone: dict[bytes, int] = {}  # when each key was last deleted
-        self.created: dict[tuple[bytes, int], int] = {}  # as of the end of a revision
 
     def apply(self, command: Command, revision: int) -> None:
         self._run(command, revision, 0, in_source=False)
-        for key, pair in self.pairs.items():
-            self.created[key, revision] = pair.create_revision
 
     def _run(self, command: Command, revision: int, depth: int, *, in_source: bool) -> None:
         if command.HasField("source"):
@@ -102,18 +98,15 @@ class Model:
             value=value,
             create_revision=before.create_revision,
             mod_revision=revision,
-            deadline_ms=deadline_ms,
+            deadline_ms=before.deadline_ms if deadline_ms == KEPT else deadline_ms,
         )
         self.changes.append(Change(put=pair))
         self.pairs[key] = KeyValue()
         self.pairs[key].CopyFrom(pair)
-        if deadline_ms == KEPT:
-            self.pairs[key].deadline_ms = before.deadline_ms
 
     def _delete(self, key: bytes, end: bytes, revision: int, most: int | None = None) -> None:
         for one in sorted(one for one in self.pairs if selects(key, end, one))[:most]:
             del self.pairs[one]
-            self.gone[one] = revision
             self.changes.append(Change(deleted=one, revision=revision))
 
     def told(
@@ -125,25 +118,12 @@ class Model:
         for change in self.changes:
             name = change.put.key or change.deleted
             revision = change.put.mod_revision or change.revision
-            newest = self.pairs[name].mod_revision if name in self.pairs else 0
             is_old = last[name] is not change
             if revision <= after or not selects(key, range_end, name) or (newest_only and is_old):
                 continue
-            if change.HasField("put"):
-                is_there = self.gone.get(name, 0) <= revision and name in self.pairs
-                created = self.created.get((name, revision), 0) if is_there else 0
-                value = b"" if keys_only else change.put.value
-                deadline_ms = change.put.deadline_ms
-                if deadline_ms == KEPT:  # read from the current record, which may be a newer one
-                    deadline_ms = self.pairs[name].deadline_ms if newest == revision else 0
-                pair = KeyValue(
-                    key=name,
-                    value=value,
-                    create_revision=created,
-                    mod_revision=revision,
-                    deadline_ms=deadline_ms,
-                )
-                change = Change(put=pair)
+            if change.HasField("put") and keys_only:
+                change = Change(put=change.put)
+                change.put.ClearField("value")
             found.append(change)
         return found
 
