@@ -367,4 +367,5 @@ scan_visits_max = 250_000  # keys that a stream or a diff visits in one read sna
 rollback_listed_max = 100  # differences in the response to a rollback
 rollback_forwarded_s_max = 3600.0  # for the leader cluster, if the client sets no timeout
 rollback_idle_s_max = 60.0  # without progress, a staged rollback is cancelled
-rollback_step_keys = 1000  # keys in each log entry of a staged rollback
+rollback_step_keys = 64  # compared, copied or written at once; other requests wait for a step
+rollback_pause_s = 0.001  # between steps, so that the requests that waited run first

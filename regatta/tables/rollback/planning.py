@@ -1,5 +1,6 @@
 """Computes the writes of a rollback from this node's history."""
 
+import asyncio
 from collections.abc import AsyncIterator, Hashable
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -45,6 +46,8 @@ class RollbackPlan:
             writes, key = await self._page(key, listed_max)
             listed_max -= len(writes.summary.differences)
             yield writes
+            if key is not None:
+                await asyncio.sleep(limits.rollback_pause_s)
 
     async def _page(self, key: bytes, listed_max: int) -> tuple[Writes, bytes | None]:
         def start(snapshot: ReadSnapshot) -> tuple[None, DiffScan]:

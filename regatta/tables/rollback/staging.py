@@ -52,6 +52,7 @@ class StagedRollback:
             # From the first entry on, the replicas detect writes to the keys.
             await self._plan.check_unchanged(self._plan.revision)
             while has_more:
+                await asyncio.sleep(limits.rollback_pause_s)
                 has_more = await self._copy_keys()
             async for writes in self._plan.writes():
                 if writes.deletes:

@@ -88,6 +88,26 @@ def test_preview_says_whether_rollback_drops_history(tmp_path: Path, key_count: 
     virtual_time.run(run())
 
 
+def test_large_rollback_pauses_between_steps(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "rollback_step_keys", 4)
+    monkeypatch.setattr(limits, "rollback_pause_s", 1.0)
+
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            engine.txn_operations_max = 1
+            request = RollbackRequest(table=TABLE, to_revision=await fill(engine, b"a"))
+            await fill(engine, b"b")
+            begun_s = clock.monotonic()
+            assert (await HistoryService(engine).rollback(request, caller())).is_staged
+            # Ten keys take at least three steps each to survey, to copy and to write.
+            assert clock.monotonic() - begun_s >= 3 * 2
+            assert marks(await read(engine)) == b"a" * 10
+
+    virtual_time.run(run())
+
+
 def test_abandoned_rollback_is_cancelled(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
