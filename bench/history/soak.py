@@ -43,7 +43,7 @@ class Usage:
         """Return the current usage of *node*."""
         directory, process = node.daemon.directory, node.daemon.process_id
         data = sum(map(disk_bytes, directory.glob("state-machine*/data.mdb")))
-        files = sum(map(disk_bytes, directory.rglob("*")))
+        files = sum(map(disk_bytes, directory.rglob("*"))) - disk_bytes(node.daemon.stderr_path)
         own = processes.tree_own_bytes(process)
         mapped = processes.tree_resident_bytes(process) - own
         return cls(*(size / MIB for size in (node.status().bytes, data, files - data, own, mapped)))
