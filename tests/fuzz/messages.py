@@ -17,6 +17,8 @@ KEYS = (b"key", b"k", b"key2", b"\0", b"\xff", b"a" * 40, b"z" * 1024)
 ENDS = (b"", b"", b"", b"\0", b"kez", b"\xff\xff", b"a")
 VALUES = (b"", b"value", b"value" * 30, bytes(5000))
 TOPICS = ("topic", "topic", "topic", "t", "t" * 249)
+NAMES = (b"", b"alice", b"\xff", b"n" * 300)
+FIELD_NUMBERS = (*range(12), 15, 16, 64, 100, 101, 102, 120, 121, (1 << 29) - 1)
 NUMBERS = (0, 1, 2, 1 << 31, (1 << 63) - 1, -1, -(1 << 63))
 
 VARINT, FIXED64, BYTES, GROUP, GROUP_END, FIXED32 = range(6)
@@ -74,7 +76,7 @@ def join(fields: Sequence[Field], excess: int = 0) -> bytes:
 
 def any_field(chance: Random) -> Field:
     """Return a field that may or may not be known, of any wire type."""
-    number = pick(chance, (1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 15, 16, 64, 100, (1 << 29) - 1, 0))
+    number = pick(chance, FIELD_NUMBERS)
     kind = below(chance, 8)
     if kind == VARINT:
         return number, kind, varint(pick(chance, NUMBERS) & MASK, below(chance, 3))
@@ -135,6 +137,10 @@ def range_request(chance: Random) -> bytes:
     request.keys_only, request.count_only = chance.random() < 0.2, chance.random() < 0.2
     if chance.random() < 0.1:
         request.min_mod_revision = pick(chance, NUMBERS)
+    if chance.random() < 0.2:
+        request.revision = pick(chance, NUMBERS) & MASK
+    if chance.random() < 0.05:
+        request.time_ms, request.hold = pick(chance, NUMBERS), chance.random() < 0.5
     return request.SerializeToString()
 
 
@@ -171,6 +177,8 @@ def command(chance: Random, depth: int = 2, *, sourced: bool = False) -> Command
     """Return a random command. *sourced* means that an enclosing command has a source."""
     kinds = (0, 0, 0, 1, 1, 2, 3, 4, 5, 5, 5, 6 if depth else 0)
     found = Command(table=TABLE, type=pick(chance, kinds))  # type: ignore[arg-type]
+    if chance.random() < 0.5:
+        found.author, found.written_ms = pick(chance, NAMES), pick(chance, NUMBERS)
     if found.type in (Command.PUT, Command.DELETE):
         found.kv.key, found.kv.value = pick(chance, KEYS), pick(chance, VALUES)
         found.prev_kvs, found.count = chance.random() < 0.3, chance.random() < 0.3
@@ -215,6 +223,17 @@ def meta_command(chance: Random) -> Command:
         found.positions.append(source(chance))
     with suppress(FailedPrecondition):
         return downgrade(found) if chance.random() < 0.5 else found
+    return found
+
+
+def history_command(chance: Random) -> Command:
+    """Return a command that compacts the history or stages keys for a rollback."""
+    if chance.random() < 0.5:
+        revision = pick(chance, NUMBERS) & MASK
+        return Command(table=TABLE, type=Command.COMPACT_HISTORY, compact_revision=revision)
+    found = Command(table=TABLE, type=Command.STAGE_KEYS, restore=restore(chance))
+    found.kv.key, found.range_end = pick(chance, KEYS), pick(chance, ENDS)
+    found.pairs_max = below(chance, 4)
     return found
 
 

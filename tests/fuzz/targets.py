@@ -233,6 +233,8 @@ def is_native(body: bytes) -> bool:
         and 1 <= len(request.key) <= 1024
         and len(request.range_end) <= 1024
         and not (request.keys_only and request.count_only)
+        and not (request.time_ms or request.hold)
+        and request.revision <= (1 if request.table == messages.TABLE else 0)
     )
 
 
@@ -248,7 +250,7 @@ def expected_answer(body: bytes, revision: int) -> RangeResponse | None:
     request = RangeRequest.FromString(body)
     if request.table != messages.TABLE:
         return None
-    response = RangeResponse()
+    response = RangeResponse(revision=revision)
     header = response.header
     header.shard_id, header.replica_id, header.raft_term, header.raft_leader_id = GROUP, 1, 1, 1
     end = request.range_end or request.key + b"\0"
@@ -407,6 +409,8 @@ def commands(directory: Path) -> Iterator[Run]:
             command.restore.CopyFrom(messages.restore(chance))
         if chance.random() < 0.2:
             command = messages.meta_command(chance)
+        if chance.random() < 0.1:
+            command = messages.history_command(chance)
         proper = command.SerializeToString()
         payload = messages.changed(chance, proper)
         code, _, result = applier.apply(payload)

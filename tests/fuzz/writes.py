@@ -110,6 +110,8 @@ def expected_command(kind: type[Request], body: bytes) -> Command | None:
             return None
         if isinstance(request, TxnRequest):
             txns.check_rules(request)
+            if request.revision or request.time_ms:
+                return None
             return Command(
                 table=request.table,
                 type=Command.TXN,
@@ -129,6 +131,14 @@ def expected_command(kind: type[Request], body: bytes) -> Command | None:
         range_end=request.range_end,
         count=request.count,
     )
+
+
+def expected_author(request: Request) -> bytes:
+    """Return the author of a write at a node without an ACL file."""
+    if not (request.forwarded_for or request.forwarded_by):
+        return b""
+    author = (request.forwarded_for or b"anonymous") + b" via follower " + request.forwarded_by
+    return author[-limits.author_bytes_max :]
 
 
 def is_for_the_router(kind: type[Request], body: bytes) -> bool:
@@ -154,14 +164,22 @@ def is_for_the_router(kind: type[Request], body: bytes) -> bool:
 def check(writes: Writes, ask: Callable[[type[Request], bytes], Session], chance: Random) -> None:
     """Send one request with *ask*, compare its proposal with the model, and complete it."""
     kind = pick(chance, REQUESTS)
-    proper = proper_request(chance, kind).SerializeToString()
+    request = proper_request(chance, kind)
+    if chance.random() < 0.2:
+        request.forwarded_for = pick(chance, messages.NAMES)
+        request.forwarded_by = pick(chance, messages.NAMES)
+    proper = request.SerializeToString()
     body = messages.changed(chance, proper)
     session = ask(kind, body)
     proposed = [write.command for write in writes.log.proposed]
     expected = expected_command(kind, body)
     if proposed:
         assert expected is not None, "proposed an invalid request"
-        assert [Command.FromString(command) for command in proposed] == [expected]
+        (command,) = map(Command.FromString, proposed)
+        assert command.written_ms > 0
+        expected.written_ms = command.written_ms
+        expected.author = expected_author(kind.FromString(body))
+        assert command == expected
         assert not is_for_the_router(kind, body)
     elif body == proper and expected is not None:
         assert is_for_the_router(kind, body), "declined a request it must serve"

@@ -1,0 +1,14 @@
+"""Runs the fuzz targets that model the API on a few inputs, to keep their models current."""
+
+from random import Random
+
+import pytest
+
+from tests.fuzz.targets import TARGETS
+
+
+@pytest.mark.parametrize("name", ["range", "keys", "write", "txn", "command"])
+def test_native_code_agrees_with_the_model(name, tmp_path):
+    with TARGETS[name](tmp_path) as run:
+        for seed in range(300):
+            run(Random(seed))
