@@ -18,7 +18,7 @@ import time
 from pathlib import Path
 
 from testing.daemon import Certificate, Daemon
-from tests.faults.soak.resource_usage import ALLOCATOR, ResourceUsage, faults, short_log
+from tests.faults.soak.resource_usage import ALLOCATOR, ResourceUsage, faults, small_budgets
 from tests.faults.soak.workload import Workload
 
 ROUND_S = 8.0
@@ -60,7 +60,9 @@ def main() -> int:
     os.environ.update(ALLOCATOR)
     with tempfile.TemporaryDirectory(prefix="regatta-soak-") as name:
         directory = Path(name)
-        daemon = Daemon(directory, Certificate.make(directory), "--api.reflection-api", *short_log)
+        daemon = Daemon(
+            directory, Certificate.make(directory), "--api.reflection-api", *small_budgets
+        )
         try:
             with daemon:
                 flat = asyncio.run(soak(daemon, arguments.seconds, arguments.seed))

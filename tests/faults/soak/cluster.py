@@ -36,7 +36,13 @@ from testing.faults import Driver, killed, reset, restarted
 from testing.nodes import make_nodes, running
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.faults.soak.model_clients import check
-from tests.faults.soak.resource_usage import ALLOCATOR, ResourceUsage, faults, in_order, short_log
+from tests.faults.soak.resource_usage import (
+    ALLOCATOR,
+    ResourceUsage,
+    faults,
+    in_order,
+    small_budgets,
+)
 from tests.faults.soak.workload import Workload
 from tests.integration.kafka.mock_cluster import MockCluster, partition_count
 
@@ -208,7 +214,7 @@ def main() -> int:
     os.environ.update(ALLOCATOR)
     topic = Topic()
     with tempfile.TemporaryDirectory(prefix="regatta-soak-") as name:
-        flags = ("--api.reflection-api", *short_log, *topic.flags)
+        flags = ("--api.reflection-api", *small_budgets, *topic.flags)
         nodes = make_nodes(Path(name), 3, *flags, short_elections=False)
         try:
             with running(nodes):

@@ -15,8 +15,12 @@ SETTLE_S = 5.0
 # Make malloc release large blocks immediately, so that resident memory reflects what is in use.
 ALLOCATOR = {"MALLOC_MMAP_THRESHOLD_": "65536", "MALLOC_TRIM_THRESHOLD_": "65536"}
 
-# Make the Raft log reach its full size early, so that its pages are reused.
-short_log = ("--raft.log-kept-bytes=4194304", "--raft.log-max-bytes=16777216")
+# Make the Raft log and the history reach their full size early, so that their pages are reused.
+small_budgets = (
+    "--raft.log-kept-bytes=4194304",
+    "--raft.log-max-bytes=16777216",
+    "--history.max-bytes=4MiB",
+)
 # A late checkpoint can keep this many pages of the log file from being reused.
 late_checkpoint_pages = (32 << 20) // 4096
 
