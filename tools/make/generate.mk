@@ -1,7 +1,7 @@
 # Generated files. They are committed, so that a build needs none of the generators.
 
 PROTOC := .venv/bin/python -m grpc_tools.protoc -Iproto
-PROTOS := $(wildcard proto/regatta/pb/*.proto)
+PROTOS := $(wildcard proto/regatta/pb/*.proto proto/regatta/etcd/pb/*.proto)
 # The Python client works without the server, so it has its own copy of the messages that it needs.
 CLIENT_MESSAGES := maintenance mvcc regatta replication
 UPGRADE ?= --upgrade
@@ -19,7 +19,8 @@ endef
 verify-proto: .venv/.requirements-dev ## check that the generated messages are up to date
 	rm -rf build/proto && mkdir -p build/proto/regatta_client/pb
 	$(call GENERATE,build/proto,build/proto)
-	@for file in build/proto/regatta/pb/*; do diff -u "regatta/pb/$${file##*/}" "$$file" || exit 1; done
+	@for file in build/proto/regatta/pb/* build/proto/regatta/etcd/pb/*; do \
+	  diff -u "$${file#build/proto/}" "$$file" || exit 1; done
 	@for file in build/proto/regatta_client/pb/*; do \
 	  diff -u "$(CLIENT)/regatta_client/pb/$${file##*/}" "$$file" || exit 1; done
 
