@@ -12,6 +12,10 @@ bench-rest: $(DEV) ## compare REST with gRPC, nginx and etcd's JSON gateway
 bench-history: $(DEV) ## measure the cost of history, of reading the past and of rollbacks
 	.venv/bin/python -m bench.history $(ARGS)
 
+# Needs two cores, the OpenSSL headers and etcd: in build/bin or PATH, or ARGS="--etcd=PROGRAM".
+bench-etcd: $(DEV) ## compare the etcd API with etcd
+	.venv/bin/python -m bench.etcd $(ARGS)
+
 bench-kafka: $(DEV) ## measure how fast tables catch up with topics; needs Java and Maven, 20 minutes
 	.venv/bin/python -m bench.kafka.compare $(ARGS)
 
