@@ -55,6 +55,12 @@ LEFT_OUT = {
     "open-ended delete in a nested transaction": (
         "Whether etcd still finds duplicate keys then depends on the shape of its interval tree."
     ),
+    "limit with a sort target but no order": (
+        "etcd reads one pair more than the limit, and sorts only those. Regatta sorts the range."
+    ),
+    "negative revision in a transaction": (
+        "etcd reports it as compacted, although Range takes it for the newest, as Regatta does."
+    ),
     "RangeStream with a sort target but no order": (
         "etcd sorts each chunk and continues after its last pair, so it repeats and skips keys."
     ),

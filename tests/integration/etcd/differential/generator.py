@@ -1,6 +1,7 @@
 """Generates random requests, which mostly refer to the model's keys, revisions and leases."""
 
 import random
+from collections.abc import Iterator
 
 from regatta.etcd.pb import rpc_pb2 as rpc
 from regatta.etcd.pb.kv_pb2 import KeyValue
@@ -266,6 +267,30 @@ class Generator:
     def lease_leases(self) -> rpc.LeaseLeasesRequest:
         """Return a request for all leases."""
         return rpc.LeaseLeasesRequest()
+
+    def surge(self) -> Iterator[tuple[str, object]]:
+        """Yield calls that write, read and delete more than a server might handle in one step."""
+        key_count, value_bytes, batch = self._pick(((1320, 4, 120), (6, 900_000, 1)))
+        span = {"key": b"e/", "range_end": b"e0"}
+        lease_id = self._pick([0, *self._model.leases])
+        for first in range(0, key_count, batch):
+            request = rpc.TxnRequest()
+            for number in range(first, first + batch):
+                value = self._chance.randbytes(4) * (value_bytes // 4)
+                put = {"key": b"e/%d" % number, "value": value, "lease": lease_id}
+                request.success.add(request_put=put)
+            yield "txn", request
+        for method in ("range", "range", "range_stream", "txn"):
+            request = getattr(self, "range" if method == "txn" else method)()
+            request.MergeFrom(rpc.RangeRequest(**span, limit=self._pick((0, 5, 500, 1001))))
+            in_txn = rpc.TxnRequest(success=[{"request_range": request}])
+            yield method, in_txn if method == "txn" else request
+        if lease_id and self._sometimes(0.5):
+            yield "lease_time_to_live", rpc.LeaseTimeToLiveRequest(ID=lease_id, keys=True)
+            yield "lease_revoke", rpc.LeaseRevokeRequest(ID=lease_id)
+        delete = rpc.DeleteRangeRequest(**span, prev_kv=self._sometimes(0.5))
+        in_txn = rpc.TxnRequest(success=[{"request_delete_range": delete}])
+        yield self._pick((("delete_range", delete), ("txn", in_txn)))
 
     def watch(self) -> rpc.WatchCreateRequest:
         """Return a request for a watch."""

@@ -304,7 +304,8 @@ class Transaction:
             for operation in request.success if self._succeeds(request) else request.failure:
                 self.check(unwrap(operation))
         elif isinstance(request, rpc.RangeRequest) and request.revision:
-            # Unlike in Range, a negative revision can count as compacted here.
+            if request.revision < min(model.compacted, 0):
+                leave_out("negative revision in a transaction")
             model.check_readable(request.revision)
         elif isinstance(request, rpc.PutRequest):
             if request.lease and request.lease not in model.leases:
@@ -359,9 +360,9 @@ class Transaction:
         response = rpc.RangeResponse(header=self._header(), count=len(keys))
         if request.count_only:
             keys = []
-        if request.limit > 0 and not has_custom_order(request) and not has_filters(request):
-            # With a sort target but no order, etcd sorts only the pairs that it has read so far.
-            keys = keys[: request.limit + 1]
+        lacks_order = request.sort_target != request.KEY and request.sort_order == request.NONE
+        if lacks_order and not has_filters(request) and 0 < request.limit < len(keys) - 1:
+            leave_out("limit with a sort target but no order")
         pairs = [state[key] for key in keys if _passes_filters(request, state[key])]
         rank = operator.attrgetter(SORT_FIELDS[request.sort_target])
         pairs.sort(key=rank, reverse=request.sort_order == request.DESCEND)

@@ -24,6 +24,8 @@ def _shorten(match: re.Match[str]) -> str:
 
 def contrast(expected: object, found: object) -> str:
     """Return the lines in which two answers differ: the model's with -, the server's with +."""
+    if type(expected) is not type(found):
+        return f"- {describe(expected)[:500]}\n+ {describe(found)[:500]}"
     sides = (describe(each, as_one_line=False).splitlines() for each in (expected, found))
     lines = list(difflib.unified_diff(*sides, "model", "server", lineterm="", n=4))
     return "\n".join(lines[:LINES_MAX] + ["..."] * (len(lines) > LINES_MAX))

@@ -38,6 +38,7 @@ WEIGHTS = {
 STREAM_COUNT = 2
 WATCHES_MAX = 8  # on one stream
 RECENT_COUNT = 3
+SURGE_INTERVAL = 2500  # calls
 
 
 class Run:
@@ -59,9 +60,15 @@ class Run:
         self._recent: deque[tuple[str, object]] = deque(maxlen=RECENT_COUNT)
 
     def make_calls(self, count: int) -> None:
-        """Make *count* calls, and end the run. Raises Difference with a report."""
+        """Make at least *count* calls, and end the run. Raises Difference with a report."""
+        surge_at = SURGE_INTERVAL // 2
         try:
             while self.outcomes.total() < count:
+                if self.outcomes.total() >= surge_at:
+                    surge_at += SURGE_INTERVAL
+                    for method, request in self._generator.surge():
+                        with suppress(LeftOut):
+                            self.outcomes[method, _outcome(self._call(method, request))] += 1
                 (kind,) = self._chance.choices(list(WEIGHTS), list(WEIGHTS.values()))
                 with suppress(LeftOut):
                     self._step(kind)
