@@ -51,7 +51,7 @@ LMDB_PATCHES = [ROOT / f"ext/regatta/storage/lmdb-{name}.patch"
                 for name in ("damage", "leaves", "seals", "freelist", "spares", "ready", "abandon")
                 ]  # fmt: skip
 NGHTTP2_PATCHES = [ROOT / f"ext/regatta/base/http2/nghttp2-{name}.patch"
-                   for name in ("latest", "repeated")]  # fmt: skip
+                   for name in ("latest", "repeated", "authority")]  # fmt: skip
 NGHTTP2_VERSION = {"@PACKAGE_VERSION@": "1.70.0", "@PACKAGE_VERSION_NUM@": "0x014600"}
 HOOK_VARIABLE = re.compile("_?PYPROJECT_HOOKS_|PEP517_")
 COMMENT = re.compile(r"^/\*.*?\*/", re.MULTILINE | re.DOTALL)

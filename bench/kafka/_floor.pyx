@@ -6,7 +6,7 @@ What remains is the cost of the store itself.
 from libc.stdint cimport int64_t, uint8_t, uint64_t
 
 from _commit cimport check, end
-from regatta.base.wire._command cimport Pair
+from regatta.base.wire._command cimport Pair, plain_pair
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._env cimport Environment, get, put, txn_abort, txn_begin
 from regatta.storage._lmdb_h cimport MDB_RDONLY, MDB_txn, MDB_val
@@ -68,7 +68,7 @@ cdef class Floor:
         for message in messages:
             if error_of(message) is not None:
                 continue        # the end of a partition
-            pair = Pair(slice_of(key_of(message)), slice_of(value_of(message)), 0, False, 0)
+            pair = plain_pair(slice_of(key_of(message)), slice_of(value_of(message)))
             code = pair_put(txn, self.data.data, &self.table, NULL, &pair,
                             self.revision, NULL, 0, NULL)
             if code != 0:

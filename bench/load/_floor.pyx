@@ -12,7 +12,7 @@ from _commit cimport check, end
 from _messages cimport (
     FAMILY_BYTES, KEY_BYTES, REQUEST_BYTES_MAX, TABLE_BYTES_MAX, Spec, key_write, write_put,
 )
-from regatta.base.wire._command cimport Pair
+from regatta.base.wire._command cimport Pair, plain_pair
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._env cimport Environment, put, txn_begin
 from regatta.storage._lmdb_h cimport MDB_txn, MDB_val
@@ -113,7 +113,7 @@ cdef class Floor:
             key_write(key_bytes, &self.spec, self.number_at(i))
             message_size = write_put(self.message, &self.spec, self.number_at(i))
             value.data = self.message + message_size - self.spec.value_size     # its last field
-            pair = Pair(key, value, 0, False, 0)
+            pair = plain_pair(key, value)
             code = pair_put(txn, self.data.data, &self.table, NULL, &pair,
                             self.index + i + 1, NULL, 0, NULL)
             if code != 0:

@@ -10,7 +10,7 @@ from regatta.storage._lmdb_h cimport MDB_RDONLY, MDB_txn, MDB_val
 from regatta.storage._lookup cimport (
     LOOKUP_STEPS, Lookup, lookup_advance, lookup_begin, lookup_finish,
 )
-from regatta.storage._record cimport STORED_KEY_MAX, record_size, record_write, stored_key
+from regatta.storage._record cimport STORED_KEY_MAX, Record, new_record, record_size, record_write, stored_key
 from regatta.tables.kv._request cimport Request, request_decode
 
 cdef enum:
@@ -69,17 +69,18 @@ def encode_records(bytes key not None, bytes value not None, uint64_t count):
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef uint8_t[RECORD_BYTES_MAX] room_bytes
     cdef MDB_val stored, room
-    cdef Slice content = slice_of(value)
+    cdef Record record = new_record(count, count, slice_of(value))
     cdef uint32_t digest = 0
     cdef uint64_t revision
-    if len(key) > STORED_KEY_MAX - 8 or record_size(count, count, 0, content.size) > RECORD_BYTES_MAX:
+    if len(key) > STORED_KEY_MAX - 8 or record_size(&record) > RECORD_BYTES_MAX:
         raise ValueError("too large")
     stored_key(key_bytes, 1, slice_of(key), &stored)
     room.mv_data = room_bytes
     with nogil:
         for revision in range(1, count + 1):
-            room.mv_size = record_size(revision, revision, 0, content.size)
-            record_write(&stored, &room, revision, revision, 0, content)
+            record.create_revision = record.mod_revision = revision
+            room.mv_size = record_size(&record)
+            record_write(&stored, &room, &record)
             digest = digest_of(digest, room_bytes, room.mv_size)
     return digest
 

@@ -22,6 +22,14 @@ NO_HISTORY = (
     "some members run a version without history, or have never run: start or upgrade all nodes, "
     "then retry"
 )
+NO_KEY_SPACES = (
+    "some members run a version without etcd's API, or have never run: start or upgrade all nodes, "
+    "then retry"
+)
+ETCD_RESPONSE_TOO_LARGE = (
+    "the response to the transaction exceeds 16 MiB, and nothing was changed: read large ranges "
+    "outside of it, and delete them without prev_kv"
+)
 TABLE_READ_ONLY = "table is read-only"
 TOO_BUSY = "system is too busy try again later"
 DEADLINE_PASSED = "context deadline exceeded"

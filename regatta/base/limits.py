@@ -344,6 +344,27 @@ restore_commands_max = 8  # in the log at once
 restore_timeout_s = 30.0  # without progress
 restore_idle_s_max = 60.0  # without progress, while another node needs a snapshot of the table
 
+# etcd's API. The first four are the limits of etcd itself.
+etcd_request_bytes_max = 1536 * KIB  # of a write, and of a fragment of a watch response
+etcd_txn_operations_max = 128  # comparisons, or operations of a branch, along nested transactions
+lease_ttl_s_min = 2
+lease_ttl_s_max = 9_000_000_000
+lease_keys_bytes_max = 2 * MIB  # the keys of one lease, each with 8 bytes more: one entry ends it
+etcd_txn_nested_max = 8_000  # operations and comparisons in all branches of all levels
+etcd_wait_s_max = 7.0  # for a leader to confirm a read or commit a write
+etcd_no_leader_s_max = 3.0  # until streams that require a leader are ended
+etcd_ping_interval_s_min = 4.5  # clients may send a PING every 5 s
+etcd_page_bytes = MIB  # of a long response, which is read and sent in such parts
+etcd_response_bytes_max = 2**31 - 1  # gRPC clients accept no more
+etcd_held_bytes_max = 32 * MIB  # built in memory: a sorted range, or the events of one revision
+etcd_small_bytes_max = 64 * KIB  # of a response that is built without reserving memory
+etcd_unsent_bytes_max = 256 * KIB  # of a stream; then its watches continue from the log
+etcd_catch_ups_max = 4  # watches of a node that read the log at once
+etcd_counts_max = 1024  # remembered counts of the ranges that paged reads continue with
+etcd_watches_max = 100_000  # of a node; each takes about 1 KB
+etcd_listed_leases_max = 500_000
+etcd_progress_s_default = 5.0  # between progress notifications of an idle watch
+
 # History.
 history_retention_s_default = 24 * 3600.0
 history_retention_s_max = 100 * 365 * 24 * 3600

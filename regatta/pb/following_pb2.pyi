@@ -1,3 +1,4 @@
+from regatta.pb import mvcc_pb2 as _mvcc_pb2
 from regatta.pb import regatta_pb2 as _regatta_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
@@ -6,6 +7,32 @@ from collections.abc import Iterable as _Iterable, Mapping as _Mapping
 from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
+
+class ForwardRequest(_message.Message):
+    __slots__ = ("table", "operation", "request", "forwarded_for", "forwarded_by")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    OPERATION_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
+    table: bytes
+    operation: str
+    request: bytes
+    forwarded_for: bytes
+    forwarded_by: bytes
+    def __init__(self, table: _Optional[bytes] = ..., operation: _Optional[str] = ..., request: _Optional[bytes] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+
+class ForwardResponse(_message.Message):
+    __slots__ = ("response", "revision", "code", "error")
+    RESPONSE_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    CODE_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    response: bytes
+    revision: int
+    code: int
+    error: str
+    def __init__(self, response: _Optional[bytes] = ..., revision: _Optional[int] = ..., code: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class TablePosition(_message.Message):
     __slots__ = ("table", "incarnation", "revision", "checksum")
@@ -20,16 +47,18 @@ class TablePosition(_message.Message):
     def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ...) -> None: ...
 
 class FollowRequest(_message.Message):
-    __slots__ = ("cluster", "positions", "origin", "knows_added_ttls")
+    __slots__ = ("cluster", "positions", "origin", "knows_added_ttls", "knows_key_spaces")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
     KNOWS_ADDED_TTLS_FIELD_NUMBER: _ClassVar[int]
+    KNOWS_KEY_SPACES_FIELD_NUMBER: _ClassVar[int]
     cluster: bytes
     positions: _containers.RepeatedCompositeFieldContainer[TablePosition]
     origin: bytes
     knows_added_ttls: bool
-    def __init__(self, cluster: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., origin: _Optional[bytes] = ..., knows_added_ttls: _Optional[bool] = ...) -> None: ...
+    knows_key_spaces: bool
+    def __init__(self, cluster: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., origin: _Optional[bytes] = ..., knows_added_ttls: _Optional[bool] = ..., knows_key_spaces: _Optional[bool] = ...) -> None: ...
 
 class FollowResponse(_message.Message):
     __slots__ = ("path", "tables", "as_of_ms", "batches", "ends")
@@ -81,21 +110,23 @@ class FollowResponse(_message.Message):
     def __init__(self, path: _Optional[_Iterable[bytes]] = ..., tables: _Optional[_Iterable[_Union[FollowResponse.Table, _Mapping]]] = ..., as_of_ms: _Optional[int] = ..., batches: _Optional[_Iterable[_Union[FollowResponse.Batch, _Mapping]]] = ..., ends: _Optional[_Iterable[_Union[FollowResponse.End, _Mapping]]] = ...) -> None: ...
 
 class CopyRequest(_message.Message):
-    __slots__ = ("position", "last_key", "origin", "known", "knows_added_ttls")
+    __slots__ = ("position", "last_key", "origin", "known", "knows_added_ttls", "knows_key_spaces")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     LAST_KEY_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
     KNOWN_FIELD_NUMBER: _ClassVar[int]
     KNOWS_ADDED_TTLS_FIELD_NUMBER: _ClassVar[int]
+    KNOWS_KEY_SPACES_FIELD_NUMBER: _ClassVar[int]
     position: TablePosition
     last_key: bytes
     origin: bytes
     known: TablePosition
     knows_added_ttls: bool
-    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., last_key: _Optional[bytes] = ..., origin: _Optional[bytes] = ..., known: _Optional[_Union[TablePosition, _Mapping]] = ..., knows_added_ttls: _Optional[bool] = ...) -> None: ...
+    knows_key_spaces: bool
+    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., last_key: _Optional[bytes] = ..., origin: _Optional[bytes] = ..., known: _Optional[_Union[TablePosition, _Mapping]] = ..., knows_added_ttls: _Optional[bool] = ..., knows_key_spaces: _Optional[bool] = ...) -> None: ...
 
 class CopyResponse(_message.Message):
-    __slots__ = ("position", "entries", "pairs", "last_key", "is_last", "key_count", "known_revision", "known_checksum", "oldest_revision")
+    __slots__ = ("position", "entries", "pairs", "last_key", "is_last", "key_count", "known_revision", "known_checksum", "oldest_revision", "key_space")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     PAIRS_FIELD_NUMBER: _ClassVar[int]
@@ -105,6 +136,7 @@ class CopyResponse(_message.Message):
     KNOWN_REVISION_FIELD_NUMBER: _ClassVar[int]
     KNOWN_CHECKSUM_FIELD_NUMBER: _ClassVar[int]
     OLDEST_REVISION_FIELD_NUMBER: _ClassVar[int]
+    KEY_SPACE_FIELD_NUMBER: _ClassVar[int]
     position: TablePosition
     entries: bytes
     pairs: bytes
@@ -114,7 +146,8 @@ class CopyResponse(_message.Message):
     known_revision: int
     known_checksum: int
     oldest_revision: int
-    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., entries: _Optional[bytes] = ..., pairs: _Optional[bytes] = ..., last_key: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., key_count: _Optional[int] = ..., known_revision: _Optional[int] = ..., known_checksum: _Optional[int] = ..., oldest_revision: _Optional[int] = ...) -> None: ...
+    key_space: _mvcc_pb2.TableMeta.KeySpace
+    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., entries: _Optional[bytes] = ..., pairs: _Optional[bytes] = ..., last_key: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., key_count: _Optional[int] = ..., known_revision: _Optional[int] = ..., known_checksum: _Optional[int] = ..., oldest_revision: _Optional[int] = ..., key_space: _Optional[_Union[_mvcc_pb2.TableMeta.KeySpace, _Mapping]] = ...) -> None: ...
 
 class DigestsRequest(_message.Message):
     __slots__ = ("position", "last_key")

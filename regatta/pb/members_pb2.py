@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18regatta/pb/members.proto\x12\x12regatta.members.v1\"\x82\x02\n\x06Member\x12\n\n\x02id\x18\x01 \x01(\x04\x12-\n\x04role\x18\x02 \x01(\x0e\x32\x1f.regatta.members.v1.Member.Role\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\x12\x12\n\nclient_url\x18\x04 \x01(\t\x12\x0c\n\x04name\x18\x05 \x01(\t\x12\x14\n\x0c\x64irectory_id\x18\x06 \x01(\x0c\x12\x10\n\x08\x66\x65\x61tures\x18\x07 \x01(\x04\x12\x0f\n\x07version\x18\x08 \x01(\t\x12\x10\n\x08replaces\x18\t \x01(\x04\x12\x12\n\nis_drained\x18\n \x01(\x08\"+\n\x04Role\x12\t\n\x05VOTER\x10\x00\x12\x0b\n\x07LEARNER\x10\x01\x12\x0b\n\x07LEAVING\x10\x02\"Y\n\x07Members\x12+\n\x07members\x18\x01 \x03(\x0b\x32\x1a.regatta.members.v1.Member\x12\x0f\n\x07removed\x18\x02 \x03(\x04\x12\x10\n\x08\x66\x65\x61tures\x18\x03 \x01(\x04*\xab\x01\n\x07\x46\x65\x61ture\x12\x0e\n\nNO_FEATURE\x10\x00\x12\x0b\n\x07MEMBERS\x10\x01\x12\x11\n\rANSWER_BOUNDS\x10\x02\x12\x0e\n\nTOPIC_ENDS\x10\x04\x12\r\n\tDEADLINES\x10\x08\x12\r\n\tFOLLOWING\x10\x10\x12\x0e\n\nTABLE_META\x10 \x12\x0e\n\nADDED_TTLS\x10@\x12\x14\n\x0fREVISION_FLOORS\x10\x80\x01\x12\x0c\n\x07HISTORY\x10\x80\x02\x42\x0cZ\nregatta/pbb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18regatta/pb/members.proto\x12\x12regatta.members.v1\"\xa8\x02\n\x06Member\x12\n\n\x02id\x18\x01 \x01(\x04\x12-\n\x04role\x18\x02 \x01(\x0e\x32\x1f.regatta.members.v1.Member.Role\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\x12\x12\n\nclient_url\x18\x04 \x01(\t\x12\x0c\n\x04name\x18\x05 \x01(\t\x12\x14\n\x0c\x64irectory_id\x18\x06 \x01(\x0c\x12\x10\n\x08\x66\x65\x61tures\x18\x07 \x01(\x04\x12\x0f\n\x07version\x18\x08 \x01(\t\x12\x10\n\x08replaces\x18\t \x01(\x04\x12\x12\n\nis_drained\x18\n \x01(\x08\x12\x10\n\x08\x65tcd_url\x18\x0b \x01(\t\x12\x12\n\netcd_table\x18\x0c \x01(\x0c\"+\n\x04Role\x12\t\n\x05VOTER\x10\x00\x12\x0b\n\x07LEARNER\x10\x01\x12\x0b\n\x07LEAVING\x10\x02\"Y\n\x07Members\x12+\n\x07members\x18\x01 \x03(\x0b\x32\x1a.regatta.members.v1.Member\x12\x0f\n\x07removed\x18\x02 \x03(\x04\x12\x10\n\x08\x66\x65\x61tures\x18\x03 \x01(\x04*\xbc\x01\n\x07\x46\x65\x61ture\x12\x0e\n\nNO_FEATURE\x10\x00\x12\x0b\n\x07MEMBERS\x10\x01\x12\x11\n\rANSWER_BOUNDS\x10\x02\x12\x0e\n\nTOPIC_ENDS\x10\x04\x12\r\n\tDEADLINES\x10\x08\x12\r\n\tFOLLOWING\x10\x10\x12\x0e\n\nTABLE_META\x10 \x12\x0e\n\nADDED_TTLS\x10@\x12\x14\n\x0fREVISION_FLOORS\x10\x80\x01\x12\x0c\n\x07HISTORY\x10\x80\x02\x12\x0f\n\nKEY_SPACES\x10\x80\x04\x42\x0cZ\nregatta/pbb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -32,12 +32,12 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'regatta.pb.members_pb2', _g
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z\nregatta/pb'
-  _globals['_FEATURE']._serialized_start=401
-  _globals['_FEATURE']._serialized_end=572
+  _globals['_FEATURE']._serialized_start=439
+  _globals['_FEATURE']._serialized_end=627
   _globals['_MEMBER']._serialized_start=49
-  _globals['_MEMBER']._serialized_end=307
-  _globals['_MEMBER_ROLE']._serialized_start=264
-  _globals['_MEMBER_ROLE']._serialized_end=307
-  _globals['_MEMBERS']._serialized_start=309
-  _globals['_MEMBERS']._serialized_end=398
+  _globals['_MEMBER']._serialized_end=345
+  _globals['_MEMBER_ROLE']._serialized_start=302
+  _globals['_MEMBER_ROLE']._serialized_end=345
+  _globals['_MEMBERS']._serialized_start=347
+  _globals['_MEMBERS']._serialized_end=436
 # @@protoc_insertion_point(module_scope)

@@ -19,6 +19,7 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ADDED_TTLS: _ClassVar[Feature]
     REVISION_FLOORS: _ClassVar[Feature]
     HISTORY: _ClassVar[Feature]
+    KEY_SPACES: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -29,9 +30,10 @@ TABLE_META: Feature
 ADDED_TTLS: Feature
 REVISION_FLOORS: Feature
 HISTORY: Feature
+KEY_SPACES: Feature
 
 class Member(_message.Message):
-    __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained")
+    __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained", "etcd_url", "etcd_table")
     class Role(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         VOTER: _ClassVar[Member.Role]
@@ -50,6 +52,8 @@ class Member(_message.Message):
     VERSION_FIELD_NUMBER: _ClassVar[int]
     REPLACES_FIELD_NUMBER: _ClassVar[int]
     IS_DRAINED_FIELD_NUMBER: _ClassVar[int]
+    ETCD_URL_FIELD_NUMBER: _ClassVar[int]
+    ETCD_TABLE_FIELD_NUMBER: _ClassVar[int]
     id: int
     role: Member.Role
     address: str
@@ -60,7 +64,9 @@ class Member(_message.Message):
     version: str
     replaces: int
     is_drained: bool
-    def __init__(self, id: _Optional[int] = ..., role: _Optional[_Union[Member.Role, str]] = ..., address: _Optional[str] = ..., client_url: _Optional[str] = ..., name: _Optional[str] = ..., directory_id: _Optional[bytes] = ..., features: _Optional[int] = ..., version: _Optional[str] = ..., replaces: _Optional[int] = ..., is_drained: _Optional[bool] = ...) -> None: ...
+    etcd_url: str
+    etcd_table: bytes
+    def __init__(self, id: _Optional[int] = ..., role: _Optional[_Union[Member.Role, str]] = ..., address: _Optional[str] = ..., client_url: _Optional[str] = ..., name: _Optional[str] = ..., directory_id: _Optional[bytes] = ..., features: _Optional[int] = ..., version: _Optional[str] = ..., replaces: _Optional[int] = ..., is_drained: _Optional[bool] = ..., etcd_url: _Optional[str] = ..., etcd_table: _Optional[bytes] = ...) -> None: ...
 
 class Members(_message.Message):
     __slots__ = ("members", "removed", "features")

@@ -21,8 +21,26 @@ class KeyValue(_message.Message):
     deadline_ms: int
     def __init__(self, key: _Optional[bytes] = ..., create_revision: _Optional[int] = ..., mod_revision: _Optional[int] = ..., value: _Optional[bytes] = ..., deadline_ms: _Optional[int] = ...) -> None: ...
 
+class StoredKeyValue(_message.Message):
+    __slots__ = ("key", "create_revision", "mod_revision", "value", "deadline_ms", "version", "lease")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    CREATE_REVISION_FIELD_NUMBER: _ClassVar[int]
+    MOD_REVISION_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    DEADLINE_MS_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    LEASE_FIELD_NUMBER: _ClassVar[int]
+    key: bytes
+    create_revision: int
+    mod_revision: int
+    value: bytes
+    deadline_ms: int
+    version: int
+    lease: int
+    def __init__(self, key: _Optional[bytes] = ..., create_revision: _Optional[int] = ..., mod_revision: _Optional[int] = ..., value: _Optional[bytes] = ..., deadline_ms: _Optional[int] = ..., version: _Optional[int] = ..., lease: _Optional[int] = ...) -> None: ...
+
 class TableMeta(_message.Message):
-    __slots__ = ("role", "upstream", "promotion", "revision_offset", "options")
+    __slots__ = ("role", "upstream", "promotion", "revision_offset", "options", "key_space")
     class Role(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         ORDINARY: _ClassVar[TableMeta.Role]
@@ -62,20 +80,29 @@ class TableMeta(_message.Message):
         history_retention_ms: int
         quota_bytes: int
         def __init__(self, history_retention_ms: _Optional[int] = ..., quota_bytes: _Optional[int] = ...) -> None: ...
+    class KeySpace(_message.Message):
+        __slots__ = ("changed", "compacted")
+        CHANGED_FIELD_NUMBER: _ClassVar[int]
+        COMPACTED_FIELD_NUMBER: _ClassVar[int]
+        changed: int
+        compacted: int
+        def __init__(self, changed: _Optional[int] = ..., compacted: _Optional[int] = ...) -> None: ...
     ROLE_FIELD_NUMBER: _ClassVar[int]
     UPSTREAM_FIELD_NUMBER: _ClassVar[int]
     PROMOTION_FIELD_NUMBER: _ClassVar[int]
     REVISION_OFFSET_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    KEY_SPACE_FIELD_NUMBER: _ClassVar[int]
     role: TableMeta.Role
     upstream: TableMeta.Upstream
     promotion: TableMeta.Promotion
     revision_offset: int
     options: TableMeta.Options
-    def __init__(self, role: _Optional[_Union[TableMeta.Role, str]] = ..., upstream: _Optional[_Union[TableMeta.Upstream, _Mapping]] = ..., promotion: _Optional[_Union[TableMeta.Promotion, _Mapping]] = ..., revision_offset: _Optional[int] = ..., options: _Optional[_Union[TableMeta.Options, _Mapping]] = ...) -> None: ...
+    key_space: TableMeta.KeySpace
+    def __init__(self, role: _Optional[_Union[TableMeta.Role, str]] = ..., upstream: _Optional[_Union[TableMeta.Upstream, _Mapping]] = ..., promotion: _Optional[_Union[TableMeta.Promotion, _Mapping]] = ..., revision_offset: _Optional[int] = ..., options: _Optional[_Union[TableMeta.Options, _Mapping]] = ..., key_space: _Optional[_Union[TableMeta.KeySpace, _Mapping]] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("table", "type", "kv", "leader_index", "batch", "txn", "range_end", "prev_kvs", "sequence", "count", "source", "pairs_max", "closes_table", "waiter", "restore", "answer_bytes_max", "comparison", "time_ms", "by", "marks", "deleted_keys", "checksum", "meta", "previous_revision", "revision_floor", "positions", "author", "written_ms", "compact_revision")
+    __slots__ = ("table", "type", "kv", "leader_index", "batch", "txn", "range_end", "prev_kvs", "sequence", "count", "source", "pairs_max", "closes_table", "waiter", "restore", "answer_bytes_max", "comparison", "time_ms", "by", "marks", "deleted_keys", "checksum", "meta", "previous_revision", "revision_floor", "positions", "author", "written_ms", "compact_revision", "etcd_txn", "has_leases")
     class CommandType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         PUT: _ClassVar[Command.CommandType]
@@ -105,6 +132,10 @@ class Command(_message.Message):
         ADD_TTL: _ClassVar[Command.CommandType]
         COMPACT_HISTORY: _ClassVar[Command.CommandType]
         STAGE_KEYS: _ClassVar[Command.CommandType]
+        ETCD_TXN: _ClassVar[Command.CommandType]
+        GRANT_LEASE: _ClassVar[Command.CommandType]
+        REVOKE_LEASE: _ClassVar[Command.CommandType]
+        COMPACT_KEY_SPACE: _ClassVar[Command.CommandType]
     PUT: Command.CommandType
     DELETE: Command.CommandType
     DUMMY: Command.CommandType
@@ -132,6 +163,10 @@ class Command(_message.Message):
     ADD_TTL: Command.CommandType
     COMPACT_HISTORY: Command.CommandType
     STAGE_KEYS: Command.CommandType
+    ETCD_TXN: Command.CommandType
+    GRANT_LEASE: Command.CommandType
+    REVOKE_LEASE: Command.CommandType
+    COMPACT_KEY_SPACE: Command.CommandType
     class Source(_message.Message):
         __slots__ = ("topic", "partition", "previous", "next", "skipped", "topic_id", "leader_epoch", "complete_ms", "ttl_ms", "applied")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -210,6 +245,8 @@ class Command(_message.Message):
     AUTHOR_FIELD_NUMBER: _ClassVar[int]
     WRITTEN_MS_FIELD_NUMBER: _ClassVar[int]
     COMPACT_REVISION_FIELD_NUMBER: _ClassVar[int]
+    ETCD_TXN_FIELD_NUMBER: _ClassVar[int]
+    HAS_LEASES_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     type: Command.CommandType
     kv: KeyValue
@@ -239,21 +276,25 @@ class Command(_message.Message):
     author: bytes
     written_ms: int
     compact_revision: int
-    def __init__(self, table: _Optional[bytes] = ..., type: _Optional[_Union[Command.CommandType, str]] = ..., kv: _Optional[_Union[KeyValue, _Mapping]] = ..., leader_index: _Optional[int] = ..., batch: _Optional[_Iterable[_Union[KeyValue, _Mapping]]] = ..., txn: _Optional[_Union[Txn, _Mapping]] = ..., range_end: _Optional[bytes] = ..., prev_kvs: _Optional[bool] = ..., sequence: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., count: _Optional[bool] = ..., source: _Optional[_Union[Command.Source, _Mapping]] = ..., pairs_max: _Optional[int] = ..., closes_table: _Optional[bool] = ..., waiter: _Optional[bytes] = ..., restore: _Optional[_Union[Command.Restore, _Mapping]] = ..., answer_bytes_max: _Optional[int] = ..., comparison: _Optional[_Union[Command.Comparison, _Mapping]] = ..., time_ms: _Optional[int] = ..., by: _Optional[int] = ..., marks: _Optional[bytes] = ..., deleted_keys: _Optional[bytes] = ..., checksum: _Optional[int] = ..., meta: _Optional[_Union[TableMeta, _Mapping]] = ..., previous_revision: _Optional[int] = ..., revision_floor: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[Command.Source, _Mapping]]] = ..., author: _Optional[bytes] = ..., written_ms: _Optional[int] = ..., compact_revision: _Optional[int] = ...) -> None: ...
+    etcd_txn: bytes
+    has_leases: bool
+    def __init__(self, table: _Optional[bytes] = ..., type: _Optional[_Union[Command.CommandType, str]] = ..., kv: _Optional[_Union[KeyValue, _Mapping]] = ..., leader_index: _Optional[int] = ..., batch: _Optional[_Iterable[_Union[KeyValue, _Mapping]]] = ..., txn: _Optional[_Union[Txn, _Mapping]] = ..., range_end: _Optional[bytes] = ..., prev_kvs: _Optional[bool] = ..., sequence: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., count: _Optional[bool] = ..., source: _Optional[_Union[Command.Source, _Mapping]] = ..., pairs_max: _Optional[int] = ..., closes_table: _Optional[bool] = ..., waiter: _Optional[bytes] = ..., restore: _Optional[_Union[Command.Restore, _Mapping]] = ..., answer_bytes_max: _Optional[int] = ..., comparison: _Optional[_Union[Command.Comparison, _Mapping]] = ..., time_ms: _Optional[int] = ..., by: _Optional[int] = ..., marks: _Optional[bytes] = ..., deleted_keys: _Optional[bytes] = ..., checksum: _Optional[int] = ..., meta: _Optional[_Union[TableMeta, _Mapping]] = ..., previous_revision: _Optional[int] = ..., revision_floor: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[Command.Source, _Mapping]]] = ..., author: _Optional[bytes] = ..., written_ms: _Optional[int] = ..., compact_revision: _Optional[int] = ..., etcd_txn: _Optional[bytes] = ..., has_leases: _Optional[bool] = ...) -> None: ...
 
 class CommandResult(_message.Message):
-    __slots__ = ("responses", "revision", "more", "number", "rest")
+    __slots__ = ("responses", "revision", "more", "number", "rest", "etcd_response")
     RESPONSES_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     REST_FIELD_NUMBER: _ClassVar[int]
+    ETCD_RESPONSE_FIELD_NUMBER: _ClassVar[int]
     responses: _containers.RepeatedCompositeFieldContainer[ResponseOp]
     revision: int
     more: bool
     number: int
     rest: bytes
-    def __init__(self, responses: _Optional[_Iterable[_Union[ResponseOp, _Mapping]]] = ..., revision: _Optional[int] = ..., more: _Optional[bool] = ..., number: _Optional[int] = ..., rest: _Optional[bytes] = ...) -> None: ...
+    etcd_response: bytes
+    def __init__(self, responses: _Optional[_Iterable[_Union[ResponseOp, _Mapping]]] = ..., revision: _Optional[int] = ..., more: _Optional[bool] = ..., number: _Optional[int] = ..., rest: _Optional[bytes] = ..., etcd_response: _Optional[bytes] = ...) -> None: ...
 
 class Txn(_message.Message):
     __slots__ = ("compare", "success", "failure")

@@ -18,7 +18,7 @@ NO_MEMBER: Refusal
 HAS_FORGOTTEN: Refusal
 
 class Handshake(_message.Message):
-    __slots__ = ("version", "cluster_id", "node_id", "to_node_id", "directory_id", "boot_id", "epoch", "refusal", "asks", "features", "address", "client_url", "name", "release", "is_removed", "refusal_kind", "asks_permission", "run", "earlier_runs", "has_begun", "members_as_of", "members")
+    __slots__ = ("version", "cluster_id", "node_id", "to_node_id", "directory_id", "boot_id", "epoch", "refusal", "asks", "features", "address", "client_url", "name", "release", "etcd_url", "etcd_table", "is_removed", "refusal_kind", "asks_permission", "run", "earlier_runs", "has_begun", "members_as_of", "members")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -33,6 +33,8 @@ class Handshake(_message.Message):
     CLIENT_URL_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     RELEASE_FIELD_NUMBER: _ClassVar[int]
+    ETCD_URL_FIELD_NUMBER: _ClassVar[int]
+    ETCD_TABLE_FIELD_NUMBER: _ClassVar[int]
     IS_REMOVED_FIELD_NUMBER: _ClassVar[int]
     REFUSAL_KIND_FIELD_NUMBER: _ClassVar[int]
     ASKS_PERMISSION_FIELD_NUMBER: _ClassVar[int]
@@ -55,6 +57,8 @@ class Handshake(_message.Message):
     client_url: str
     name: str
     release: str
+    etcd_url: str
+    etcd_table: bytes
     is_removed: bool
     refusal_kind: Refusal
     asks_permission: bool
@@ -63,7 +67,7 @@ class Handshake(_message.Message):
     has_begun: bool
     members_as_of: int
     members: _members_pb2.Members
-    def __init__(self, version: _Optional[int] = ..., cluster_id: _Optional[int] = ..., node_id: _Optional[int] = ..., to_node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., boot_id: _Optional[bytes] = ..., epoch: _Optional[int] = ..., refusal: _Optional[str] = ..., asks: _Optional[bool] = ..., features: _Optional[int] = ..., address: _Optional[str] = ..., client_url: _Optional[str] = ..., name: _Optional[str] = ..., release: _Optional[str] = ..., is_removed: _Optional[bool] = ..., refusal_kind: _Optional[_Union[Refusal, str]] = ..., asks_permission: _Optional[bool] = ..., run: _Optional[int] = ..., earlier_runs: _Optional[bytes] = ..., has_begun: _Optional[bool] = ..., members_as_of: _Optional[int] = ..., members: _Optional[_Union[_members_pb2.Members, _Mapping]] = ...) -> None: ...
+    def __init__(self, version: _Optional[int] = ..., cluster_id: _Optional[int] = ..., node_id: _Optional[int] = ..., to_node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., boot_id: _Optional[bytes] = ..., epoch: _Optional[int] = ..., refusal: _Optional[str] = ..., asks: _Optional[bool] = ..., features: _Optional[int] = ..., address: _Optional[str] = ..., client_url: _Optional[str] = ..., name: _Optional[str] = ..., release: _Optional[str] = ..., etcd_url: _Optional[str] = ..., etcd_table: _Optional[bytes] = ..., is_removed: _Optional[bool] = ..., refusal_kind: _Optional[_Union[Refusal, str]] = ..., asks_permission: _Optional[bool] = ..., run: _Optional[int] = ..., earlier_runs: _Optional[bytes] = ..., has_begun: _Optional[bool] = ..., members_as_of: _Optional[int] = ..., members: _Optional[_Union[_members_pb2.Members, _Mapping]] = ...) -> None: ...
 
 class Condition(_message.Message):
     __slots__ = ("trouble", "unheard", "behind", "serves", "releases", "time_ms", "made_up_ms")

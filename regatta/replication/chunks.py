@@ -11,7 +11,7 @@ from regatta.base import limits
 from regatta.base.errors import FailedPrecondition, OutOfRange, Unavailable
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
 from regatta.pb.mvcc_pb2 import Command
-from regatta.replication.downgrade import without_added_ttls
+from regatta.replication.downgrade import CannotHaveKeySpace, without_added_ttls
 from regatta.replication.known_values import PAIRS_FIELD, leave_out
 from regatta.replication.offers import Offer, Offers
 from regatta.storage import ReadSnapshot, TableState
@@ -31,6 +31,7 @@ class TableSender:
         self._position, self._last_key = request.position, request.last_key
         self._origin, self._known = request.origin, request.known
         self._knows_added_ttls = request.knows_added_ttls
+        self._knows_key_spaces = request.knows_key_spaces
         self._cursor: BatchCursor | None = None
 
     async def pieces(self) -> AsyncGenerator[CopyResponse]:
@@ -52,6 +53,9 @@ class TableSender:
     async def _next(self, snapshot: ReadSnapshot) -> CopyResponse:
         offer = self._offers.require(snapshot, self._position.table)
         table, cursor = offer.table, self._cursor_of(snapshot, offer)
+        key_space = table.meta.key_space
+        if key_space.changed and not self._knows_key_spaces:
+            raise FailedPrecondition(str(CannotHaveKeySpace()))
         entries = bytearray()
         while cursor.index < table.applied_index and len(entries) < limits.follower_piece_bytes:
             index = cursor.index
@@ -69,6 +73,8 @@ class TableSender:
         if chunk.is_last:
             chunk.position.checksum = checksum_of(snapshot, offer.replica, table, cursor.revision)
             chunk.oldest_revision = Timeline(snapshot, table.name).oldest.floor
+            if key_space.changed:
+                chunk.key_space.changed, chunk.key_space.compacted = key_space
         return chunk
 
     def _cursor_of(self, snapshot: ReadSnapshot, offer: Offer) -> BatchCursor:

@@ -20,6 +20,16 @@ class CannotAddTtl(OutOfRange):
     """A follower needs a full copy, because it cannot give a key its first TTL."""
 
 
+class CannotHaveKeySpace(OutOfRange):
+    """A follower cannot store a table, because it would drop its versions and leases."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            "the table is served through etcd's API, which this follower does not support: "
+            "upgrade all its nodes"
+        )
+
+
 def without_added_ttls(entries: bytes) -> bytes:
     """Return a batch of entries that uses only older commands. Raises CannotAddTtl."""
     if not any(field in entries for field in TYPE_FIELDS):

@@ -15,7 +15,7 @@ from regatta.base import clock, limits
 from regatta.base.errors import FailedPrecondition, RegattaError, Unavailable, Unimplemented
 from regatta.base.printable import table_name
 from regatta.pb.following_pb2 import FollowRequest, FollowResponse
-from regatta.pb.members_pb2 import ADDED_TTLS
+from regatta.pb.members_pb2 import ADDED_TTLS, KEY_SPACES
 from regatta.replication.followed_table import GONE, INTERNAL_ERROR, FollowedTable
 from regatta.replication.go_regatta import PATH
 from regatta.replication.go_regatta.polling import Poller
@@ -205,6 +205,7 @@ class Follower:
         request = FollowRequest(cluster=own, positions=[position for _, position in asked])
         request.origin = own if self.is_promoted else self._followed_cluster()
         request.knows_added_ttls = self._engine.peers.all_have(ADDED_TTLS)
+        request.knows_key_spaces = self._engine.peers.all_have(KEY_SPACES)
         begun_s = clock.monotonic()
         call = asyncio.create_task(self._receive(request, begun_s))
         call.add_done_callback(lambda _: self._wake.set())

@@ -86,7 +86,7 @@ class UpstreamWriter:
         self._follower.poller.hurry(name)
         try:
             async with asyncio.timeout_at(end_s):
-                await self._wait(name, revision)
+                await self.wait(name, revision)
         except TimeoutError:
             raise DeadlineExceeded(
                 f"the write has taken effect at the leader as revision {revision}, but was not "
@@ -122,7 +122,8 @@ class UpstreamWriter:
                 except (TimeoutError, RegattaError):
                     raise error from None
 
-    async def _wait(self, name: bytes, revision: int) -> None:
+    async def wait(self, name: bytes, revision: int) -> None:
+        """Wait until this node has a revision of a table."""
         engine = self._engine
         while revision:
             replica = engine.tables.intact.get(name)

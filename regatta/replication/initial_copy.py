@@ -12,7 +12,7 @@ from contextlib import aclosing
 from regatta.base.errors import Aborted, DataLoss, OutOfRange, RegattaError
 from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
-from regatta.pb.members_pb2 import ADDED_TTLS, HISTORY
+from regatta.pb.members_pb2 import ADDED_TTLS, HISTORY, KEY_SPACES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.known_values import put_back
 from regatta.replication.proposals import Proposals, check_entries
@@ -75,6 +75,7 @@ class TableCopy:
         position = TablePosition(table=self._name, incarnation=self._id, revision=revision)
         request = CopyRequest(position=position, last_key=self._last_key, origin=self._cluster)
         request.knows_added_ttls = self._engine.peers.all_have(ADDED_TTLS)
+        request.knows_key_spaces = self._engine.peers.all_have(KEY_SPACES)
         if table:
             request.known.incarnation, request.known.revision = table.incarnation, known
         return request
@@ -119,6 +120,8 @@ class TableCopy:
         end.restore.CopyFrom(
             Command.Restore(id=self._id, previous=at, next=at, incarnation=self._id)
         )
+        if last.HasField("key_space"):
+            end.meta.key_space.CopyFrom(last.key_space)
         changes = [self._engine.change(self._replica, end)]
         if last.oldest_revision and self._engine.peers.all_have(HISTORY):
             compact = Command(type=Command.COMPACT_HISTORY, compact_revision=last.oldest_revision)

@@ -12,7 +12,7 @@ from itertools import islice
 from regatta.base import clock, limits
 from regatta.base.errors import OutOfRange, RegattaError
 from regatta.pb.following_pb2 import FollowRequest, FollowResponse, TablePosition
-from regatta.replication.downgrade import CannotAddTtl, without_added_ttls
+from regatta.replication.downgrade import CannotAddTtl, CannotHaveKeySpace, without_added_ttls
 from regatta.replication.offers import Offer, Offers
 from regatta.storage import ReadSnapshot
 from regatta.tables.engine import Engine, Replica
@@ -55,6 +55,7 @@ class ChangeStream:
         self._engine, self._offers, self._may_read = engine, offers, may_read
         self._cluster, self._origin = request.cluster, request.origin
         self._knows_added_ttls = request.knows_added_ttls
+        self._knows_key_spaces = request.knows_key_spaces
         self.wanted = {one.table: Subscription(one) for one in request.positions}
         self._begun_s = clock.monotonic()
         self._listed: dict[bytes, tuple[Replica, Listener]] = {}
@@ -181,7 +182,9 @@ class ChangeStream:
                     size += self._add_table(response, snapshot, name)
                 except (Diverged, OutOfRange) as error:
                     has_diverged = isinstance(error, Diverged | PromotionGap)
-                    is_explained = has_diverged or isinstance(error, CannotAddTtl)
+                    is_explained = has_diverged or isinstance(
+                        error, CannotAddTtl | CannotHaveKeySpace
+                    )
                     reason = str(error) if is_explained else NEEDS_COPY
                     response.ends.add(table=name, has_diverged=has_diverged, reason=reason)
                     self._end(name)
@@ -199,6 +202,8 @@ class ChangeStream:
         assert wanted.cursor is not None
         if offer.table.incarnation != wanted.position.incarnation:
             raise OutOfRange
+        if offer.table.meta.key_space.changed and not self._knows_key_spaces:
+            raise CannotHaveKeySpace
         batches = wanted.cursor.read(snapshot, offer.replica.done)
         if not self._knows_added_ttls:
             batches = [one._replace(entries=without_added_ttls(one.entries)) for one in batches]

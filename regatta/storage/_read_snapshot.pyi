@@ -132,11 +132,19 @@ class ReadSnapshot:
     def check_intact(self, table_id: int) -> None:
         """Raise DataLoss if damage was found in the pages of a table id."""
 
-    def scan(self, table_id: int, query: _Query, number: int = 3, revision: int = 0) -> RangeScan:
+    def scan(
+        self,
+        table_id: int,
+        query: _Query,
+        number: int = 3,
+        revision: int = 0,
+        with_leases: bool = False,
+    ) -> RangeScan:
         """Return a RangeScan; *query* has the fields of a validated RangeRequest.
 
         *number* is the field number of each KeyValue in the pages. *revision* is an earlier
-        revision of the table id's era, or 0.
+        revision of the table id's era, or 0. A range leaves out the records of leases unless
+        *with_leases* is set.
         """
     def transact(self, table_id: int, message: bytes) -> tuple[int, bool, bytes]:
         """Run a ReadTxn to completion and return its result."""
@@ -148,7 +156,13 @@ class RangeScan:
     """Reads a range from one snapshot page by page, in time slices."""
 
     def __new__(
-        cls, snapshot: ReadSnapshot, table_id: int, query: _Query, number: int, revision: int
+        cls,
+        snapshot: ReadSnapshot,
+        table_id: int,
+        query: _Query,
+        number: int,
+        revision: int,
+        with_leases: bool = False,
     ) -> Self: ...
     @property
     def snapshot(self) -> ReadSnapshot: ...

@@ -32,13 +32,13 @@ log = logging.getLogger("regatta.store")
 
 report_name = "regatta.crash"
 previous_name = "regatta.crash.previous"
-expiry_index_bit = 1 << 63  # set in a table's id, it selects the table's expiry index
+index_bits = 1 << 63, 3 << 62  # set in a table's id, they select its expiry index and lease index
 
 
 class TableIds(NamedTuple):
     """The ids under which keys are stored."""
 
-    current: list[int]  # of the tables and their expiry indexes
+    current: list[int]  # of the tables and their indexes
     former: list[int]  # of emptied, replaced and deleted tables that are kept as history
 
 
@@ -167,7 +167,7 @@ def table_ids(directory: Path) -> TableIds | None:
     except DataLoss:
         return None
     return TableIds(
-        [*current, *(id | expiry_index_bit for id in current)],
+        [*current, *(id | bits for id in current for bits in index_bits)],
         [former_table(key, record).table_id for key, record in records if key[:1] == b"e"],
     )
 

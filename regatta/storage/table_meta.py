@@ -43,6 +43,13 @@ class TableOptions(NamedTuple):
     quota_bytes: int = 0
 
 
+class KeySpaceState(NamedTuple):
+    """The revisions of a table that is served through etcd's API; zeroes for any other table."""
+
+    changed: int = 0  # the revision of the last change to a key
+    compacted: int = 0  # that API cannot read earlier revisions
+
+
 class TableMeta(NamedTuple):
     """The state of a table other than its keys. Only entries of its own log change it."""
 
@@ -51,6 +58,7 @@ class TableMeta(NamedTuple):
     promotion: Promotion | None = None  # if it was promoted
     revision_offset: int = 0  # the revision of a write is its log index plus this offset
     options: TableOptions = TableOptions()
+    key_space: KeySpaceState = KeySpaceState()
 
     @property
     def is_awaited(self) -> bool:

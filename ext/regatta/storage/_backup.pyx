@@ -8,6 +8,7 @@ from cpython.bytes cimport PyBytes_FromStringAndSize
 from regatta.base.wire._buffer cimport Buffer, buffer_free, buffer_reserve
 from regatta.base.wire._command cimport (
     COMMAND_ADD_TTL, COMMAND_DELETE, COMMAND_PUT, COMMAND_TOUCH, Pair, next_message, pair_decode,
+    plain_pair,
 )
 from regatta.base.wire._key_values cimport marker_add, record_add
 from regatta.base.wire._reader cimport Slice
@@ -39,7 +40,7 @@ cdef int _add_put(Sink *sink, const Pair *pair, uint64_t revision) noexcept nogi
 
 
 cdef int _add_delete(Sink *sink, Slice key, Slice range_end, uint64_t revision) noexcept nogil:
-    cdef Pair pair = Pair(key, Slice(NULL, 0), 0, False, 0)
+    cdef Pair pair = plain_pair(key, Slice(NULL, 0))
     return _add(sink, COMMAND_DELETE, &pair, range_end, revision)
 
 
@@ -93,6 +94,7 @@ cdef int _convert(Part *part, Records *records, Slice piece, Slice *last_key) no
     while code == 0 and found > 0:
         if pair_decode(message, &pair) < 0:
             return PIECE_MALFORMED
+        pair.create_revision = pair.mod_revision = 0    # restored keys get new ones
         code = _add_put(&records.sink, &pair, 0)
         last_key[0] = pair.key
         found = next_message(&pairs, PAIR_FIELD, &message)

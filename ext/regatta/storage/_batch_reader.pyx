@@ -2,6 +2,7 @@ cimport cython
 from libc.errno cimport ENOMEM
 
 from regatta.base.wire._reader cimport Slice
+from regatta.base.wire._table_meta cimport ROLE_FOLLOWED
 from regatta.storage._catalogue cimport (
     CATALOGUE_DAMAGED, LEVEL_HISTORY, NAME_SIZE_MAX, TABLE_AWAITED, TABLE_DAMAGED, Counters, Group,
     counters_load, group_load, group_revision, table_load, table_next, table_seek,
@@ -106,6 +107,7 @@ cdef class BatchReader:
             return CATALOGUE_DAMAGED if code == MDB_NOTFOUND else code
         found.transaction, found.revision = self.transaction, group_revision(&group)
         found.floor, found.changed = group.local.era.floor, group.local.era.changed
+        found.key_space, found.is_followed = group.meta.key_space, group.meta.role == ROLE_FOLLOWED
         return 0
 
     cdef int _load(self) noexcept nogil:

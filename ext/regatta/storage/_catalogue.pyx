@@ -1,6 +1,7 @@
 from libc.stdint cimport uint16_t
 from libc.string cimport memcmp, memcpy, memset
 
+from regatta.base.wire._table_meta cimport KeySpace
 from regatta.storage._env cimport (
     Environment, cursor_close, cursor_get, cursor_open, delete, error_text, get, put, txn_abort,
     txn_begin, txn_commit,
@@ -14,8 +15,8 @@ cdef enum:
     ID_KEY_SIZE = 9             # a letter and a number
     GROUP_RECORD_MAX = 1152     # enough for the longest name and membership
 
-# Little-endian. Followed by a TableMeta and a LocalState (omitted as far as they are all zeroes), the
-# table name and the membership.
+# Little-endian. Followed by a TableMeta without its KeySpace, a LocalState and the KeySpace (omitted
+# as far as they are all zeroes), the table name and the membership.
 cdef struct GroupRecord:
     uint32_t checksum           # covers the key and everything after this field
     uint16_t name_size
@@ -39,6 +40,7 @@ cdef struct CountersRecord:
 REVISION_FLOOR_MAX = <uint64_t>1 << 62
 cdef TableMeta default_meta     # all zeroes
 cdef LocalState default_local
+cdef size_t meta_size = sizeof(TableMeta) - sizeof(KeySpace)
 # The sizes before format 6.
 cdef size_t group_record_min = sizeof(GroupRecord) - 16 - INCARNATION_SIZE
 cdef size_t counters_record_min = sizeof(CountersRecord) - 8
@@ -69,7 +71,8 @@ cdef int group_load(MDB_txn *txn, MDB_dbi meta, uint64_t id, Group *group) noexc
 
 cdef int group_parse(const MDB_val *key, const MDB_val *value, Group *group) noexcept nogil:
     cdef GroupRecord record
-    cdef size_t size, names_size, local_at = sizeof(record) + sizeof(TableMeta)
+    cdef size_t size, names_size, local_at = sizeof(record) + meta_size
+    cdef size_t key_space_at = local_at + sizeof(LocalState)
     cdef const uint8_t *key_bytes = <const uint8_t *>key.mv_data
     if key.mv_size != ID_KEY_SIZE or key_bytes[0] != c'g':
         return MDB_NOTFOUND
@@ -81,14 +84,17 @@ cdef int group_parse(const MDB_val *key, const MDB_val *value, Group *group) noe
     size = value.mv_size - names_size
     if (record.name_size > NAME_SIZE_MAX or record.membership_size > MEMBERSHIP_SIZE_MAX
             or value.mv_size < names_size
-            or size not in (group_record_min, sizeof(record), local_at, local_at + sizeof(LocalState))):
+            or size not in (group_record_min, sizeof(record), local_at, key_space_at,
+                            key_space_at + sizeof(KeySpace))):
         return CATALOGUE_DAMAGED
     memcpy(&record, value.mv_data, min(size, sizeof(record)))
     memset(group, 0, sizeof(Group))
     if size > sizeof(record):
-        memcpy(&group.meta, <const uint8_t *>value.mv_data + sizeof(record), sizeof(TableMeta))
+        memcpy(&group.meta, <const uint8_t *>value.mv_data + sizeof(record), meta_size)
     if size > local_at:
         memcpy(&group.local, <const uint8_t *>value.mv_data + local_at, sizeof(LocalState))
+    if size > key_space_at:
+        memcpy(&group.meta.key_space, <const uint8_t *>value.mv_data + key_space_at, sizeof(KeySpace))
     group.id = number_read(key_bytes + 1)
     group.applied_index, group.applied_term = record.applied_index, record.applied_term
     group.table = record.table
@@ -108,7 +114,8 @@ cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept no
     cdef GroupRecord record
     cdef MDB_val key, value
     cdef size_t size = sizeof(record)
-    cdef bint has_local = memcmp(&group.local, &default_local, sizeof(LocalState)) != 0
+    cdef bint has_key_space = group.meta.key_space.changed != 0
+    cdef bint has_local = has_key_space or memcmp(&group.local, &default_local, sizeof(LocalState)) != 0
     id_key(room, c'g', group.id, &key)
     record.checksum, record.name_size = 0, <uint16_t>group.name_size
     record.membership_size = <uint16_t>group.membership_size
@@ -117,12 +124,15 @@ cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept no
     record.first_index, record.closed_index = group.first_index, group.closed_index
     memcpy(record.incarnation, group.incarnation, INCARNATION_SIZE)
     memcpy(content, &record, sizeof(record))
-    if has_local or memcmp(&group.meta, &default_meta, sizeof(TableMeta)) != 0:
-        memcpy(content + size, &group.meta, sizeof(TableMeta))
-        size += sizeof(TableMeta)
+    if has_local or memcmp(&group.meta, &default_meta, meta_size) != 0:
+        memcpy(content + size, &group.meta, meta_size)
+        size += meta_size
     if has_local:
         memcpy(content + size, &group.local, sizeof(LocalState))
         size += sizeof(LocalState)
+    if has_key_space:
+        memcpy(content + size, &group.meta.key_space, sizeof(KeySpace))
+        size += sizeof(KeySpace)
     memcpy(content + size, group.name, group.name_size)
     memcpy(content + size + group.name_size, group.membership, group.membership_size)
     value.mv_data = content

@@ -199,6 +199,8 @@ cdef int table_empty(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil:
                      or table_id_assign(tables, txn, group))
     if code != 0:
         return code
+    if group.table.key_count and group.meta.key_space.changed:
+        group.meta.key_space.changed = revision
     group.table.key_count = group.table.byte_count = 0
     code = era_begin(tables, txn, group, revision, tables.recorder.time_ms)
     group.local.era.changed_ms = tables.recorder.time_ms

@@ -12,10 +12,11 @@ from regatta.base.wire._command cimport (
     COMMAND_RAISE_REVISION, COMMAND_REPLICATED, COMMAND_SEQUENCE, COMMAND_SEQUENCE_FIELD,
     COMMAND_STAGE_KEYS, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT,
     RESULT_MORE_FIELD, RESULT_NUMBER_FIELD, RESULT_REST_FIELD, Command, Pair, Restore,
-    changes_pairs, command_decode, empties_table, is_known, next_message, pair_decode,
+    changes_pairs, command_decode, count_version, empties_table, is_known, is_of_key_space,
+    next_message, pair_decode,
 )
 from regatta.base.wire._format6 cimport creation_upgrade
-from regatta.base.wire._table_meta cimport ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, Promotion
+from regatta.base.wire._table_meta cimport ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, KeySpace, Promotion
 from regatta.base.wire._writer cimport message_begin, message_end, write_varint
 from regatta.storage._catalogue cimport (
     INCARNATION_SIZE, META_GROUP, NAME_SIZE_MAX, REVISION_FLOOR_MAX, group_revision,
@@ -36,12 +37,15 @@ from regatta.storage._expiry_index cimport deadline_first
 from regatta.storage._increments cimport (
     DEADLINE_SIZE, NOT_A_NUMBER, NUMBER_SIZE_MAX, number_format, number_load, sum_fits,
 )
+from regatta.storage._key_space_commands cimport key_space_run
+from regatta.storage._leases cimport lease_find, lease_of, lease_release
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor
 from regatta.storage._meta_commands cimport (
     meta_change, revision_raise, role_update, upstream_advance,
 )
 from regatta.storage._outcomes cimport (
-    MARK_NOTHING, MARK_OTHERWISE, MARK_REFUSED, history_begin, marks_add, marks_set, marks_set_part,
+    MARK_KEY_SPACE, MARK_NOTHING, MARK_OTHERWISE, MARK_REFUSED, history_begin, marks_add, marks_set,
+    marks_set_part,
 )
 from regatta.storage._pairs cimport (
     Step, Table, Touched, batch_touch, pair_expire, pair_put, pair_put_at, pairs_delete,
@@ -104,11 +108,30 @@ cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, 
         return 0
     if command.type == COMMAND_CANCEL_RESTORE:
         return cancel_restore(run, txn, group)
+    if is_of_key_space(command.type):
+        return key_space_run(run, txn, group, message, &command, status)
+    if group.meta.key_space.changed and has_puts(command.type) and count_versions(run, &command) < 0:
+        return ENOMEM
     if command.has_restore:
         return restore(run, txn, group, message, &command, revision, status)
     if command.has_source:
         return run_from_source(run, txn, group, message, &command, revision, status)
     return execute(run, txn, group, message, &command, revision, status)
+
+
+cdef inline bint has_puts(int type) noexcept nogil:
+    return type in (COMMAND_PUT, COMMAND_PUT_BATCH, COMMAND_TXN, COMMAND_SEQUENCE, COMMAND_INCREMENT,
+                    COMMAND_INCREMENT_WITH_TTL)
+
+
+cdef int count_versions(Execution *run, Command *command) noexcept nogil:
+    """Make the puts of a command count versions, also when it is replayed. Returns -1 if out of memory."""
+    command.counts_versions = True
+    count_version(&command.kv, True)
+    if run.depth > 0 or command.has_restore:
+        return 0
+    marks_set(&run.marks, MARK_KEY_SPACE)
+    return marks_add(&run.marks)
 
 
 cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Command *command,
@@ -212,7 +235,7 @@ cdef int execute(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
             marks_set(&run.marks, MARK_OTHERWISE)
         return code
     if command.type == COMMAND_PUT_BATCH or command.type == COMMAND_DELETE_BATCH:
-        return run_batch(run, txn, group, &run.tables.recorder, message, command.type, revision, status)
+        return run_batch(run, txn, group, &run.tables.recorder, message, command, revision, status)
     if command.type == COMMAND_SEQUENCE:
         return run_sequence(run, txn, group, message, revision, status)
     if command.type in (COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_ADD_TTL):
@@ -426,6 +449,8 @@ cdef int expire(Execution *run, MDB_txn *txn, Group *group, const Command *comma
         memcpy(room, key.data, key.size)
         key.data = room
         code = pair_expire(cursor, &group.table, &run.tables.recorder, deadline_ms, key, &expired)
+        if code == 0 and expired and lease_of(key):
+            code = lease_release(cursor, &group.table, &run.tables.recorder, lease_of(key), &run.deletions, &count)
         if code == 0 and expired:
             count += 1
             code = ENOMEM if deletions_take(&run.deletions, key) < 0 else 0
@@ -482,7 +507,7 @@ cdef int replicate(Execution *run, MDB_txn *txn, Group *group, Part *part, Slice
 
 
 cdef int run_batch(Execution *run, MDB_txn *txn, Group *group, Recorder *recorder, Slice rest,
-                   int type, uint64_t revision, CommandStatus *status) noexcept nogil:
+                   const Command *command, uint64_t revision, CommandStatus *status) noexcept nogil:
     cdef Slice message
     cdef Pair pair
     cdef Query query
@@ -499,7 +524,8 @@ cdef int run_batch(Execution *run, MDB_txn *txn, Group *group, Recorder *recorde
         if not key_is_valid(pair.key, status):
             continue
         run.record_count += 1
-        if type == COMMAND_PUT_BATCH:
+        if command.type == COMMAND_PUT_BATCH:
+            count_version(&pair, command.counts_versions)
             code = pair_put_at(cursor, &group.table, recorder, &pair, revision, NULL, 0, NULL)
         else:
             query.key = pair.key
@@ -561,8 +587,28 @@ cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
         code = change(run, txn, group, message, command, max(revision, found.revision_floor), status)
         deletions_undo(&run.deletions, before)
         found.table, group.table = group.table, table
+        if code == 0 and group.local.is_staging and command.type == COMMAND_PUT_BATCH:
+            code = release_ended(txn, run, table.id, &found.table, message)
     found.position = part.next
     return restoring_store(txn, run.tables.meta, group.id, &found) if code == 0 else code
+
+
+cdef int release_ended(MDB_txn *txn, const Execution *run, uint64_t table, Table *staged, Slice rest) noexcept nogil:
+    """Delete the keys that a rollback has just staged, if their leases have ended since it read them."""
+    cdef MDB_cursor *cursor = NULL
+    cdef uint64_t count = 0
+    cdef Slice message
+    cdef Pair pair
+    cdef int code = cursor_open(txn, run.data, &cursor)
+    if code != 0:
+        return code
+    while code == 0 and next_message(&rest, COMMAND_BATCH_FIELD, &message) > 0:
+        if pair_decode(message, &pair) == 0 and pair.lease:
+            code = lease_find(txn, run.data, table, pair.lease)
+        if code == MDB_NOTFOUND:
+            code = lease_release(cursor, staged, NULL, pair.lease, NULL, &count)
+    cursor_close(cursor)
+    return code
 
 
 cdef int stage_keys(Execution *run, MDB_txn *txn, Group *group, const Command *command, Table *staged,
@@ -598,6 +644,10 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
     if code == 0:
         code = role_update(txn, run.tables.meta, group)
     end = group_revision(group)
+    if command.meta.role == ROLE_FOLLOWED:
+        group.meta.key_space = command.meta.key_space
+    elif group.meta.key_space.changed:      # no watch can continue, so earlier revisions are compacted
+        group.meta.key_space = KeySpace(end, end)
     if code == 0:
         code = era_end(run.tables, txn, group, &old, cause, last if cause == END_COPIED else end - 1, end)
     return code or era_begin(run.tables, txn, group, end, run.tables.recorder.time_ms)
@@ -623,7 +673,7 @@ cdef int change(Execution *run, MDB_txn *txn, Group *group, Slice message, const
         part.high = command.range_end
         return replicate(run, txn, group, &part, message, status)
     if command.type == COMMAND_PUT_BATCH or command.type == COMMAND_DELETE_BATCH:
-        return run_batch(run, txn, group, NULL, message, command.type, revision, status)
+        return run_batch(run, txn, group, NULL, message, command, revision, status)
     if command.type in (COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_ADD_TTL):
         return touch(run, txn, group, message, command)
     if command.type != COMMAND_DELETE or not key_is_valid(command.kv.key, status):

@@ -6,7 +6,7 @@ from regatta.base.wire._varint cimport varint_read, varint_write
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_val
 from regatta.storage._record cimport STORED_KEY_MAX, TABLE_ID_SIZE, USER_KEY_MAX, stored_key
-from regatta.storage._scan cimport key_in_range
+from regatta.storage._scan cimport key_in_range, pass_leases
 
 from regatta.base import limits
 
@@ -39,7 +39,7 @@ cdef int deletions_look(Deletions *deletions, MDB_txn *txn, MDB_dbi data, uint64
     if code != 0:
         return code
     stored_key(room, table, query.key, &key)
-    code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+    code = pass_leases(cursor, query, cursor_get(cursor, &key, &value, MDB_SET_RANGE), &key, &value)
     while code == 0 and key_in_range(&key, table, query):
         if left == 0 or deletions.notes.size + deletions.keys.size + key.mv_size > bytes_max:
             deletions.is_long = True
@@ -49,7 +49,7 @@ cdef int deletions_look(Deletions *deletions, MDB_txn *txn, MDB_dbi data, uint64
         if deletions_take(deletions, taken) < 0:
             code = ENOMEM
             break
-        code = cursor_get(cursor, &key, &value, MDB_NEXT)
+        code = pass_leases(cursor, query, cursor_get(cursor, &key, &value, MDB_NEXT), &key, &value)
     cursor_close(cursor)
     return 0 if code == MDB_NOTFOUND else code
 

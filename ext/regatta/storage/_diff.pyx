@@ -7,10 +7,11 @@ from libc.string cimport memset
 
 from regatta.base.measure._histogram cimport now_ns
 from regatta.base.wire._buffer cimport Buffer, buffer_free
-from regatta.base.wire._command cimport COMMAND_BATCH_FIELD, DEADLINE_FIELD
+from regatta.base.wire._command cimport COMMAND_BATCH_FIELD, DEADLINE_FIELD, LEASE_FIELD
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._writer cimport message_begin, message_end, write_bytes, write_varint
 from regatta.storage._env cimport cursor_close, cursor_open
+from regatta.storage._leases cimport lease_find
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
 from regatta.storage._record cimport Record, record_open
@@ -133,6 +134,7 @@ cdef class DiffScan:
     cdef int _compare(self, Slice key, const Scan *before, const Scan *after) noexcept nogil:
         """Note a key's difference, if it has one. A side is NULL if it lacks the key."""
         cdef Record old, new
+        cdef int code
         if (before != NULL and after != NULL and before.value.mv_data == after.value.mv_data
                 or before == after):
             return 0            # the same record, or none
@@ -141,10 +143,16 @@ cdef class DiffScan:
             return UNDO_DAMAGED
         if before != NULL and after != NULL and is_same(&old, &new):
             return 0
+        if self.now_ms and after != NULL and new.lease:
+            code = lease_find(self.snapshot.txn, self.snapshot.environment.data, self.before.scan.table, new.lease)
+            if code == MDB_NOTFOUND:
+                self.expired, after = self.expired + 1, NULL
+            elif code != 0:
+                return code
         # A key with a TTL, such as a lock, is renewed by whoever created it. If that has changed, the
         # key is created again, so that its present owner loses it.
-        cdef bint is_replaced = (self.now_ms and before != NULL and after != NULL and old.deadline_ms
-                                 and new.deadline_ms and old.create_revision != new.create_revision)
+        cdef bint is_replaced = (self.now_ms and before != NULL and after != NULL and (old.deadline_ms or old.lease)
+                                 and (new.deadline_ms or new.lease) and old.create_revision != new.create_revision)
         if is_replaced and write_change(&self.delete_bytes, key, old.mod_revision, NULL) < 0:
             return ENOMEM
         if after != NULL and 0 < new.deadline_ms <= self.now_ms:
@@ -213,7 +221,7 @@ cdef inline int order_of(const Side *before, const Side *after) noexcept nogil:
 
 
 cdef inline bint is_same(const Record *old, const Record *new) noexcept nogil:
-    return ((old.deadline_ms == 0) == (new.deadline_ms == 0)
+    return ((old.deadline_ms == 0) == (new.deadline_ms == 0) and old.lease == new.lease
             and compare_bytes(old.value.data, old.value.size, new.value.data, new.value.size) == 0)
 
 
@@ -224,6 +232,7 @@ cdef int write_change(Buffer *out, Slice key, uint64_t mod_revision, const Recor
             or write_varint(out, 3, mod_revision) < 0):
         return -1
     if record != NULL and (write_bytes(out, 4, record.value) < 0
-                           or write_varint(out, DEADLINE_FIELD, record.deadline_ms) < 0):
+                           or write_varint(out, DEADLINE_FIELD, record.deadline_ms) < 0
+                           or write_varint(out, LEASE_FIELD, record.lease) < 0):
         return -1
     return message_end(out, field)

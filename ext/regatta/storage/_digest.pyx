@@ -70,6 +70,8 @@ cdef int _digest(ReadSnapshot snapshot, MDB_cursor *cursor, Slice first, Part *p
         part.digest = mix(part.digest, record.mod_revision, record.value.data, record.value.size)
         if record.deadline_ms:  # without a TTL, the digest matches that of older versions
             part.digest = mix(part.digest, record.deadline_ms, NULL, 0)
+        if record.version or record.lease:
+            part.digest = mix(mix(part.digest, record.version, NULL, 0), record.lease, NULL, 0)
         size = PAIR_COST + part.last_size + record.value.size
         if size >= part.size_left or snapshot.cancelled:
             return 0

@@ -53,6 +53,7 @@ cdef int touch(Tables *tables, Slice name) noexcept nogil:
 cdef int history_select(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil:
     cdef Recorder *recorder = &tables.recorder
     recorder.era, recorder.table = &group.local.era, group.table.id
+    recorder.key_space = &group.meta.key_space
     recorder.is_on, recorder.has_loss = is_kept(tables, group), False
     if group.name_size and group.id != tables.touched_group:
         tables.touched_group = group.id

@@ -6,7 +6,8 @@ from regatta.storage._lmdb_h cimport (
     MDB_CORRUPTED, MDB_NEXT, MDB_NOTFOUND, MDB_RESERVE, MDB_SET_KEY, MDB_SET_RANGE, MDB_val,
 )
 from regatta.storage._record cimport (
-    DEADLINE_KEY_MAX, TABLE_ID_SIZE, number_read, number_write, record_size, record_write,
+    DEADLINE_KEY_MAX, TABLE_ID_SIZE, Record, new_record, number_read, number_write, record_size,
+    record_write,
 )
 
 cdef enum:
@@ -34,12 +35,12 @@ cdef int deadline_add(MDB_cursor *cursor, uint64_t table, uint64_t deadline_ms, 
     global added
     cdef uint8_t[DEADLINE_KEY_MAX] room
     cdef MDB_val stored, value
-    cdef Slice nothing = Slice(NULL, 0)
+    cdef Record nothing = new_record(0, 0, Slice(NULL, 0))
     _key(room, table, deadline_ms, key, &stored)
-    value.mv_data, value.mv_size = NULL, record_size(0, 0, 0, 0)
+    value.mv_data, value.mv_size = NULL, record_size(&nothing)
     cdef int code = cursor_put(cursor, &stored, &value, MDB_RESERVE)
     if code == 0:
-        record_write(&stored, &value, 0, 0, 0, nothing)
+        record_write(&stored, &value, &nothing)
         added += 1
     return code
 

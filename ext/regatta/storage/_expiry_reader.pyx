@@ -15,6 +15,8 @@ from regatta.base.wire._sized cimport (
 from regatta.storage._catalogue cimport table_seek
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, get
 from regatta.storage._expiry_index cimport DEADLINES_OF, deadline_next, deadline_seek
+from regatta.storage._lease_index cimport LEASES_OF, attached_size
+from regatta.storage._leases cimport lease_of
 from regatta.storage._lmdb_h cimport (
     MDB_CORRUPTED, MDB_LAST, MDB_NOTFOUND, MDB_PREV, MDB_SET_RANGE, MDB_cursor, MDB_val,
 )
@@ -45,7 +47,9 @@ def first_deadlines(ReadSnapshot snapshot not None):
         number_write(room, DEADLINES_OF | id)
         key.mv_data, key.mv_size = room, TABLE_ID_SIZE
         code = cursor_get(pairs, &key, &value, MDB_SET_RANGE)
-        if code == 0 and key.mv_size > 2 * TABLE_ID_SIZE:
+        if code == 0 and not _is_in_index(&key):
+            code = MDB_NOTFOUND
+        elif code == 0 and key.mv_size > 2 * TABLE_ID_SIZE:
             id = number_read(<const uint8_t *>key.mv_data) & ~DEADLINES_OF
             # A table that was emptied or replaced is no longer in the catalogue.
             if table_seek(tables, id, &table, &group) == 0 and table == id:
@@ -70,7 +74,12 @@ def has_expiry_times(ReadSnapshot snapshot not None):
     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
     cursor_close(cursor)
     check(0 if code == MDB_NOTFOUND else code)
-    return code == 0
+    return code == 0 and _is_in_index(&key)
+
+
+cdef inline bint _is_in_index(const MDB_val *key) noexcept nogil:
+    """Return whether a key at or after the start of the expiry index precedes the lease index."""
+    return key.mv_size >= TABLE_ID_SIZE and number_read(<const uint8_t *>key.mv_data) < LEASES_OF
 
 
 def due_keys(ReadSnapshot snapshot not None, uint64_t table, uint64_t until_ms, size_t count_max,
@@ -80,7 +89,7 @@ def due_keys(ReadSnapshot snapshot not None, uint64_t table, uint64_t until_ms, 
     cdef bytes last = after[1] + b"\0"
     cdef Slice key = Slice(<const uint8_t *><char *>last, <size_t>len(last))
     cdef list found = []
-    cdef size_t size = 0
+    cdef uint64_t size = 0, attached = 0
     cdef int code
     snapshot.check_open()
     check(cursor_open(snapshot.txn, snapshot.environment.data, &cursor))
@@ -88,7 +97,11 @@ def due_keys(ReadSnapshot snapshot not None, uint64_t table, uint64_t until_ms, 
     while code == 0 and deadline_ms <= until_ms and len(found) < count_max and size < bytes_max:
         found.append((deadline_ms, PyBytes_FromStringAndSize(<char *>key.data, <Py_ssize_t>key.size)))
         size += key.size
-        code = deadline_next(cursor, table, &deadline_ms, &key)
+        if lease_of(key):       # its keys are deleted by the same entry
+            code = (attached_size(cursor, table, lease_of(key), &attached)
+                    or deadline_seek(cursor, table, &deadline_ms, &key))
+            size += attached
+        code = code or deadline_next(cursor, table, &deadline_ms, &key)
     cursor_close(cursor)
     check(0 if code == MDB_NOTFOUND else code)
     return found

@@ -7,6 +7,7 @@ from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint64_t
 from libc.string cimport memcmp
 
+from regatta.base.wire._table_meta cimport KeySpace
 from regatta.storage._catalogue cimport Group
 
 cdef extern from *:
@@ -83,6 +84,8 @@ cdef struct Named:              # one table
     uint64_t revision
     uint64_t floor              # as in the table's Era
     uint64_t changed
+    KeySpace key_space
+    bint is_followed
     size_t name_size
     # The name follows.
 

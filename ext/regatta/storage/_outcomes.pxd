@@ -28,6 +28,9 @@ cdef enum:
     # the new number follows instead, as text; with a TTL, after the expiry time (8, big-endian).
     MARK_PART = 3
     MARK_NOTHING = 4            # it changed nothing, not even a position
+    # Not the mark of a command. It comes first if the table has a key space, unless the command's
+    # type shows that: the entry's puts count versions.
+    MARK_KEY_SPACE = 5
 
 cdef struct Marks:              # for one entry; initialize with zeroes, free with marks_free
     Buffer bytes

@@ -9,7 +9,7 @@ from regatta.base.wire._buffer cimport Buffer
 from regatta.base.wire._command cimport Pair
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn
-from regatta.storage._record cimport USER_KEY_MAX
+from regatta.storage._record cimport USER_KEY_MAX, Record
 from regatta.storage._recorder cimport Recorder
 from regatta.storage._scan cimport Query, Work
 
@@ -49,6 +49,11 @@ cdef int batch_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Slice command, Tou
 # Delete a key if it has that expiry time; *expired* is set to whether it did.
 cdef int pair_expire(MDB_cursor *cursor, Table *table, Recorder *recorder, uint64_t deadline_ms,
                      Slice key, bint *expired) noexcept nogil
+# Likewise, delete a key if it has that lease.
+cdef int pair_release(MDB_cursor *cursor, Table *table, Recorder *recorder, uint64_t lease, Slice key,
+                      bint *released) noexcept nogil
+# Add a new record to the expiry index and the lease index. This moves the cursor.
+cdef int pair_index(MDB_cursor *cursor, uint64_t table, Slice key, const Record *record) noexcept nogil
 # Delete the keys in the range of *query*; *previous* is as for pair_put. *work* limits the keys
 # visited, NULL for no limit; when it is exhausted, some keys may already be deleted. *step*, if not
 # NULL, limits the number of keys deleted, in key order; a large record counts once more for each

@@ -3,25 +3,26 @@ from libc.stdint cimport uint8_t
 from libc.string cimport memcpy, memset
 
 from regatta.base.wire._buffer cimport buffer_append, buffer_free
-from regatta.base.wire._command cimport COMMAND_BATCH_FIELD, next_message, pair_decode
+from regatta.base.wire._command cimport COMMAND_BATCH_FIELD, NEXT_VERSION, next_message, pair_decode, plain_pair
 from regatta.storage._env cimport (
     cursor_close, cursor_delete, cursor_get, cursor_open, cursor_put, leaves_drop,
 )
 from regatta.storage._expiry_index cimport deadline_add, deadline_first, deadline_remove
+from regatta.storage._lease_index cimport attached_add, attached_any, attached_remove
 from regatta.storage._lmdb_h cimport (
     MDB_CURRENT, MDB_KEYEXIST, MDB_NEXT, MDB_NOOVERWRITE, MDB_NOTFOUND, MDB_RESERVE, MDB_SET_KEY,
     MDB_SET_RANGE, MDB_cursor, MDB_val,
 )
 from regatta.storage._put_notes cimport PutNote, put_notes_add
 from regatta.storage._record cimport (
-    STORED_KEY_MAX, TABLE_ID_SIZE, Record, number_read, number_write, record_open, record_parse,
-    record_size, record_write, stored_key,
+    STORED_KEY_MAX, TABLE_ID_SIZE, new_record, number_read, number_write, record_open, record_parse,
+    record_size, record_write, stored_key, version_of,
 )
-from regatta.storage._recorder cimport is_recording, record_change, record_loss
+from regatta.storage._recorder cimport is_recording, key_space_change, record_change, record_loss
 from regatta.storage._scan cimport (
     SCAN_DAMAGED, SCAN_END, SCAN_PAGE, SCAN_PAUSED, WORK_CANCELLED, WORK_EXHAUSTED, Scan,
-    key_in_range, scan_begin, scan_step, work_count_freed, work_count_pairs, work_count_pair,
-    write_pair,
+    key_in_range, pass_leases, scan_begin, scan_step, work_count_freed, work_count_pairs,
+    work_count_pair, write_pair,
 )
 from regatta.storage._undo cimport UNDO_DELETED, UNDO_TTL_ADDED
 
@@ -50,11 +51,12 @@ cdef int pair_put_at(MDB_cursor *cursor, Table *table, Recorder *recorder, const
                      uint64_t revision, Buffer *previous, uint32_t number, Work *work) noexcept nogil:
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_val stored, room
+    cdef Record record = _record_of(pair, revision, NULL)
     cdef int code
     stored_key(key_bytes, table.id, pair.key, &stored)
     # Try an insert first, so that a new key takes only one search.
     room.mv_data = NULL
-    room.mv_size = record_size(revision, revision, pair.deadline_ms, pair.value.size)
+    room.mv_size = record_size(&record)
     code = cursor_put(cursor, &stored, &room, MDB_NOOVERWRITE | MDB_RESERVE)
     if code == MDB_KEYEXIST:
         code = work_count_freed(work, room.mv_size)
@@ -63,20 +65,34 @@ cdef int pair_put_at(MDB_cursor *cursor, Table *table, Recorder *recorder, const
         return _replace(cursor, table, recorder, &stored, &room, pair, revision, previous, number)
     if code != 0:
         return code
-    record_write(&stored, &room, revision, revision, pair.deadline_ms, pair.value)
+    record_write(&stored, &room, &record)
     table.key_count += 1
     table.byte_count += stored.mv_size + room.mv_size
-    code = _record_put(recorder, &stored, NULL, PutNote(revision, revision, 0))
-    if code != 0:
-        return code
-    return deadline_add(cursor, table.id, pair.deadline_ms, pair.key) if pair.deadline_ms else 0
+    return _record_put(recorder, &stored, NULL, &record, False) or pair_index(cursor, table.id, pair.key, &record)
 
 
-cdef inline int _record_put(Recorder *recorder, const MDB_val *key, const MDB_val *old,
-                            PutNote note) noexcept nogil:
+cdef inline Record _record_of(const Pair *pair, uint64_t revision, const Record *old) noexcept nogil:
+    """Return the record that a put stores. *old* is the one that it replaces, or NULL."""
+    cdef Record record = new_record(revision if old == NULL else old.create_revision, revision, pair.value)
+    record.deadline_ms, record.lease = pair.deadline_ms, pair.lease
+    if pair.keeps_deadline and old != NULL:
+        record.deadline_ms, record.lease = old.deadline_ms, old.lease
+    if pair.version == NEXT_VERSION:
+        record.version = 1 if old == NULL else version_of(old) + 1
+    elif pair.version > 0:
+        record.version = pair.version
+        if 0 < pair.create_revision <= pair.mod_revision <= revision:
+            record.create_revision, record.mod_revision = pair.create_revision, pair.mod_revision
+    return record
+
+
+cdef inline int _record_put(Recorder *recorder, const MDB_val *key, const MDB_val *old, const Record *record,
+                            bint keeps_deadline) noexcept nogil:
     if recorder == NULL:
         return 0
-    if put_notes_add(&recorder.notes, note) < 0:
+    if put_notes_add(&recorder.notes, PutNote(record.mod_revision, record.create_revision,
+                                              record.deadline_ms if keeps_deadline else 0, record.version,
+                                              record.lease)) < 0:
         return ENOMEM
     return record_change(recorder, key, old, 0)
 
@@ -86,33 +102,48 @@ cdef int _replace(MDB_cursor *cursor, Table *table, Recorder *recorder, MDB_val 
                   uint32_t number) noexcept nogil:
     """Replace the record *old*, which is at the cursor."""
     cdef MDB_val room
-    cdef Record record
-    cdef uint64_t create_revision = revision, deadline_ms = pair.deadline_ms, old_deadline_ms = 0
+    cdef Record before, record
     cdef size_t old_size = old.mv_size
     cdef int code
     if previous != NULL:
-        if record_open(stored, old, &record) < 0:
+        if record_open(stored, old, &before) < 0:
             return PAIRS_DAMAGED
-        if write_pair(previous, number, stored, &record, False) < 0:
+        if write_pair(previous, number, stored, &before, False) < 0:
             return ENOMEM
     # A damaged record may be overwritten, which repairs it.
-    if record_parse(old, &record) == 0:
-        create_revision, old_deadline_ms = record.create_revision, record.deadline_ms
-    if pair.keeps_deadline:
-        deadline_ms = old_deadline_ms
-    code = _record_put(recorder, stored, old,
-                       PutNote(revision, create_revision, deadline_ms if pair.keeps_deadline else 0))
+    if record_parse(old, &before) < 0:
+        before = new_record(revision, revision, Slice(NULL, 0))
+    record = _record_of(pair, revision, &before)
+    code = _record_put(recorder, stored, old, &record, pair.keeps_deadline)
     if code != 0:
         return code
     room.mv_data = NULL
-    room.mv_size = record_size(create_revision, revision, deadline_ms, pair.value.size)
+    room.mv_size = record_size(&record)
     code = cursor_put(cursor, stored, &room, MDB_CURRENT | MDB_RESERVE)
     if code != 0:
         return code
-    record_write(stored, &room, create_revision, revision, deadline_ms, pair.value)
+    record_write(stored, &room, &record)
     table.byte_count += room.mv_size
     table.byte_count -= old_size
-    return _move_deadline(cursor, table, pair.key, old_deadline_ms, deadline_ms)
+    return (_move_deadline(cursor, table, pair.key, before.deadline_ms, record.deadline_ms)
+            or _move_lease(cursor, table, pair.key, before.lease, record.lease))
+
+
+cdef int pair_index(MDB_cursor *cursor, uint64_t table, Slice key, const Record *record) noexcept nogil:
+    return ((deadline_add(cursor, table, record.deadline_ms, key) if record.deadline_ms else 0)
+            or (attached_add(cursor, table, record.lease, key) if record.lease else 0))
+
+
+cdef inline int _unindex(MDB_cursor *cursor, const Table *table, Slice key, const Record *record) noexcept nogil:
+    return _move_deadline(cursor, table, key, record.deadline_ms, 0) or _move_lease(cursor, table, key, record.lease, 0)
+
+
+cdef inline int _move_lease(MDB_cursor *cursor, const Table *table, Slice key, uint64_t before,
+                            uint64_t after) noexcept nogil:
+    if before == after:
+        return 0
+    return ((attached_remove(cursor, table.id, before, key) if before else 0)
+            or (attached_add(cursor, table.id, after, key) if after else 0))
 
 
 cdef int _move_deadline(MDB_cursor *cursor, const Table *table, Slice key, uint64_t before_ms,
@@ -158,14 +189,13 @@ cdef int _touch(MDB_cursor *cursor, Table *table, Recorder *recorder, const Pair
             return code
     table.byte_count -= value.mv_size
     value.mv_data = NULL
-    value.mv_size = record_size(record.create_revision, record.mod_revision, deadline_ms,
-                                record.value.size)
+    record.deadline_ms = deadline_ms
+    value.mv_size = record_size(&record)
     table.byte_count += value.mv_size
     code = cursor_put(cursor, &stored, &value, MDB_CURRENT | MDB_RESERVE)
     if code != 0:
         return code
-    record_write(&stored, &value, record.create_revision, record.mod_revision, deadline_ms,
-                 record.value)
+    record_write(&stored, &value, &record)
     return _move_deadline(cursor, table, renewal.key, before_ms, deadline_ms)
 
 
@@ -193,10 +223,11 @@ cdef int _touch_range(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_val key, value
     cdef Record record
-    cdef Pair renewal = Pair(query.key, Slice(NULL, 0), deadline_ms, False, 0)
+    cdef Pair renewal = plain_pair(query.key, Slice(NULL, 0))
     cdef int code
+    renewal.deadline_ms = deadline_ms
     stored_key(key_bytes, table.id, query.key, &key)
-    code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+    code = pass_leases(cursor, query, cursor_get(cursor, &key, &value, MDB_SET_RANGE), &key, &value)
     while code == 0 and key_in_range(&key, table.id, query):
         if step != NULL:
             if step.left == 0:
@@ -215,7 +246,7 @@ cdef int _touch_range(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
             key.mv_data, key.mv_size = key_bytes, TABLE_ID_SIZE + renewal.key.size
             code = cursor_get(cursor, &key, &value, MDB_SET_KEY)
         if code == 0:
-            code = cursor_get(cursor, &key, &value, MDB_NEXT)
+            code = pass_leases(cursor, query, cursor_get(cursor, &key, &value, MDB_NEXT), &key, &value)
     return 0 if code == MDB_NOTFOUND else code
 
 
@@ -238,26 +269,41 @@ cdef int batch_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Slice command, Tou
 
 cdef int pair_expire(MDB_cursor *cursor, Table *table, Recorder *recorder, uint64_t deadline_ms,
                      Slice key, bint *expired) noexcept nogil:
+    return _delete_indexed(cursor, table, recorder, key, deadline_ms, 0, expired)
+
+
+cdef int pair_release(MDB_cursor *cursor, Table *table, Recorder *recorder, uint64_t lease, Slice key,
+                      bint *released) noexcept nogil:
+    return _delete_indexed(cursor, table, recorder, key, 0, lease, released)
+
+
+cdef int _delete_indexed(MDB_cursor *cursor, Table *table, Recorder *recorder, Slice key, uint64_t deadline_ms,
+                         uint64_t lease, bint *is_deleted) noexcept nogil:
+    """Remove a key's record from one of the indexes, and delete the key if it belongs to that record."""
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_val stored, value
     cdef Record record
     cdef size_t pair_bytes
-    cdef int code
     stored_key(key_bytes, table.id, key, &stored)
     key.data = key_bytes + TABLE_ID_SIZE
-    expired[0] = False
-    code = deadline_remove(cursor, table.id, deadline_ms, key)
+    is_deleted[0] = False
+    cdef int code = (attached_remove(cursor, table.id, lease, key) if lease
+                     else deadline_remove(cursor, table.id, deadline_ms, key))
     if code == 0:
         code = cursor_get(cursor, &stored, &value, MDB_SET_KEY)
-    if code != 0 or record_parse(&value, &record) < 0 or record.deadline_ms != deadline_ms:
+    if code != 0 or record_parse(&value, &record) < 0 or (
+            record.lease != lease if lease else record.deadline_ms != deadline_ms):
         return 0 if code == MDB_NOTFOUND else code
     pair_bytes = stored.mv_size + value.mv_size
     code = _delete_record(cursor, recorder, &stored, &value)
-    if code == 0:
-        expired[0] = True
-        table.key_count -= 1
-        table.byte_count -= pair_bytes
-    return code
+    if code != 0:
+        return code
+    is_deleted[0] = True
+    table.key_count -= 1
+    table.byte_count -= pair_bytes
+    if lease:
+        return _move_deadline(cursor, table, key, record.deadline_ms, 0)
+    return _move_lease(cursor, table, key, record.lease, 0)
 
 
 cdef inline int _delete_record(MDB_cursor *cursor, Recorder *recorder, const MDB_val *key,
@@ -311,17 +357,22 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
     cdef Slice first
     cdef uint64_t deadline_ms
     cdef bint ranged = query.range_end.size > 0
-    cdef bint has_deadlines = False     # if so, each key must be visited: no leaves are dropped
+    cdef bint is_indexed
+    cdef bint has_indexes = False       # if so, each key must be visited: no leaves are dropped
     cdef size_t pair_bytes, dropped
     cdef int code
     if ranged:
         _stored_end(end_bytes, table.id, query.range_end, &end)
         code = deadline_first(cursor, table.id, &deadline_ms, &first)
+        if code == MDB_NOTFOUND:
+            code = attached_any(cursor, table.id)
         if code != 0 and code != MDB_NOTFOUND:
             return code
-        has_deadlines = code == 0
+        has_indexes = code == 0
     stored_key(key_bytes, table.id, query.key, &key)
     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE if ranged else MDB_SET_KEY)
+    if ranged:
+        code = pass_leases(cursor, query, code, &key, &value)
     while code == 0 and (not ranged or key_in_range(&key, table.id, query)):
         if ranged:
             # A step must end at the same key on all nodes, although their pages differ.
@@ -330,13 +381,14 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
                 memcpy(step.rest, <uint8_t *>key.mv_data + TABLE_ID_SIZE, step.rest_size)
                 return 0
             dropped = 0
-            if not (has_deadlines or is_recording(recorder)):
+            if not (has_indexes or is_recording(recorder)):
                 code = leaves_drop(cursor, &end, &dropped, &pair_bytes, &step.left)
                 if code != 0:
                     return code
             if dropped:
                 if recorder != NULL:
                     record_loss(recorder)
+                    key_space_change(recorder)
                 deleted[0] += dropped
                 table.key_count -= dropped
                 table.byte_count -= pair_bytes
@@ -346,8 +398,8 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
                     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
                 continue
         pair_bytes = key.mv_size + value.mv_size
-        deadline_ms = record.deadline_ms if record_parse(&value, &record) == 0 else 0
-        if deadline_ms:
+        is_indexed = record_parse(&value, &record) == 0 and (record.deadline_ms or record.lease)
+        if is_indexed:
             memcpy(key_bytes, key.mv_data, key.mv_size)
             key.mv_data = key_bytes
         # A single key is not counted: the number of operations is limited.
@@ -356,9 +408,9 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
             code = work_count_freed(work, pair_bytes)
         if code == 0:
             code = _delete_record(cursor, recorder, &key, &value)
-        if code == 0 and deadline_ms:
+        if code == 0 and is_indexed:
             first.data, first.size = key_bytes + TABLE_ID_SIZE, key.mv_size - TABLE_ID_SIZE
-            code = deadline_remove(cursor, table.id, deadline_ms, first)
+            code = _unindex(cursor, table, first, &record)
         if code != 0:
             return code
         deleted[0] += 1
@@ -367,8 +419,9 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
         if not ranged:
             return 0
         step.left -= min(step.left, 1 + pair_bytes // STEP_PAGE_BYTES)
-        # If the key had a TTL, the cursor has moved to the expiry index.
-        code = cursor_get(cursor, &key, &value, MDB_SET_RANGE if deadline_ms else MDB_NEXT)
+        # If the key was in an index, the cursor has moved there.
+        code = cursor_get(cursor, &key, &value, MDB_SET_RANGE if is_indexed else MDB_NEXT)
+        code = pass_leases(cursor, query, code, &key, &value)
     return 0 if code == MDB_NOTFOUND else code
 
 

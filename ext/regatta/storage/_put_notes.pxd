@@ -3,7 +3,8 @@
 A log entry shows neither, and the key may have changed again when a watcher reads the entry. The
 notes of consecutive entries share one outcome record, which has the index of the last of them. A
 note consists of varints: the put's revision minus that of the previous note; twice the distance to
-its create_revision, plus 1 if an expiry time follows; and that expiry time.
+its create_revision, plus 1 if an expiry time follows; and that expiry time. For a key with a
+version, the expiry time is replaced by 0, the kept expiry time, the version and the lease.
 """
 from libc.stdint cimport uint64_t
 
@@ -15,6 +16,8 @@ cdef struct PutNote:
     uint64_t revision
     uint64_t create_revision
     uint64_t kept_deadline_ms   # 0 unless the put kept an expiry time
+    uint64_t version            # as in the key's record
+    uint64_t lease
 
 cdef struct PutNotes:           # the notes that are not stored yet; initialize with zeroes
     Buffer bytes

@@ -281,12 +281,13 @@ cdef class ReadSnapshot:
     def check_intact(self, uint64_t table_id):
         check(TABLE_DAMAGED if damage_covers(self.environment.damage.words, table_id) else 0)
 
-    def scan(self, uint64_t table_id, query not None, uint32_t number=3, uint64_t revision=0):
+    def scan(self, uint64_t table_id, query not None, uint32_t number=3, uint64_t revision=0,
+             bint with_leases=False):
         """Return a RangeScan; *query* has the fields of a validated RangeRequest.
 
         *number* is the field number of each KeyValue in the pages.
         """
-        return RangeScan(self, table_id, query, number, revision)
+        return RangeScan(self, table_id, query, number, revision, with_leases)
 
     def transact(self, uint64_t table_id, bytes message not None):
         """Run a ReadTxn to completion and return its result."""
@@ -329,7 +330,7 @@ cdef object era_state(const Era *era):
 
 cdef object _table_meta(const TableMeta *meta):
     if not (meta.role or meta.promotion.revision or meta.revision_offset
-            or meta.options.history_retention_ms or meta.options.quota_bytes):
+            or meta.options.history_retention_ms or meta.options.quota_bytes or meta.key_space.changed):
         return table_meta.DEFAULT
     upstream = promotion = None
     if meta.role == ROLE_FOLLOWED:
@@ -341,7 +342,8 @@ cdef object _table_meta(const TableMeta *meta):
         promotion = table_meta.Promotion(meta.promotion.revision, meta.promotion.last_index,
                                          meta.promotion.floor)
     options = table_meta.TableOptions(meta.options.history_retention_ms, meta.options.quota_bytes)
-    return table_meta.TableMeta(meta.role, upstream, promotion, meta.revision_offset, options)
+    return table_meta.TableMeta(meta.role, upstream, promotion, meta.revision_offset, options,
+                                table_meta.KeySpaceState(meta.key_space.changed, meta.key_space.compacted))
 
 
 cdef object _position(const SourcePosition *position):
@@ -366,7 +368,7 @@ cdef class RangeScan:
     cdef size_t read_ahead_at   # address at which to start the next read-ahead
 
     def __cinit__(self, ReadSnapshot snapshot not None, uint64_t table_id, query, uint32_t number,
-                  uint64_t revision):
+                  uint64_t revision, bint with_leases=False):
         cdef Past past = Past(snapshot.txn, snapshot.environment.history, table_id, revision, 0)
         cdef Query asked
         cdef MDB_cursor *cursor = NULL
@@ -381,7 +383,7 @@ cdef class RangeScan:
         asked.keys_only, asked.count_only = query.keys_only, query.count_only
         asked.min_mod_revision, asked.max_mod_revision = query.min_mod_revision, query.max_mod_revision
         asked.min_create_revision = query.min_create_revision
-        asked.max_create_revision = query.max_create_revision
+        asked.max_create_revision, asked.with_leases = query.max_create_revision, with_leases
         snapshot.check_open()
         check(cursor_open(snapshot.txn, snapshot.environment.data, &cursor))
         scan_begin(&self.scan, &asked, table_id, cursor)

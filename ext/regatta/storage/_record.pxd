@@ -1,16 +1,18 @@
 """The format of stored key-value pairs.
 
 Key: table id (8 bytes, big-endian) + user key. Value: CRC-32C of key and tail (4 bytes,
-little-endian) + the tail of the encoded KeyValue message: both revisions, the expiry time if there
-is one, then the value. A record is thus added to a response by copying the tail after the encoded
-key.
+little-endian) + the tail of the encoded KeyValue message: both revisions, the expiry time,
+version and lease if it has them, then the value. A record is thus added to a response by copying
+the tail after the encoded key.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
-from libc.string cimport memcpy
+from libc.string cimport memcmp, memcpy
 
 from regatta.base.wire._checksum cimport crc32c
+from regatta.base.wire._command cimport DEADLINE_FIELD, LEASE_FIELD, VERSION_FIELD
 from regatta.base.wire._reader cimport Slice
+from regatta.base.wire._sized cimport far_number_size, far_number_write
 from regatta.base.wire._varint cimport varint_read, varint_size, varint_write
 from regatta.storage._lmdb_h cimport MDB_val
 
@@ -33,8 +35,8 @@ cdef enum:
     TAG_CREATE_REVISION = 0x10
     TAG_MOD_REVISION = 0x18
     TAG_VALUE = 0x22
-    TAG_DEADLINE = 0xA0         # first of two tag bytes, since the field number is 100
-    TAG_DEADLINE_END = 0x06
+    LEASE_PREFIX_SIZE = 16      # of the key of a lease's record; its id follows
+    LEASE_KEY_SIZE = 24
 
 cdef struct Record:             # borrows the transaction's memory
     Slice tail                  # the encoded KeyValue without its key
@@ -42,6 +44,8 @@ cdef struct Record:             # borrows the transaction's memory
     uint64_t create_revision
     uint64_t mod_revision
     uint64_t deadline_ms        # expiry time; 0 for none
+    uint64_t version            # 0 unless it was written to a key space
+    uint64_t lease              # 0 for none
     Slice value
 
 
@@ -64,8 +68,28 @@ cdef inline void stored_key(uint8_t *bytes, uint64_t table, Slice user_key, MDB_
     key.mv_size = TABLE_ID_SIZE + user_key.size
 
 
+cdef inline const char *lease_prefix() noexcept nogil:
+    return b"\377\377\377\377\377\377\377\377\0lease\0\0"       # as in regatta.storage.leases
+
+
+cdef inline bint is_lease_key(Slice key) noexcept nogil:
+    """Return whether a user key has the prefix that is reserved for the records of leases."""
+    return (key.size >= LEASE_PREFIX_SIZE and key.data[0] == 0xFF
+            and memcmp(key.data, lease_prefix(), LEASE_PREFIX_SIZE) == 0)
+
+
+cdef inline bint is_lease_record(const MDB_val *key) noexcept nogil:
+    """Like is_lease_key, for a stored key."""
+    return is_lease_key(Slice(<const uint8_t *>key.mv_data + TABLE_ID_SIZE, key.mv_size - TABLE_ID_SIZE))
+
+
+cdef inline uint64_t version_of(const Record *record) noexcept nogil:
+    """Return a record's version, or the lowest possible one if it was written without one."""
+    return record.version or 1 + (record.mod_revision != record.create_revision)
+
+
 cdef inline bint key_size_is_right(const uint8_t *key, size_t size) noexcept nogil:
-    """Return whether *size* is valid for a stored key or a key of the expiry index."""
+    """Return whether *size* is valid for a stored key or a key of an index."""
     return TABLE_ID_SIZE < size <= STORED_KEY_MAX or (
         STORED_KEY_MAX < size <= DEADLINE_KEY_MAX and key[0] & 0x80)
 
@@ -108,9 +132,11 @@ cdef inline int record_parse(const MDB_val *value, Record *record) noexcept nogi
     at = varint_read(at + 1, end, &record.mod_revision)
     if at == NULL:
         return -1
-    record.deadline_ms = 0
-    if at != end and at[0] == TAG_DEADLINE:
-        at = _deadline_parse(at, end, &record.deadline_ms)
+    record.deadline_ms = record.version = record.lease = 0
+    if at != end and at[0] != TAG_VALUE:
+        at = _far_parse(at, end, DEADLINE_FIELD, &record.deadline_ms)
+        at = _far_parse(at, end, VERSION_FIELD, &record.version)
+        at = _far_parse(at, end, LEASE_FIELD, &record.lease)
         if at == NULL:
             return -1
     record.revisions_size = <size_t>(at - record.tail.data)
@@ -128,39 +154,41 @@ cdef inline int record_parse(const MDB_val *value, Record *record) noexcept nogi
     return 0
 
 
-cdef inline const uint8_t *_deadline_parse(const uint8_t *at, const uint8_t *end,
-                                           uint64_t *deadline_ms) noexcept nogil:
-    if end - at < 3 or at[1] != TAG_DEADLINE_END:
-        return NULL
-    return varint_read(at + 2, end, deadline_ms)
+cdef inline const uint8_t *_far_parse(const uint8_t *at, const uint8_t *end, int number,
+                                      uint64_t *value) noexcept nogil:
+    """Read a number with a two-byte tag if it comes next. Returns NULL if it or *at* is malformed."""
+    if at == NULL or end - at < 3 or at[0] != (number << 3 & 0x7F | 0x80) or at[1] != number >> 4:
+        return at
+    return varint_read(at + 2, end, value)
 
 
-cdef inline size_t record_size(uint64_t create_revision, uint64_t mod_revision, uint64_t deadline_ms,
-                               size_t value_size) noexcept nogil:
-    cdef size_t size = CHECKSUM_SIZE + 2 + varint_size(create_revision) + varint_size(mod_revision)
-    if deadline_ms:
-        size += 2 + varint_size(deadline_ms)
-    if value_size:
-        size += 1 + varint_size(value_size) + value_size
+cdef inline Record new_record(uint64_t create_revision, uint64_t mod_revision, Slice value) noexcept nogil:
+    """Return the fields of a record without a TTL, a version or a lease, for record_write."""
+    return Record(Slice(NULL, 0), 0, create_revision, mod_revision, 0, 0, 0, value)
+
+
+cdef inline size_t record_size(const Record *record) noexcept nogil:
+    cdef size_t size = (CHECKSUM_SIZE + 2 + varint_size(record.create_revision) + varint_size(record.mod_revision)
+                        + far_number_size(record.deadline_ms) + far_number_size(record.version)
+                        + far_number_size(record.lease))
+    if record.value.size:
+        size += 1 + varint_size(record.value.size) + record.value.size
     return size
 
 
-cdef inline void record_write(const MDB_val *key, MDB_val *room, uint64_t create_revision,
-                              uint64_t mod_revision, uint64_t deadline_ms,
-                              Slice value) noexcept nogil:
-    """Fill *room*, which is record_size(...) bytes long."""
+cdef inline void record_write(const MDB_val *key, MDB_val *room, const Record *record) noexcept nogil:
+    """Fill *room*, which is record_size(record) bytes long. The record's tail is not used."""
     cdef uint8_t *at = <uint8_t *>room.mv_data + CHECKSUM_SIZE
     cdef uint32_t crc
     at[0] = TAG_CREATE_REVISION
-    at = varint_write(at + 1, create_revision)
+    at = varint_write(at + 1, record.create_revision)
     at[0] = TAG_MOD_REVISION
-    at = varint_write(at + 1, mod_revision)
-    if deadline_ms:
-        at[0], at[1] = TAG_DEADLINE, TAG_DEADLINE_END
-        at = varint_write(at + 2, deadline_ms)
-    if value.size:
+    at = varint_write(at + 1, record.mod_revision)
+    at = far_number_write(at, DEADLINE_FIELD, record.deadline_ms)
+    at = far_number_write(far_number_write(at, VERSION_FIELD, record.version), LEASE_FIELD, record.lease)
+    if record.value.size:
         at[0] = TAG_VALUE
-        at = varint_write(at + 1, value.size)
-        memcpy(at, value.data, value.size)
+        at = varint_write(at + 1, record.value.size)
+        memcpy(at, record.value.data, record.value.size)
     crc = stored_checksum(key, room)
     memcpy(room.mv_data, &crc, CHECKSUM_SIZE)

@@ -9,6 +9,7 @@ from libc.stdint cimport uint64_t
 
 from regatta.base.wire._buffer cimport Buffer
 from regatta.base.wire._reader cimport Slice
+from regatta.base.wire._table_meta cimport KeySpace
 from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn, MDB_val
 from regatta.storage._put_notes cimport PutNotes
 from regatta.storage._undo cimport Era
@@ -23,6 +24,7 @@ cdef struct Recorder:           # initialize with zeroes, then set *history* and
     PutNotes notes
     # The table that is being changed.
     Era *era
+    KeySpace *key_space         # unlike the history, it is the same on all replicas
     uint64_t table
     bint is_on                  # its history is kept
     # The entry that is being applied.
@@ -34,18 +36,31 @@ cdef struct Recorder:           # initialize with zeroes, then set *history* and
 
 cdef struct RecorderMark:       # a savepoint for recorder_undo
     Era era
+    KeySpace key_space
     size_t notes_size
     uint64_t notes_revision
 
 
 cdef inline RecorderMark recorder_mark(const Recorder *recorder) noexcept nogil:
-    return RecorderMark(recorder.era[0], recorder.notes.bytes.size, recorder.notes.revision)
+    return RecorderMark(recorder.era[0], recorder.key_space[0], recorder.notes.bytes.size, recorder.notes.revision)
 
 
 cdef inline void recorder_undo(Recorder *recorder, RecorderMark mark) noexcept nogil:
     """Return to a savepoint, after a nested transaction was aborted."""
-    recorder.era[0] = mark.era
+    recorder.era[0], recorder.key_space[0] = mark.era, mark.key_space
     recorder.notes.bytes.size, recorder.notes.revision = mark.notes_size, mark.notes_revision
+
+
+cdef inline void key_space_begin(Recorder *recorder) noexcept nogil:
+    """Give the table a key space unless it has one. It begins with the state before the entry."""
+    if recorder.key_space.changed == 0:
+        recorder.key_space.changed = max(recorder.revision - 1, <uint64_t>1)
+
+
+cdef inline void key_space_change(Recorder *recorder) noexcept nogil:
+    """Note that the entry has changed a key."""
+    if recorder.key_space.changed:
+        recorder.key_space.changed = recorder.revision
 
 
 cdef inline bint is_recording(const Recorder *recorder) noexcept nogil:

@@ -9,11 +9,11 @@ from regatta.storage._lmdb_h cimport (
     MDB_RESERVE, MDB_SET_KEY,
 )
 from regatta.storage._recent_changes cimport recent_add, recent_hash
-from regatta.storage._record cimport Record, record_parse
+from regatta.storage._record cimport Record, is_lease_record, record_parse
 from regatta.storage._undo cimport (
     AUTHOR_SIZE_MAX, TOMBSTONE_SIZE, UNDO_AFTER_TTL, UNDO_DAMAGED, UNDO_DELETED, UNDO_EXPIRED,
-    UNDO_KEY_MAX, Undo, record_cost, tombstone_open, tombstone_write, undo_key, undo_open, undo_size,
-    undo_write, user_key,
+    UNDO_KEY_MAX, UNDO_TTL_ADDED, Undo, record_cost, tombstone_open, tombstone_write, undo_key,
+    undo_open, undo_size, undo_write, user_key,
 )
 
 cdef enum:
@@ -78,6 +78,10 @@ cdef void record_loss(Recorder *recorder) noexcept nogil:
 cdef int record_change(Recorder *recorder, const MDB_val *key, const MDB_val *old, int how) noexcept nogil:
     cdef Undo undo = Undo(how, recorder.time_ms, 0, recorder.author, MDB_val(0, NULL))
     cdef int code = 0
+    if is_lease_record(key):
+        return 0
+    if how != UNDO_TTL_ADDED:
+        key_space_change(recorder)
     if not is_recording(recorder):
         record_loss(recorder)
         return 0

@@ -2,29 +2,31 @@ from libc.stdint cimport uint8_t, uint32_t
 from libc.string cimport memset
 
 from regatta.base.wire._command cimport (
-    COMMAND_ADD_TTL, COMMAND_BATCH_FIELD, COMMAND_DELETE, COMMAND_DELETE_BATCH, COMMAND_EXPIRE,
-    COMMAND_INCREMENT, COMMAND_INCREMENT_WITH_TTL, COMMAND_PUT, COMMAND_PUT_BATCH,
-    COMMAND_REPLICATED, COMMAND_SEQUENCE, COMMAND_SEQUENCE_FIELD, COMMAND_TOUCH,
-    COMMAND_TOUCH_BATCH, COMMAND_TXN, DEADLINE_FIELD, OP_DELETE, OP_PUT, TXN_FAILURE_FIELD,
-    TXN_SUCCESS_FIELD, Command, Operation, Pair, Replicated, command_decode, empties_table,
-    is_known, next_message, operation_decode, pair_decode, pair_of, replicated_decode,
+    COMMAND_ADD_TTL, COMMAND_BATCH_FIELD, COMMAND_DELETE, COMMAND_DELETE_BATCH, COMMAND_ETCD_TXN,
+    COMMAND_EXPIRE, COMMAND_GRANT_LEASE, COMMAND_INCREMENT, COMMAND_INCREMENT_WITH_TTL, COMMAND_PUT,
+    COMMAND_PUT_BATCH, COMMAND_REPLICATED, COMMAND_REVOKE_LEASE, COMMAND_SEQUENCE,
+    COMMAND_SEQUENCE_FIELD, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT,
+    TXN_FAILURE_FIELD, TXN_SUCCESS_FIELD, Command, Operation, Pair, Replicated, command_decode,
+    count_version, empties_table, is_known, is_of_key_space, next_message, operation_decode,
+    pair_decode, pair_of, plain_pair, replicated_decode,
 )
-from regatta.base.wire._reader cimport KIND_BYTES, KIND_VARINT, Field, field_next
+from regatta.base.wire._etcd cimport ETCD_DELETE, ETCD_PUT, ETCD_TXN, EtcdOperation, etcd_operation_decode
 from regatta.storage._deletions cimport (
     DeletionReader, deleted_key_next, deletion_next, deletions_read,
 )
 from regatta.storage._env cimport cursor_close, cursor_open, cursor_put
-from regatta.storage._expiry_index cimport deadline_add
+from regatta.storage._etcd_txn cimport TXN_DEPTH_MAX, etcd_pair_of, takes_failure
 from regatta.storage._increments cimport DEADLINE_SIZE
+from regatta.storage._leases cimport lease_of, lease_release
 from regatta.storage._lmdb_h cimport MDB_RESERVE, MDB_cursor, MDB_val
 from regatta.storage._outcomes cimport (
-    MARK_NOTHING, MARK_OTHERWISE, MARK_PART, MARK_REFUSED, mark_next,
+    MARK_KEY_SPACE, MARK_NOTHING, MARK_OTHERWISE, MARK_PART, MARK_REFUSED, mark_next,
 )
-from regatta.storage._pairs cimport Touched, pair_put, pairs_delete, pairs_touch
+from regatta.storage._pairs cimport Touched, pair_index, pair_put, pairs_delete, pairs_touch
 from regatta.storage._record cimport (
-    STORED_KEY_MAX, USER_KEY_MAX, number_read, record_size, record_write, stored_key,
+    STORED_KEY_MAX, USER_KEY_MAX, Record, new_record, number_read, record_size, record_write, stored_key,
 )
-from regatta.storage._recorder cimport recorder_stamp
+from regatta.storage._recorder cimport key_space_begin, recorder_stamp
 from regatta.storage._scan cimport Query, compare_bytes
 
 cdef enum:
@@ -39,6 +41,7 @@ cdef struct Run:                # state of replaying one entry
     DeletionReader deletions    # deletion notes of the remaining commands
     int depth
     bint is_stamped             # the entry's time and author are passed on
+    bint counts_versions        # the table had a key space
 
 
 cdef int replay(MDB_txn *txn, MDB_dbi data, Part *part, Slice message, uint64_t revision,
@@ -72,6 +75,9 @@ cdef int tell_entry(Sink *sink, bint is_followed, uint64_t revision, int kind, S
 cdef int _run_entry(Run *run, Slice message, uint64_t revision, Slice marks,
                     Slice deletions) noexcept nogil:
     run.revision, run.marks, run.is_stamped = revision, marks, False
+    run.counts_versions = marks.size > 0 and marks.data[0] == MARK_KEY_SPACE
+    if run.counts_versions:
+        run.marks = Slice(marks.data + 1, marks.size - 1)
     if deletions_read(&run.deletions, deletions) < 0:
         return MARKS_DAMAGED
     return _run(run, message)
@@ -105,12 +111,14 @@ cdef int _execute(Run *run, Slice message, const Command *command, int mark,
         return 0
     if run.part.change_table != NULL and (command.compact_revision or empties_table(command)):
         return run.part.change_table(run.part, run.txn, command)
+    if is_of_key_space(command.type):
+        return _run_in_key_space(run, command, mark, rest)
+    if run.part.sink == NULL and empties_table(command):
+        return _empty(run)
     if command.type == COMMAND_DELETE:
         return _drop(run, command.kv.key, rest if mark == MARK_PART else command.range_end)
     if command.type == COMMAND_TXN:
-        return _transact(run, command.txn,
-                         TXN_FAILURE_FIELD if mark == MARK_OTHERWISE else TXN_SUCCESS_FIELD,
-                         command.time_ms)
+        return _transact(run, command, TXN_FAILURE_FIELD if mark == MARK_OTHERWISE else TXN_SUCCESS_FIELD)
     if command.type == COMMAND_PUT:
         return _put(run, &command.kv)
     if command.type == COMMAND_PUT_BATCH or command.type == COMMAND_DELETE_BATCH:
@@ -120,16 +128,17 @@ cdef int _execute(Run *run, Slice message, const Command *command, int mark,
     if command.type == COMMAND_REPLICATED:
         return _run_replicated(run, message)
     if command.type == COMMAND_INCREMENT:
-        pair = Pair(command.kv.key, rest, 0, True, 0)
+        pair = plain_pair(command.kv.key, rest)
+        pair.keeps_deadline = True
         return _put(run, &pair)
     if command.type == COMMAND_INCREMENT_WITH_TTL:
         if rest.size <= DEADLINE_SIZE:
             return MARKS_DAMAGED
-        pair = Pair(command.kv.key, Slice(rest.data + DEADLINE_SIZE, rest.size - DEADLINE_SIZE),
-                    number_read(rest.data), False, 0)
+        pair = plain_pair(command.kv.key, Slice(rest.data + DEADLINE_SIZE, rest.size - DEADLINE_SIZE))
+        pair.deadline_ms = number_read(rest.data)
         return _put(run, &pair)
     if command.type == COMMAND_EXPIRE:
-        return _expire(run)
+        return _drop_listed(run, True)
     if command.type == COMMAND_TOUCH_BATCH:
         return _touch_batch(run, message)
     if command.type == COMMAND_TOUCH or command.type == COMMAND_ADD_TTL:
@@ -179,8 +188,8 @@ cdef int _run_batch(Run *run, Slice rest, int type) noexcept nogil:
     return code
 
 
-cdef int _transact(Run *run, Slice rest, uint32_t branch, uint64_t time_ms) noexcept nogil:
-    cdef Slice message
+cdef int _transact(Run *run, const Command *command, uint32_t branch) noexcept nogil:
+    cdef Slice rest = command.txn, message
     cdef Operation operation
     cdef Pair pair
     cdef int code = 0
@@ -189,22 +198,61 @@ cdef int _transact(Run *run, Slice rest, uint32_t branch, uint64_t time_ms) noex
                 or not 1 <= operation.key.size <= USER_KEY_MAX):
             continue
         if operation.type == OP_PUT:
-            pair = pair_of(&operation, time_ms)
+            pair = pair_of(&operation, command)
             code = _put(run, &pair)
         elif operation.type == OP_DELETE:
             code = _drop(run, operation.key, operation.range_end)
     return code
 
 
+cdef int _run_in_key_space(Run *run, const Command *command, int mark, Slice path) noexcept nogil:
+    cdef uint8_t top = mark == MARK_OTHERWISE
+    cdef size_t position = 0
+    if run.part.recorder != NULL:
+        key_space_begin(run.part.recorder)
+    if command.type == COMMAND_ETCD_TXN:
+        return _etcd_transact(run, command.txn, path if mark == MARK_PART else Slice(&top, 1), &position, 0)
+    if command.type == COMMAND_GRANT_LEASE:
+        return _put(run, &command.kv)
+    if command.type == COMMAND_REVOKE_LEASE:
+        return _drop_listed(run, False)
+    if run.part.recorder != NULL:
+        run.part.recorder.key_space.compacted = command.revision_floor
+    return 0
+
+
+cdef int _etcd_transact(Run *run, Slice rest, Slice path, size_t *position, int depth) noexcept nogil:
+    """Run the writes on the *path* of a transaction (`storage._etcd_txn`), from *position* on."""
+    cdef uint32_t branch = TXN_FAILURE_FIELD if takes_failure(path.data, path.size, position[0]) else TXN_SUCCESS_FIELD
+    cdef EtcdOperation operation
+    cdef Slice message
+    cdef Pair pair
+    cdef int code = 0 if depth < TXN_DEPTH_MAX else MARKS_DAMAGED
+    position[0] += 1
+    while code == 0 and next_message(&rest, branch, &message) > 0:
+        if etcd_operation_decode(message, &operation) < 0:
+            code = MARKS_DAMAGED
+        elif operation.type == ETCD_TXN:
+            code = _etcd_transact(run, operation.txn, path, position, depth + 1)
+        elif operation.type == ETCD_PUT:
+            pair = etcd_pair_of(&operation)
+            code = _put(run, &pair)
+        elif operation.type == ETCD_DELETE:
+            code = _drop(run, operation.key, operation.range_end)
+    return code
+
+
 # Key changes. Keys outside the part are ignored.
 
-cdef int _put(Run *run, const Pair *pair) noexcept nogil:
+cdef int _put(Run *run, const Pair *logged) noexcept nogil:
+    cdef Pair pair = logged[0]
+    count_version(&pair, run.counts_versions)
     _guard(run.part, pair.key, Slice(NULL, 0))
     if not has_key(run.part, pair.key):
         return 0
     if run.part.sink != NULL:
-        return run.part.sink.put(run.part.sink, pair, run.revision)
-    return pair_put(run.txn, run.data, &run.part.table, run.part.recorder, pair, run.revision, NULL,
+        return run.part.sink.put(run.part.sink, &pair, run.revision)
+    return pair_put(run.txn, run.data, &run.part.table, run.part.recorder, &pair, run.revision, NULL,
                     0, NULL)
 
 
@@ -223,9 +271,21 @@ cdef int _drop(Run *run, Slice key, Slice range_end) noexcept nogil:
                         NULL, &deleted)
 
 
+cdef int _empty(Run *run) noexcept nogil:
+    """Delete all keys of the part. Unlike a range, this includes leases."""
+    cdef Slice everything = Slice(<const uint8_t *>b"\0", 1)
+    cdef Query query
+    cdef uint64_t deleted
+    _guard(run.part, everything, everything)
+    if not _clip(run.part, everything, everything, &query):
+        return 0
+    query.with_leases = True
+    return pairs_delete(run.txn, run.data, &run.part.table, run.part.recorder, &query, NULL, 0, NULL, NULL, &deleted)
+
+
 cdef inline void _guard(Part *part, Slice key, Slice range_end) noexcept nogil:
     """Note a conflict if a written key or range overlaps the guarded one."""
-    if (part.guarded_key.size and reaches(key, range_end, part.guarded_key)
+    if (part.guarded_key.size and (range_end.size or not lease_of(key)) and reaches(key, range_end, part.guarded_key)
             and reaches(part.guarded_key, part.guarded_end, key)):
         part.has_conflict = True
 
@@ -250,8 +310,8 @@ cdef bint _clip(const Part *part, Slice key, Slice range_end, Query *query) noex
     return is_end(query.range_end) or is_less(query.key, query.range_end)
 
 
-cdef int _expire(Run *run) noexcept nogil:
-    """Delete the expired keys, which are always listed in the entry's notes."""
+cdef int _drop_listed(Run *run, bint expires) noexcept nogil:
+    """Delete the keys of an expiry or a revoked lease, which are always listed in the entry's notes."""
     cdef Slice none = Slice(NULL, 0)
     cdef Sink *sink = run.part.sink
     cdef Slice keys, key
@@ -259,14 +319,27 @@ cdef int _expire(Run *run) noexcept nogil:
     cdef int code = 0
     if deletion_next(&run.deletions, &keys, &count) <= 0:
         return MARKS_DAMAGED
-    _set_expires(run.part, True)
+    _set_expires(run.part, expires)
     for _ in range(count):
         deleted_key_next(&keys, &key)
         if code == 0 and sink == NULL:
-            code = _drop(run, key, none)
+            code = _drop(run, key, none) or _release_rest(run, lease_of(key))
         elif code == 0 and has_key(run.part, key):
             code = sink.delete(sink, key, none, run.revision)
     _set_expires(run.part, False)
+    return code
+
+
+cdef int _release_rest(Run *run, uint64_t lease) noexcept nogil:
+    """Delete the keys of an ended lease that only this part has, because a rollback has staged them."""
+    cdef MDB_cursor *cursor = NULL
+    cdef uint64_t count = 0
+    if lease == 0 or run.part.guarded_key.size == 0:
+        return 0
+    cdef int code = cursor_open(run.txn, run.data, &cursor)
+    if code == 0:
+        code = lease_release(cursor, &run.part.table, NULL, lease, NULL, &count)
+        cursor_close(cursor)
     return code
 
 
@@ -331,58 +404,34 @@ cdef int load_pairs(MDB_txn *txn, MDB_dbi data, Table *table, Slice message, uin
                     Slice *last) noexcept nogil:
     cdef Slice encoded
     cdef Pair pair
-    cdef uint64_t create_revision, mod_revision
     cdef int code = 0
     cdef int found = next_message(&message, field, &encoded)
     while code == 0 and found > 0:
-        if not _parse_pair(encoded, &pair, &create_revision, &mod_revision):
+        if pair_decode(encoded, &pair) < 0 or not 1 <= pair.key.size <= USER_KEY_MAX:
             return MARKS_DAMAGED
-        code = _load_pair(txn, data, table, &pair, create_revision, mod_revision)
+        code = _load_pair(txn, data, table, &pair)
         last[0] = pair.key
         found = next_message(&message, field, &encoded)
     return MARKS_DAMAGED if found < 0 else code
 
 
-cdef bint _parse_pair(Slice message, Pair *pair, uint64_t *create_revision,
-                      uint64_t *mod_revision) noexcept nogil:
-    """Parse a KeyValue with its revisions. Returns False if it is malformed."""
-    cdef Field field
-    cdef int found = field_next(&message, &field)
-    memset(pair, 0, sizeof(pair[0]))
-    create_revision[0] = mod_revision[0] = 0
-    while found > 0:
-        if field.kind == KIND_BYTES and field.number == 1:
-            pair.key = field.bytes
-        elif field.kind == KIND_BYTES and field.number == 4:
-            pair.value = field.bytes
-        elif field.kind == KIND_VARINT and field.number == 2:
-            create_revision[0] = field.value
-        elif field.kind == KIND_VARINT and field.number == 3:
-            mod_revision[0] = field.value
-        elif field.kind == KIND_VARINT and field.number == DEADLINE_FIELD:
-            pair.deadline_ms = field.value
-        found = field_next(&message, &field)
-    return found == 0 and 1 <= pair.key.size <= USER_KEY_MAX
-
-
-cdef int _load_pair(MDB_txn *txn, MDB_dbi data, Table *table, const Pair *pair, uint64_t create_revision,
-                    uint64_t mod_revision) noexcept nogil:
+cdef int _load_pair(MDB_txn *txn, MDB_dbi data, Table *table, const Pair *pair) noexcept nogil:
     cdef uint8_t[STORED_KEY_MAX] room
+    cdef Record record = new_record(pair.create_revision, pair.mod_revision, pair.value)
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val key, stored
     cdef int code = cursor_open(txn, data, &cursor)
     if code != 0:
         return code
+    record.deadline_ms, record.version, record.lease = pair.deadline_ms, <uint64_t>pair.version, pair.lease
     stored_key(room, table.id, pair.key, &key)
-    stored.mv_data = NULL
-    stored.mv_size = record_size(create_revision, mod_revision, pair.deadline_ms, pair.value.size)
+    stored = MDB_val(record_size(&record), NULL)
     code = cursor_put(cursor, &key, &stored, MDB_RESERVE)
     if code == 0:
-        record_write(&key, &stored, create_revision, mod_revision, pair.deadline_ms, pair.value)
+        record_write(&key, &stored, &record)
         table.key_count += 1
         table.byte_count += key.mv_size + stored.mv_size
-        if pair.deadline_ms:
-            code = deadline_add(cursor, table.id, pair.deadline_ms, pair.key)
+        code = pair_index(cursor, table.id, pair.key, &record)
     cursor_close(cursor)
     return code
 

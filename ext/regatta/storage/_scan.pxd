@@ -18,6 +18,7 @@ cdef struct Query:              # the keys to select; if only *key* is set, exac
     int64_t max_mod_revision
     int64_t min_create_revision
     int64_t max_create_revision
+    bint with_leases            # a range also selects the records of leases
 
 cdef struct Work:               # the remaining work budget of a command
     uint64_t pairs_left         # records to visit
@@ -106,4 +107,7 @@ cdef int work_count_freed(Work *work, size_t freed_bytes) noexcept nogil
 cdef int compare_bytes(const uint8_t *a, size_t a_size, const uint8_t *b, size_t b_size) noexcept nogil
 # Return whether a stored key is in the range. *key* has the table's prefix or a later one.
 cdef bint key_in_range(const MDB_val *key, uint64_t table, const Query *query) noexcept nogil
+# Unless the query selects leases, move a cursor that is at the record of one past all of them.
+# *code* is the result of the cursor's last move, and is returned if the cursor stays.
+cdef int pass_leases(MDB_cursor *cursor, const Query *query, int code, MDB_val *key, MDB_val *value) noexcept nogil
 cdef int write_pair(Buffer *out, uint32_t number, const MDB_val *key, const Record *record, bint keys_only) noexcept nogil

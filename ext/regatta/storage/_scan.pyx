@@ -9,7 +9,8 @@ from regatta.storage._lmdb_h cimport (
 )
 from regatta.storage._page cimport CACHE_LINE_BYTES, NODE_HEAD, prefetch
 from regatta.storage._record cimport (
-    STORED_KEY_MAX, TABLE_ID_SIZE, number_read, record_open, stored_key,
+    LEASE_PREFIX_SIZE, STORED_KEY_MAX, TABLE_ID_SIZE, is_lease_record, number_read, record_open,
+    stored_key,
 )
 from regatta.storage._undo cimport PAST_WALKING, UNDO_DAMAGED, past_begin, past_step, tombstone_open
 
@@ -107,6 +108,16 @@ cdef bint key_in_range(const MDB_val *key, uint64_t table, const Query *query) n
                          query.range_end.data, query.range_end.size) < 0
 
 
+cdef int pass_leases(MDB_cursor *cursor, const Query *query, int code, MDB_val *key, MDB_val *value) noexcept nogil:
+    cdef uint8_t[TABLE_ID_SIZE + LEASE_PREFIX_SIZE] end
+    if code != 0 or key.mv_size <= TABLE_ID_SIZE or not is_lease_record(key) or query.with_leases:
+        return code
+    memcpy(end, key.mv_data, sizeof(end))
+    end[sizeof(end) - 1] += 1
+    key[0] = MDB_val(sizeof(end), &end[0])
+    return cursor_get(cursor, key, value, MDB_SET_RANGE)
+
+
 cdef inline int move(const Scan *scan, MDB_cursor *cursor, bint is_first, MDB_val *key,
                      MDB_val *value) noexcept nogil:
     """Go to the next record of the range. Returns an LMDB code, MDB_NOTFOUND at the end."""
@@ -122,6 +133,10 @@ cdef inline int move(const Scan *scan, MDB_cursor *cursor, bint is_first, MDB_va
         return code
     if key.mv_size <= TABLE_ID_SIZE:
         return MDB_CORRUPTED
+    if is_lease_record(key):
+        code = pass_leases(cursor, &scan.query, 0, key, value)
+        if code != 0 or key.mv_size <= TABLE_ID_SIZE:
+            return code or MDB_CORRUPTED
     if key_in_range(key, scan.table, &scan.query):
         return 0
     # Keys come in order: one before the range means that the page is damaged.

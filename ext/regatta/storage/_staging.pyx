@@ -6,8 +6,8 @@ from libc.string cimport memcmp, memcpy, memset
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
 from regatta.storage._catalogue cimport CATALOGUE_DAMAGED
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, cursor_put, delete, get, put
-from regatta.storage._expiry_index cimport deadline_add
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_val
+from regatta.storage._pairs cimport pair_index
 from regatta.storage._record cimport (
     CHECKSUM_SIZE, STORED_KEY_MAX, TABLE_ID_SIZE, USER_KEY_MAX, Record, checksum_matches,
     number_read, number_write, record_parse, stored_checksum, stored_key,
@@ -148,16 +148,13 @@ cdef int _copy_record(MDB_cursor *target, Table *staged, const MDB_val *key, con
     copy = MDB_val(scratch.size, scratch.data)
     stored_key(room, staged.id, user_key(key), &stored)
     if record_parse(&copy, &record) < 0:
-        record.deadline_ms = 0
+        record.deadline_ms = record.lease = 0
     else:
         checksum = stored_checksum(&stored, &copy) ^ (not checksum_matches(key, value))
         memcpy(copy.mv_data, &checksum, CHECKSUM_SIZE)
     staged.key_count += 1
     staged.byte_count += stored.mv_size + copy.mv_size
-    cdef int code = cursor_put(target, &stored, &copy, 0)
-    if code == 0 and record.deadline_ms:
-        code = deadline_add(target, staged.id, record.deadline_ms, user_key(&stored))
-    return code
+    return cursor_put(target, &stored, &copy, 0) or pair_index(target, staged.id, user_key(&stored), &record)
 
 
 # Keeping the copy current.

@@ -10,7 +10,8 @@ from cpython.bytes cimport PyBytes_FromStringAndSize
 from regatta.base.measure._histogram cimport now_ns
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffer_reserve
 from regatta.base.wire._command cimport (
-    COMMAND_PUT, COMMAND_TXN, RESULT_REVISION_FIELD, Command, command_decode, copied_meta_decode,
+    COMMAND_PUT, COMMAND_REVOKE_LEASE, COMMAND_TXN, RESULT_REVISION_FIELD, Command, command_decode,
+    copied_meta_decode,
 )
 from regatta.base.wire._format6 cimport incarnation_upgrade
 from regatta.base.wire._reader cimport Slice
@@ -38,6 +39,7 @@ from regatta.storage._groups cimport (
     groups_store,
 )
 from regatta.storage._lanes cimport Item, item_data
+from regatta.storage._lease_index cimport LEASES_OF
 from regatta.storage._lmdb_h cimport (
     MDB_CORRUPTED, MDB_CURSOR_FULL, MDB_NOTFOUND, MDB_PAGE_FULL, MDB_PAGE_NOTFOUND, MDB_RDONLY,
     MDB_TXN_FULL, MDB_txn,
@@ -523,7 +525,8 @@ cdef class StateMachine(BatchWriter):
             return False
         message.data, message.size = item_data(item), <size_t>item.size
         return (command_decode(message, &command) == 0
-                and (command.range_end.size > 0 or command.type == COMMAND_TXN
+                and (command.range_end.size > 0 or command.pairs_max > 0
+                     or command.type == COMMAND_TXN or command.type == COMMAND_REVOKE_LEASE
                      or (item.size > LIGHT_BYTES_MAX and command.type != COMMAND_PUT)))
 
     cdef void _take_membership(self, CachedGroup *slot, const Item *item) noexcept nogil:
@@ -758,6 +761,8 @@ cdef class StateMachine(BatchWriter):
                 if code == 0 and pairs_left > 0 and bytes_left > 0:
                     code = pairs_discard(txn, self.environment.data, DEADLINES_OF | table, &pairs_left,
                                          &bytes_left)
+                if code == 0 and pairs_left > 0 and bytes_left > 0:
+                    code = pairs_discard(txn, self.environment.data, LEASES_OF | table, &pairs_left, &bytes_left)
                 if code == 0:
                     code = history_discard(&self.tables, txn, table, &pairs_left, &bytes_left)
                 if self._must_abandon():

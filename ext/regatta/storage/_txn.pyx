@@ -129,7 +129,7 @@ cdef int _run(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, const
         code = work_count_pairs(work, operation_pairs)
         if code == 0:
             changed[0] = changed[0] or operation.type != OP_RANGE
-            code = _operate(txn, dbi, table, recorder, &operation, command.time_ms, revision, work,
+            code = _operate(txn, dbi, table, recorder, &operation, command, revision, work,
                             result, deletions)
         if code != 0:
             return status_from_code(code, work, status)
@@ -141,7 +141,7 @@ cdef int _run(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, const
 
 
 cdef int _operate(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder,
-                  const Operation *operation, uint64_t time_ms, uint64_t revision, Work *work,
+                  const Operation *operation, const Command *command, uint64_t revision, Work *work,
                   Buffer *result, Deletions *deletions) noexcept nogil:
     """Run one operation and append its ResponseOp."""
     cdef size_t response, body
@@ -158,7 +158,7 @@ cdef int _operate(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder,
             or message_begin(result, <uint32_t>operation.type, &body) < 0):
         return ENOMEM
     if operation.type == OP_PUT:
-        pair = pair_of(operation, time_ms)
+        pair = pair_of(operation, command)
         code = pair_put(txn, dbi, table, recorder, &pair, revision,
                         result if operation.prev_kv else NULL, 1, work)
     elif operation.type == OP_DELETE:
@@ -218,6 +218,7 @@ cdef int comparison_holds(MDB_txn *txn, MDB_dbi dbi, const Table *table, const P
     if code != 0:
         return code
     holds[0] = comparison.target != TARGET_VALUE and _revision_holds(0, comparison)
+    memset(&query, 0, sizeof(query))
     query.key, query.range_end = comparison.key, comparison.range_end
     scan_begin(&scan, &query, table.id, cursor)
     if past != NULL:

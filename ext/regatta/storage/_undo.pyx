@@ -4,7 +4,7 @@ from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, get
 from regatta.storage._lmdb_h cimport MDB_LAST, MDB_NOTFOUND, MDB_PREV, MDB_SET_RANGE, MDB_cursor
 from regatta.storage._recent_changes cimport recent_after, recent_hash
 from regatta.storage._record cimport (
-    CHECKSUM_SIZE, Record, checksum_matches, record_open, record_parse, stored_checksum,
+    CHECKSUM_SIZE, Record, checksum_matches, is_lease_record, record_open, record_parse, stored_checksum,
 )
 
 cdef enum:
@@ -128,6 +128,8 @@ cdef int past_begin(Past *past, const MDB_val *key, MDB_val *value,
                     const uint64_t *deleted) noexcept nogil:
     cdef Record record
     cdef int code, unchanged = MDB_NOTFOUND     # the result if the tombstone has nothing later
+    if is_lease_record(key):
+        return MDB_NOTFOUND     # leases have no history
     if value.mv_data != NULL:
         # The caller verifies the record that it gets.
         if record_parse(value, &record) == 0 and record.mod_revision <= past.revision:

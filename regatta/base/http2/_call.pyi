@@ -47,6 +47,9 @@ class Call:
     @property
     def unread_bytes(self) -> int:
         """The size of the received data that has not been taken yet."""
+    @property
+    def unsent_bytes(self) -> int:
+        """The size of the part of the response that has not been sent yet."""
     def trust_authority(self) -> None:
         """Mark the call's host as verified for all further calls of the connection."""
     def allow_silence(self) -> None:

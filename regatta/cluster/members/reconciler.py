@@ -32,7 +32,8 @@ poll_s, idle_poll_s = 0.1, 1.0  # between checks, with and without pending chang
 features_wait_s = 2.0  # for the features of a new or upgraded cluster to be recorded
 features_poll_s = 0.005
 change_tries_max = 3  # attempts when membership changes conflict
-announced_fields = ("client_url", "name", "features", "version")  # each node announces its own
+# Each node announces its own.
+announced_fields = ("client_url", "name", "features", "version", "etcd_url", "etcd_table")
 
 
 class Reconciler:

@@ -18,6 +18,7 @@ from regatta.pb.members_pb2 import (
     DEADLINES,
     FOLLOWING,
     HISTORY,
+    KEY_SPACES,
     MEMBERS,
     REVISION_FLOORS,
     TABLE_META,
@@ -29,7 +30,7 @@ from regatta.pb.peer_pb2 import HAS_FORGOTTEN, NO_MEMBER, NOT_TALKED_TO, Handsha
 protocol_version = 1
 # The features that this version supports.
 features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING | TABLE_META
-features |= ADDED_TTLS | REVISION_FLOORS | HISTORY
+features |= ADDED_TTLS | REVISION_FLOORS | HISTORY | KEY_SPACES
 id_bytes = 16  # length of directory ids and run ids
 # Version 0.6 sends no rejection kind, so its rejections are recognized by these phrases.
 old_refusals = {
@@ -49,6 +50,8 @@ class Identity:
     address: str = ""  # where peers connect to it
     client_url: str = ""
     name: str = ""
+    etcd_url: str = ""
+    etcd_table: bytes = b""
     run: int = 0  # the number of this run, see runs.py
     earlier_runs: bytes = b""  # ids of earlier runs, newest first
     asks_permission: bool = False  # it has not joined the cluster yet
@@ -83,6 +86,8 @@ class Identity:
             address=self.address,
             client_url=self.client_url,
             name=self.name,
+            etcd_url=self.etcd_url,
+            etcd_table=self.etcd_table,
             release=__version__,
             is_removed=isinstance(refusal, RemovedError),
             refusal_kind=refusal.kind if refusal else NOT_TALKED_TO,

@@ -19,6 +19,7 @@ def meta_message(meta: TableMeta) -> mvcc_pb2.TableMeta:
         promotion=meta.promotion._asdict() if meta.promotion else None,
         revision_offset=meta.revision_offset,
         options=meta.options._asdict() if any(meta.options) else None,
+        key_space=meta.key_space._asdict() if meta.key_space.changed else None,
     )
 
 

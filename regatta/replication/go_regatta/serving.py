@@ -22,7 +22,7 @@ from regatta.pb.replication_pb2 import (
 )
 from regatta.replication.chunks import add_pairs, log_wait_s
 from regatta.replication.offers import Offer, Offers
-from regatta.storage import ReadSnapshot
+from regatta.storage import ReadSnapshot, leases
 from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.taking import chunk_of
 from regatta.tables.engine import Engine
@@ -162,7 +162,8 @@ def command_of(change: Change) -> Command:
 
 def pack_pairs(name: bytes, pairs: bytes) -> list[bytes]:
     """Return the frames for records. Each is sent twice: Go Regatta drops one in every 3 MiB."""
-    found = (KeyValue(key=one.key, value=one.value) for one in Command.FromString(pairs).batch)
+    kept = (one for one in Command.FromString(pairs).batch if not one.key.startswith(leases.PREFIX))
+    found = (KeyValue(key=one.key, value=one.value) for one in kept)
     return pack((Command(table=name, kv=pair) for pair in found), times=2)
 
 

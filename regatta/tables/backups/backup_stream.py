@@ -23,6 +23,7 @@ class Support(NamedTuple):
     ttls: bool = True
     added_ttls: bool = True
     revision_floors: bool = True
+    key_spaces: bool = True
 
 
 EVERYTHING = Support()
@@ -102,8 +103,10 @@ class RecordReader:
     def _next(self) -> RestoreStep | None:
         kind, fields = int(Command.DUMMY), b""
         while kind == Command.DUMMY:
-            size_max = limits.restore_command_bytes
-            kind, fields, end = take_records(self._records, self._at, size_max, self._support.ttls)
+            size_max, support = limits.restore_command_bytes, self._support
+            kind, fields, end = take_records(
+                self._records, self._at, size_max, support.ttls, support.key_spaces
+            )
             if end == self._at:
                 return None
             self._seen += end - self._at

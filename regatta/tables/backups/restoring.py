@@ -25,7 +25,7 @@ from regatta.base.errors import (
 )
 from regatta.base.printable import client_name, table_name
 from regatta.pb.maintenance_pb2 import RestoreInfo, RestoreMessage, RestoreResponse
-from regatta.pb.members_pb2 import ADDED_TTLS
+from regatta.pb.members_pb2 import ADDED_TTLS, KEY_SPACES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage._read_snapshot import RestoreState
 from regatta.tables.backups.backup_stream import RecordReader, RestoreStep, Support
@@ -63,7 +63,8 @@ async def restore(
     if info.position > position:
         raise FailedPrecondition(f"position: the restore is at {position}: resume from there")
     has_floors = await supports_floors(engine)
-    support = Support(supports_ttl(engine), engine.peers.all_have(ADDED_TTLS), has_floors)
+    all_have = engine.peers.all_have
+    support = Support(supports_ttl(engine), all_have(ADDED_TTLS), has_floors, all_have(KEY_SPACES))
     records = RecordReader(
         table_restore.id, info.position, position, support, info.taken_ms, info.revision_lead
     )

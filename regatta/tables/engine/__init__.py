@@ -6,7 +6,7 @@ from regatta.storage._diff import DiffScan
 from regatta.storage._expiry_reader import due_keys
 from regatta.storage._history_reads import names_with_ended_eras
 from regatta.storage.eras import HISTORY_OFF
-from regatta.tables.engine.engine import Engine, patience_s
+from regatta.tables.engine.engine import Engine, NativeParts, patience_s
 from regatta.tables.engine.local_tables import check_table_name, is_table_name
 from regatta.tables.engine.status import TableFigures
 from regatta.tables.history.change_pages import ChangeCursor, ChangePage, KeySelection
@@ -32,6 +32,7 @@ __all__ = [
     "HistoryBounds",
     "KeySelection",
     "Moment",
+    "NativeParts",
     "NodeHandler",
     "Position",
     "ProgressTimer",

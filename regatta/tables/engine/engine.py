@@ -3,6 +3,7 @@
 import asyncio
 import secrets
 from collections.abc import Callable, Hashable
+from typing import Any, NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import (
@@ -15,6 +16,9 @@ from regatta.base.errors import (
     Unavailable,
 )
 from regatta.base.printable import client_name
+from regatta.cluster.replica._cluster_clock import ClusterClock
+from regatta.cluster.replica._leaders import Leaders
+from regatta.cluster.replica._pending import Backlog
 from regatta.cluster.replica.cluster_config import ClusterConfig
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.format6 import downgrade
@@ -43,6 +47,17 @@ from regatta.tables.kv.shared_hash import SharedHash
 from regatta.tables.kv.table_limit import TableLimit
 from regatta.tables.watch.watches import Watches
 from regatta.tables.watch.watching import TableWatch
+
+
+class NativeParts(NamedTuple):
+    """What a native handler needs to serve reads and to propose writes."""
+
+    reader: BatchReader
+    leaders: Leaders
+    backlog: Backlog
+    clock: ClusterClock
+    schedule: Callable[[Replica], None]  # for a replica that has new proposals
+    confirm: Callable[[int, Any], None]  # for a group and its linearizable read
 
 
 class Engine:
@@ -255,6 +270,14 @@ class Engine:
                 self.tables.followed,
                 lambda: self.peers.all_have(ADDED_TTLS),
             ),
+        )
+
+    def native_parts(self) -> NativeParts:
+        """Return the parts for another native handler on the event loop's thread."""
+        driver = self._driver
+        return NativeParts(
+            *(BatchReader(self.data), self.leaders, driver.backlog, driver.clock),
+            *(driver.schedule_with_deadlines, driver.read_soon),
         )
 
     def time_ms(self) -> int:

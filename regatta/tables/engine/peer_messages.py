@@ -119,6 +119,8 @@ class Peers:
                 directory_id=handshake.directory_id,
                 features=handshake.features,
                 version=handshake.release,
+                etcd_url=handshake.etcd_url,
+                etcd_table=handshake.etcd_table,
             )
             self.reconciler.announce(member)
 

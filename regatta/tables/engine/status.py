@@ -52,6 +52,11 @@ class EngineStatus:
         return self._driver.stall
 
     @property
+    def is_disk_full(self) -> bool:
+        """Whether writes that add data are refused for lack of disk space."""
+        return self._driver.admission.is_short or self._driver.admission.is_full
+
+    @property
     def pending(self) -> tuple[int, int]:
         """The number and total size of the writes that are waiting for a response."""
         backlog = self._driver.backlog

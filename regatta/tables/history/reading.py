@@ -81,10 +81,15 @@ def check_known(index: int, begin: int) -> None:
 
 
 def pairs_from(
-    snapshot: ReadSnapshot, table: TableState, query: RangeRequest, field: int
+    snapshot: ReadSnapshot,
+    table: TableState,
+    query: RangeRequest,
+    field: int,
+    *,
+    with_leases: bool = True,
 ) -> tuple[bytes, bool]:
     """Return a page of key-value pairs in a range, encoded as *field*, and whether more follow."""
-    scan = snapshot.scan(table.table_id, query, field)
+    scan = snapshot.scan(table.table_id, query, field, with_leases=with_leases)
     scan.finish_page()
     pairs, _, more = scan.take_page()
     return pairs, more

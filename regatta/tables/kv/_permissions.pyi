@@ -32,6 +32,8 @@ class Rights:
         """Return whether the subject has a permission on all keys of at least one table."""
     def allows_all(self, right: int) -> bool:
         """Return whether the subject has a permission on all keys of all tables."""
+    def writes_any(self, table: bytes) -> bool:
+        """Return whether the subject may write any key of a table."""
     def concerns(self, table: bytes) -> bool:
         """Return whether the subject has any permission on a table or on some of its keys."""
 

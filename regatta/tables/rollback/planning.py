@@ -7,10 +7,11 @@ from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import Aborted
-from regatta.pb.mvcc_pb2 import Command, Compare
+from regatta.pb.mvcc_pb2 import Command, Compare, StoredKeyValue
 from regatta.pb.regatta_pb2 import RollbackResponse
 from regatta.storage import ReadSnapshot
 from regatta.storage._diff import DiffScan
+from regatta.storage.leases import lease_key
 from regatta.tables.engine import Engine
 from regatta.tables.history.change_pages import ChangeCursor, ChangePage, KeySelection
 from regatta.tables.history.timeline import Moment, Timeline
@@ -102,7 +103,7 @@ def keys_changed(when: str = "during the rollback") -> Aborted:
 def transaction(name: bytes, all_writes: list[Writes], now_ms: int) -> Command:
     """Return the command that makes all writes, unless one of their keys has changed."""
     command = Command(table=name, type=Command.TXN, time_ms=now_ms)
-    txn = command.txn
+    txn, leases = command.txn, set()
     for writes in all_writes:
         puts, deletes = (Command.FromString(one).batch for one in (writes.puts, writes.deletes))
         for pair in (*puts, *deletes):
@@ -115,4 +116,10 @@ def transaction(name: bytes, all_writes: list[Writes], now_ms: int) -> Command:
             put = txn.success.add().request_put
             put.key, put.value, put.keep_ttl = pair.key, pair.value, pair.deadline_ms == KEEP_TTL
             put.ttl_ms = max(pair.deadline_ms - now_ms, 0)
+            if lease := StoredKeyValue.FromString(pair.SerializeToString()).lease:
+                put.MergeFromString(StoredKeyValue(lease=lease).SerializeToString())  # same number
+                leases.add(lease)
+    command.has_leases = bool(leases)
+    for lease in sorted(leases):
+        txn.compare.add(key=lease_key(lease))  # it still exists
     return command

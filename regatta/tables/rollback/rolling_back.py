@@ -122,7 +122,8 @@ async def survey(plan: RollbackPlan) -> tuple[RollbackResponse, bytes]:
     built = await asyncio.to_thread(transaction, plan.name, kept, plan.now_ms)
     command = built.SerializeToString()
     response.is_staged = (
-        len(command) > limits.request_bytes_max or len(built.txn.success) > count_max
+        len(command) > limits.request_bytes_max
+        or max(len(built.txn.success), len(built.txn.compare)) > count_max
     )
     return response, b"" if response.is_staged else command
 

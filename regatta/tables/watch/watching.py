@@ -60,6 +60,11 @@ class TableWatch:
             return [self._begin_state()]
 
     @property
+    def revision(self) -> int:
+        """The revision up to which all changes were returned."""
+        return self._revision
+
+    @property
     def is_current(self) -> bool:
         """Whether the client has everything that this node has applied."""
         is_behind = self._index is None or self._index < self.replica.done
@@ -305,7 +310,7 @@ class TableWatch:
         request = self._request
         key = last_key + b"\0" if last_key else request.key
         query = RangeRequest(key=key, range_end=request.range_end, keys_only=request.keys_only)
-        pairs, more = pairs_from(snapshot, table, query, PAIRS_FIELD)
+        pairs, more = pairs_from(snapshot, table, query, PAIRS_FIELD, with_leases=False)
         if more:
             return pairs + self._state_token, True
         revision = RevisionMap(table).newest

@@ -16,5 +16,6 @@ cdef struct AbuseLimits:            # of a connection; initially zero
 # Return whether to close the connection because a header list is too long; *is_new* says that the
 # list has just exceeded the limit.
 cdef bint is_header_abuse(AbuseLimits *limits, const Stream *stream, bint is_new) noexcept nogil
-# Return whether the peer has sent too many PINGs; *now* is in seconds.
-cdef bint is_ping_abuse(AbuseLimits *limits, size_t moved_bytes, double now) noexcept nogil
+# Return whether the peer has sent too many PINGs; *now* is in seconds. An *interval_s* of 0 selects
+# the default.
+cdef bint is_ping_abuse(AbuseLimits *limits, size_t moved_bytes, double now, double interval_s) noexcept nogil

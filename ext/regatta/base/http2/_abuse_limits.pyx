@@ -13,9 +13,9 @@ cdef bint is_header_abuse(AbuseLimits *limits, const Stream *stream, bint is_new
             or limits.long_header_list_count > header_lists_refused_max)
 
 
-cdef bint is_ping_abuse(AbuseLimits *limits, size_t moved_bytes, double now) noexcept nogil:
+cdef bint is_ping_abuse(AbuseLimits *limits, size_t moved_bytes, double now, double interval_s) noexcept nogil:
     cdef bint in_time = (moved_bytes != limits.pinged_bytes
-                         or now - limits.pinged_s >= ping_interval_s_min)
+                         or now - limits.pinged_s >= (interval_s or ping_interval_s_min))
     # gRPC clients measure the bandwidth with a PING for each response, so one after data is always
     # allowed.
     limits.early_ping_count = limits.ping_count + (-1 if in_time else limits.early_ping_count)

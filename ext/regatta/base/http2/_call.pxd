@@ -3,6 +3,7 @@ from regatta.base.http2._nghttp2_h cimport nghttp2_nv
 from regatta.base.http2._stream cimport Source, Stream
 from regatta.base.http2._streams cimport Streams
 from regatta.base.wire._buffer cimport Buffer
+from regatta.base.wire._reader cimport Slice
 
 cdef class Call:
     cdef Streams streams        # of its connection
@@ -22,6 +23,8 @@ cdef class Call:
     # Append the status and the headers of a plain response to *pairs*.
     cdef int put_head(self, Buffer *pairs, int status, object headers) except -1
     cdef int begin(self, const nghttp2_nv *headers, size_t count) except -1
+    # Send two more parts of a response that has begun.
+    cdef int send_parts(self, Slice head, Slice body) except -1
     # Return whether the output limit is reached; if so, the listener is called when that ends.
     cdef bint check_full(self) noexcept
     # Stop counting the call towards busy_calls_max.

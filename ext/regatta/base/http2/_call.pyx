@@ -80,6 +80,10 @@ cdef class Call:
     def unread_bytes(self):
         return 0 if self.stream == NULL else self.stream.body.size - self.stream.taken
 
+    @property
+    def unsent_bytes(self):
+        return 0 if self.stream == NULL else self.stream.answer.size - self.stream.sent
+
     def trust_authority(self):
         self.streams.trusted_host.size = 0
         if buffer_append(&self.streams.trusted_host, PyBytes_AS_STRING(self.authority),
@@ -179,6 +183,18 @@ cdef class Call:
         coding = stream.answer_coding if encoded else 0
         self.begin(begin_headers(coding), begin_count(stream, coding))
         self.streams.wake()
+
+    cdef int send_parts(self, Slice head, Slice body) except -1:
+        cdef Stream *stream = self.stream
+        if stream == NULL or stream.finished:
+            return 0
+        if buffer_append(&stream.answer, head.data, head.size) < 0 or buffer_append(&stream.answer, body.data, body.size) < 0:
+            raise MemoryError
+        self.streams.output_limit.unsent_bytes += head.size + body.size
+        count_memory(self.streams, stream)
+        self.begin(NULL, 0)
+        self.streams.wake()
+        return 0
 
     def send_head(self, int status, object headers):
         cdef Stream *stream = self.stream

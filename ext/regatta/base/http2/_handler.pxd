@@ -59,8 +59,12 @@ cdef class Responder:
     # stream must be open, and no input may be in progress. This sets the handler's slot to NULL.
     cdef void answer_pending(self, Stream *stream, const void *message, size_t size, int code,
                              const char *text) noexcept
+    # Pass a pending gRPC call to Python after all; *message* is its request. As above otherwise.
+    cdef void decline_pending(self, Stream *stream, const void *message, size_t size) noexcept
 
 cdef class NativeHandler:
+    cdef double ping_interval_s_min     # for the connections of its port; 0 for the default
+
     # Return whether on_call may serve calls of this path. Called once the headers are received.
     # Only such calls wait until their message is complete; all others go to the Python router at
     # once.

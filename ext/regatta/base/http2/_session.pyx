@@ -174,8 +174,9 @@ cdef class Session:
 
     cpdef int limit_pings(self, double now) except -1:
         cdef Streams streams = self.streams
+        cdef double interval_s = 0 if streams.handler is None else streams.handler.ping_interval_s_min
         # gRPC clients recognize this text, and send PINGs half as often.
-        if (is_ping_abuse(&streams.abuse_limits, streams.progress.moved_bytes, now)
+        if (is_ping_abuse(&streams.abuse_limits, streams.progress.moved_bytes, now, interval_s)
                 and streams.end_connection(NGHTTP2_ENHANCE_YOUR_CALM, b"too_many_pings") < 0):
             raise MemoryError
         return 0

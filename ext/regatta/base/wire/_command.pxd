@@ -32,6 +32,10 @@ cdef enum:
     COMMAND_ADD_TTL = 117
     COMMAND_COMPACT_HISTORY = 118
     COMMAND_STAGE_KEYS = 119
+    COMMAND_ETCD_TXN = 120
+    COMMAND_GRANT_LEASE = 121
+    COMMAND_REVOKE_LEASE = 122
+    COMMAND_COMPACT_KEY_SPACE = 123
     # The two steps of a promotion in format 6. Only the decoder produces these types.
     COMMAND_NOTE_PROMOTION = -1
     COMMAND_END_FOLLOWING = -2
@@ -51,11 +55,16 @@ cdef enum:
     COMMAND_AUTHOR_FIELD = 116
     COMMAND_WRITTEN_FIELD = 117
     COMMAND_COMPACT_FIELD = 118
+    COMMAND_ETCD_TXN_FIELD = 119
     RESULT_REVISION_FIELD = 2
     RESULT_MORE_FIELD = 100
     RESULT_NUMBER_FIELD = 101
     RESULT_REST_FIELD = 102
-    DEADLINE_FIELD = 100        # field number in a KeyValue
+    RESULT_ETCD_FIELD = 103
+    DEADLINE_FIELD = 100        # field numbers in a KeyValue
+    VERSION_FIELD = 101
+    LEASE_FIELD = 102
+    NEXT_VERSION = -1           # as the version of a put: one more than the key has
     COMMAND_SEQUENCE_FIELD = 10
     TXN_COMPARE_FIELD = 1
     TXN_SUCCESS_FIELD = 2
@@ -79,8 +88,11 @@ cdef struct Pair:               # a decoded KeyValue
     Slice key
     Slice value
     uint64_t deadline_ms        # expiry time; 0 for none
-    bint keeps_deadline         # keep the key's current expiry time
+    bint keeps_deadline         # keep the key's current expiry time and lease
     uint64_t create_revision    # a renewed key must have this revision; 0 matches any
+    uint64_t mod_revision       # with a version above 0, a put stores both revisions
+    int64_t version             # 0 unless the table has a key space; may be NEXT_VERSION
+    uint64_t lease              # 0 for none
 
 cdef struct Source:             # the origin of a Kafka batch; the numbers may be negative
     Slice topic                 # arbitrary bytes
@@ -108,7 +120,9 @@ cdef struct Command:
     bint count
     size_t pairs_max            # maximum keys deleted by one step of a range delete; 0 for all
     bint closes_table           # format 6 only
-    Slice txn
+    Slice txn                   # an mvcc.v1.Txn, or for ETCD_TXN a TxnRequest
+    bint has_leases
+    bint counts_versions        # not encoded: set by whoever applies it to a key space
     size_t answer_bytes_max     # limit for a transaction's responses; 0 for the default
     uint64_t time_ms            # start time of TTLs; for EXPIRE, the latest expiry time to delete
     int64_t by                  # amount to increment by
@@ -142,6 +156,7 @@ cdef struct Operation:          # one operation of a transaction
     bint count
     uint64_t ttl_ms             # TTL of a put; 0 for none
     bint keeps_deadline
+    uint64_t lease
 
 cdef struct Comparison:
     int result                  # COMPARE_*
@@ -164,19 +179,37 @@ cdef inline uint64_t deadline_of(const Pair *pair) noexcept nogil:
     return <uint64_t>-1 if pair.keeps_deadline else pair.deadline_ms
 
 
-# Return the key-value pair of a transaction's put; its TTL starts at *time_ms*. A proposer without
-# TTL support logs the client's field but no time. The TTL is then ignored, as it is on that node.
-cdef inline Pair pair_of(const Operation *operation, uint64_t time_ms) noexcept nogil:
+# Return a key and a value as a put that sets nothing else.
+cdef inline Pair plain_pair(Slice key, Slice value) noexcept nogil:
+    return Pair(key, value, 0, False, 0, 0, 0, 0)
+
+
+# Make a put count the key's version if its command does, unless it has a version of its own.
+cdef inline void count_version(Pair *pair, bint counts_versions) noexcept nogil:
+    if counts_versions and pair.version == 0:
+        pair.version = NEXT_VERSION
+
+
+# Return the key-value pair of a transaction's put; its TTL starts at the command's time. A proposer
+# without TTL support logs the client's field but no time. The TTL is then ignored, as it is on that
+# node.
+cdef inline Pair pair_of(const Operation *operation, const Command *command) noexcept nogil:
     return Pair(operation.key, operation.value,
-                time_ms + operation.ttl_ms if operation.ttl_ms and time_ms else 0,
-                operation.keeps_deadline, 0)
+                command.time_ms + operation.ttl_ms if operation.ttl_ms and command.time_ms else 0,
+                operation.keeps_deadline, 0, 0, NEXT_VERSION if command.counts_versions else 0,
+                operation.lease if command.has_leases else 0)
 
 
-# Return whether commands of this type may change keys.
+# Return whether commands of this type belong to a key space.
+cdef inline bint is_of_key_space(int type) noexcept nogil:
+    return COMMAND_ETCD_TXN <= type <= COMMAND_COMPACT_KEY_SPACE
+
+
+# Return whether commands of this type may change keys, or the state of a key space.
 cdef inline bint changes_pairs(int type) noexcept nogil:
     return (COMMAND_PUT <= type <= COMMAND_SEQUENCE and type != COMMAND_DUMMY
             or COMMAND_TOUCH <= type <= COMMAND_REPLICATED
-            or type == COMMAND_INCREMENT_WITH_TTL or type == COMMAND_ADD_TTL)
+            or type == COMMAND_INCREMENT_WITH_TTL or type == COMMAND_ADD_TTL or is_of_key_space(type))
 
 
 # Return whether a command deletes all keys at once, by giving the table a new id.
@@ -189,7 +222,7 @@ cdef inline bint empties_table(const Command *command) noexcept nogil:
 # Return whether this version can apply commands of this type.
 cdef inline bint is_known(int type) noexcept nogil:
     return (COMMAND_END_FOLLOWING <= type <= COMMAND_SEQUENCE
-            or COMMAND_TOUCH <= type <= COMMAND_STAGE_KEYS)
+            or COMMAND_TOUCH <= type <= COMMAND_COMPACT_KEY_SPACE)
 
 
 # Return the revision in an encoded CommandResult of the entry *index*.

@@ -93,11 +93,13 @@ cdef int _fields_decode(Slice message, Command *command) noexcept nogil:
                 command.revision_floor = field.value
             elif field.number == COMMAND_COMPACT_FIELD:
                 command.compact_revision = field.value
+            elif field.number == 120:
+                command.has_leases = field.value != 0
         elif field.kind == KIND_BYTES:
             if field.number == 3:
                 if _pair_merge(field.bytes, &command.kv) < 0:
                     return -1
-            elif field.number == 7:
+            elif field.number == 7 or field.number == COMMAND_ETCD_TXN_FIELD:
                 command.txn = field.bytes
             elif field.number == 8:
                 command.range_end = field.bytes
@@ -159,6 +161,12 @@ cdef int _pair_merge(Slice message, Pair *pair) noexcept nogil:
         elif field.kind == KIND_VARINT and field.number == DEADLINE_FIELD:
             pair.keeps_deadline = field.value == <uint64_t>-1
             pair.deadline_ms = 0 if pair.keeps_deadline else field.value
+        elif field.kind == KIND_VARINT and field.number == 3:
+            pair.mod_revision = field.value
+        elif field.kind == KIND_VARINT and field.number == VERSION_FIELD:
+            pair.version = max(<int64_t>field.value, <int64_t>NEXT_VERSION)
+        elif field.kind == KIND_VARINT and field.number == LEASE_FIELD:
+            pair.lease = field.value
 
 
 cdef int _source_merge(Slice message, Source *source) noexcept nogil:
@@ -262,6 +270,8 @@ cdef void _set_flag(Operation *operation, Field field) noexcept nogil:
             operation.ttl_ms = field.value
         elif field.number == 101:
             operation.keeps_deadline = on
+        elif field.number == LEASE_FIELD:
+            operation.lease = field.value
     elif field.number == 4:
         operation.prev_kv = on
     elif field.number == 5:

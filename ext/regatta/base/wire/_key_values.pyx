@@ -9,7 +9,7 @@ from regatta.base.wire._buffer cimport buffer_append, buffer_free, buffer_reserv
 from regatta.base.wire._command cimport (
     COMMAND_ADD_TTL, COMMAND_BATCH_FIELD, COMMAND_DELETE, COMMAND_DELETE_BATCH, COMMAND_DUMMY,
     COMMAND_PUT, COMMAND_PUT_BATCH, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_WRITTEN_FIELD,
-    DEADLINE_FIELD, Command, command_decode, deadline_of,
+    DEADLINE_FIELD, LEASE_FIELD, VERSION_FIELD, Command, command_decode, deadline_of,
 )
 from regatta.base.wire._sized cimport (
     bytes_size, bytes_write, far_number_size, far_number_write, head_write, message_field_size,
@@ -17,7 +17,7 @@ from regatta.base.wire._sized cimport (
 )
 
 from regatta.base import limits
-from regatta.base.errors import NO_DEADLINES, FailedPrecondition
+from regatta.base.errors import NO_DEADLINES, NO_KEY_SPACES, FailedPrecondition
 
 cdef enum:
     HEAD_SIZE = 8
@@ -28,6 +28,7 @@ cdef enum:
     RANGE_END_FIELD = 8
     MALFORMED = -1
     HAS_DEADLINE = -2
+    HAS_VERSION = -3
 
 cdef size_t key_size_max = limits.key_bytes_max
 cdef size_t value_size_max = limits.value_bytes_max
@@ -65,19 +66,28 @@ cdef int marker_add(Buffer *records, uint64_t revision, uint64_t written_ms) noe
     return 0
 
 
+cdef inline bint has_revisions(const Pair *pair) noexcept nogil:
+    return pair.version > 0 and pair.create_revision and pair.mod_revision
+
+
 cdef inline size_t pair_size(const Pair *pair) noexcept nogil:
-    return (bytes_size(pair.key.size) + bytes_size(pair.value.size)
-            + far_number_size(deadline_of(pair)))
+    return (bytes_size(pair.key.size) + bytes_size(pair.value.size) + far_number_size(deadline_of(pair))
+            + far_number_size(<uint64_t>pair.version) + far_number_size(pair.lease)
+            + (number_size(pair.create_revision) + number_size(pair.mod_revision) if has_revisions(pair) else 0))
 
 
 cdef inline uint8_t *pair_write(uint8_t *at, int number, const Pair *pair, size_t size) noexcept nogil:
     """Write a KeyValue of *size* bytes."""
     at = bytes_write(head_write(at, number, size), 1, pair.key.data, pair.key.size)
+    if has_revisions(pair):
+        at = number_write(number_write(at, 2, pair.create_revision), 3, pair.mod_revision)
     at = bytes_write(at, 4, pair.value.data, pair.value.size)
-    return far_number_write(at, DEADLINE_FIELD, deadline_of(pair))
+    at = far_number_write(at, DEADLINE_FIELD, deadline_of(pair))
+    return far_number_write(far_number_write(at, VERSION_FIELD, <uint64_t>pair.version), LEASE_FIELD, pair.lease)
 
 
-def take_records(bytes records not None, size_t start, size_t size_max, bint allows_ttl=True):
+def take_records(bytes records not None, size_t start, size_t size_max, bint allows_ttl=True,
+                 bint allows_versions=True):
     cdef Buffer fields = [NULL, 0, 0]
     cdef Slice rest
     cdef int type = COMMAND_DUMMY
@@ -87,24 +97,26 @@ def take_records(bytes records not None, size_t start, size_t size_max, bint all
     rest.data, rest.size = <const uint8_t *><char *>records + start, len(records) - start
     try:
         with nogil:
-            code = _gather(&rest, size_max, allows_ttl, &type, &fields)
+            code = _gather(&rest, size_max, allows_ttl, allows_versions, &type, &fields)
         if code == ENOMEM:
             raise MemoryError
         if code == MALFORMED:
             raise ValueError("a record is malformed")
         if code == HAS_DEADLINE:
             raise FailedPrecondition(NO_DEADLINES)
+        if code == HAS_VERSION:
+            raise FailedPrecondition(NO_KEY_SPACES)
         return (type, PyBytes_FromStringAndSize(<char *>fields.data, <Py_ssize_t>fields.size),
                 len(records) - <Py_ssize_t>rest.size)
     finally:
         buffer_free(&fields)
 
 
-cdef int _gather(Slice *rest, size_t size_max, bint allows_ttl, int *type,
+cdef int _gather(Slice *rest, size_t size_max, bint allows_ttl, bint allows_versions, int *type,
                  Buffer *fields) noexcept nogil:
     """Consume as many records of *rest* as fit into one command; stop at an incomplete record.
 
-    Returns HAS_DEADLINE for a key with a TTL, unless *allows_ttl*.
+    Returns HAS_DEADLINE for a key with a TTL, unless *allows_ttl*, and likewise HAS_VERSION.
     """
     cdef Slice after, message
     cdef Slice before = Slice(NULL, 0)
@@ -119,6 +131,8 @@ cdef int _gather(Slice *rest, size_t size_max, bint allows_ttl, int *type,
             return MALFORMED
         if not allows_ttl and deadline_of(&command.kv):
             return HAS_DEADLINE
+        if not allows_versions and (command.kv.version or command.kv.lease):
+            return HAS_VERSION
         if command.type == COMMAND_DUMMY and command.revision_floor:    # returned on its own
             if type[0] != COMMAND_DUMMY:
                 return 0

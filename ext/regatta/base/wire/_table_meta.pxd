@@ -27,6 +27,10 @@ cdef struct TableOptions:
     uint64_t history_retention_ms
     uint64_t quota_bytes
 
+cdef struct KeySpace:           # all zeroes unless the table is served through etcd's API
+    uint64_t changed            # revision of the last change to a key
+    uint64_t compacted
+
 cdef struct TableMeta:          # stored verbatim, little-endian; has no padding
     uint32_t role               # ROLE_*
     uint32_t unused
@@ -34,6 +38,7 @@ cdef struct TableMeta:          # stored verbatim, little-endian; has no padding
     Promotion promotion
     uint64_t revision_offset
     TableOptions options
+    KeySpace key_space          # stored apart from the other fields
 
 # Return whether a followed table still lacks its initial copy, and so cannot be read.
 cdef inline bint is_awaited(const TableMeta *meta) noexcept nogil:

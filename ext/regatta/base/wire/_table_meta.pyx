@@ -17,6 +17,8 @@ cdef int meta_merge(Slice message, TableMeta *meta) noexcept nogil:
             meta.revision_offset = field.value
         elif field.kind == KIND_BYTES and field.number == 5:
             code = _numbers_merge(field.bytes, &meta.options.history_retention_ms, 2)
+        elif field.kind == KIND_BYTES and field.number == 6:
+            code = _numbers_merge(field.bytes, &meta.key_space.changed, 2)
         if code >= 0:
             code = field_next(&message, &field)
     return code

@@ -7,7 +7,7 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 
 from regatta.base.wire._buffer cimport buffer_free, buffer_reserve
 from regatta.base.wire._checksum cimport crc32c
-from regatta.base.wire._command cimport DEADLINE_FIELD
+from regatta.base.wire._command cimport DEADLINE_FIELD, LEASE_FIELD, VERSION_FIELD
 from regatta.base.wire._reader cimport Field, field_next
 from regatta.base.wire._sized cimport (
     bytes_size, bytes_write, far_number_size, far_number_write, head_write, message_field_size,
@@ -21,7 +21,7 @@ from regatta.storage._log_reader cimport (
 )
 from regatta.storage._outcomes cimport OutcomeReader, outcomes_begin, outcomes_end, outcomes_next
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
-from regatta.storage._record cimport TABLE_ID_SIZE, USER_KEY_MAX
+from regatta.storage._record cimport TABLE_ID_SIZE, USER_KEY_MAX, is_lease_key
 from regatta.storage._replay cimport COMMAND_UNKNOWN, MARKS_DAMAGED, Sink, tell_entry
 from regatta.storage._scan cimport compare_bytes
 from regatta.storage._writer_thread cimport BatchWriter
@@ -103,6 +103,8 @@ cdef inline int order(Slice a, Slice b) noexcept nogil:
 
 
 cdef bint selects(const Selection *selection, Slice key) noexcept nogil:
+    if is_lease_key(key):
+        return False
     if selection.range_end.size == 0:
         return order(selection.key, key) == 0
     return order(selection.key, key) <= 0 and (
@@ -158,7 +160,7 @@ cdef int put_append(Buffer *out, const Selection *selection, const Pair *pair, c
     cdef uint64_t deadline_ms = note.kept_deadline_ms if pair.keeps_deadline else pair.deadline_ms
     cdef size_t size = (bytes_size(pair.key.size) + number_size(note.create_revision)
                         + number_size(note.revision) + bytes_size(value.size)
-                        + far_number_size(deadline_ms))
+                        + far_number_size(deadline_ms) + far_number_size(note.version) + far_number_size(note.lease))
     cdef size_t change = message_field_size(size) + previous_size(selection, previous)
     cdef uint8_t *at
     if buffer_reserve(out, message_field_size(change)) < 0:
@@ -167,6 +169,7 @@ cdef int put_append(Buffer *out, const Selection *selection, const Pair *pair, c
     at = bytes_write(head_write(at, PUT_FIELD, size), 1, pair.key.data, pair.key.size)
     at = number_write(number_write(at, 2, note.create_revision), 3, note.revision)
     at = far_number_write(bytes_write(at, 4, value.data, value.size), DEADLINE_FIELD, deadline_ms)
+    at = far_number_write(far_number_write(at, VERSION_FIELD, note.version), LEASE_FIELD, note.lease)
     out.size = previous_write(at, selection, previous) - out.data
     return 0
 

@@ -8,8 +8,8 @@ from cpython.bytes cimport PyBytes_FromStringAndSize
 
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffer_reserve
 from regatta.base.wire._command cimport (
-    COMMAND_BATCH_FIELD, COMMAND_DELETE_BATCH, COMMAND_EXPIRE, COMMAND_WRITTEN_FIELD, Command,
-    command_decode,
+    COMMAND_BATCH_FIELD, COMMAND_DELETE_BATCH, COMMAND_EXPIRE, COMMAND_REVOKE_LEASE,
+    COMMAND_WRITTEN_FIELD, Command, command_decode,
 )
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._sized cimport (
@@ -84,7 +84,7 @@ cdef int _encode(Buffer *out, OutcomeReader *outcomes, LogReader *reader, Stored
         if entry.kind != 0 or entry.data.size == 0:
             continue            # internal Raft entry: it changes no keys
         if deletions.size and command_decode(entry.data, &command) == 0 and (
-                command.type == COMMAND_EXPIRE):
+                command.type == COMMAND_EXPIRE or command.type == COMMAND_REVOKE_LEASE):
             if _encode_expiry(out, entry.index + revision_offset, command.written_ms, deletions) < 0:
                 return ENOMEM
             continue
@@ -98,7 +98,7 @@ cdef int _encode(Buffer *out, OutcomeReader *outcomes, LogReader *reader, Stored
 
 
 cdef int _encode_expiry(Buffer *out, uint64_t revision, uint64_t written_ms, Slice notes) noexcept nogil:
-    """Append an expiry as a batch delete, since the reader does not get the deletion notes."""
+    """Append an expiry or a revocation as a batch delete: the reader gets no deletion notes."""
     cdef DeletionReader deletions
     cdef EntryHead head
     cdef Slice keys, key

@@ -24,6 +24,7 @@ from regatta.storage._read_snapshot cimport ReadSnapshot, check
 cdef enum:
     TYPE_FIELD = 2              # field of Command
     DEPTH_MAX = 8               # nesting depth of commands; more than the state machine executes
+    LONG_NOTES_BYTES = 1 << 17  # only the end of a lease deletes so many listed keys
 
 cdef struct Batch:              # the batch being encoded
     Buffer entries
@@ -119,6 +120,11 @@ cdef bint _has_effect(Entry entry, Slice marks, Command *command) noexcept:
             and changes_pairs(command.type) and not command.has_restore)
 
 
+cdef inline bint _is_long(const Command *command, Slice deletions) noexcept:
+    """Return whether an entry must end its batch, because it may change many keys."""
+    return command.range_end.size or command.pairs_max or deletions.size > LONG_NOTES_BYTES
+
+
 cdef int _add_own(Batch *batch, Entry entry, Slice marks, Slice deletions) except -1:
     """Add an entry written in this cluster. An entry without effect is sent as a bare revision."""
     cdef Buffer *out = &batch.entries
@@ -145,7 +151,7 @@ cdef int _add_own(Batch *batch, Entry entry, Slice marks, Slice deletions) excep
             or write_varint(out, COMMAND_CHECKSUM_FIELD, batch.checksum) < 0
             or message_end(out, field) < 0):
         return ENOMEM
-    return _end_batch(batch) if has_effect and command.range_end.size else 0
+    return _end_batch(batch) if has_effect and _is_long(&command, deletions) else 0
 
 
 cdef int _add_replicated(Batch *batch, Entry entry, Slice marks) except -1:
@@ -161,7 +167,7 @@ cdef int _add_replicated(Batch *batch, Entry entry, Slice marks) except -1:
         batch.revision, batch.checksum = found.revision, found.checksum
         if write_bytes(&batch.entries, COMMAND_SEQUENCE_FIELD, message) < 0:
             return ENOMEM
-        if command_decode(message, &command) == 0 and command.range_end.size:
+        if command_decode(message, &command) == 0 and _is_long(&command, found.deletions):
             _end_batch(batch)
     return 0
 

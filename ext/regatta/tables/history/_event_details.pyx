@@ -4,7 +4,7 @@ from regatta.storage._eras cimport EndedEra, ended_from
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE
 from regatta.storage._put_notes cimport put_notes_begin, put_notes_end, put_notes_next
 from regatta.storage._record cimport (
-    TABLE_ID_SIZE, number_read, record_open, record_parse, stored_key,
+    TABLE_ID_SIZE, is_lease_key, number_read, record_open, record_parse, stored_key,
 )
 from regatta.storage._scan cimport compare_bytes
 from regatta.storage._undo cimport (
@@ -46,13 +46,15 @@ cdef int _guess_note(Details *details, Slice key, uint64_t revision, PutNote *no
     cdef MDB_val stored, value
     cdef Record record
     cdef int code = _need_group(details)
-    note[0] = PutNote(revision, 0, 0)
+    note[0] = PutNote(revision, 0, 0, 0, 0)
     if code == 0:
         stored_key(room, details.group.table.id, key, &stored)
         code = get(details.txn, details.data, &stored, &value)
     if code == 0 and record_parse(&value, &record) == 0 and record.create_revision <= revision:
         note.create_revision = record.create_revision
         note.kept_deadline_ms = record.deadline_ms if record.mod_revision == revision else 0
+        if record.mod_revision == revision:
+            note.version, note.lease = record.version, record.lease
     return 0 if code == MDB_NOTFOUND else code
 
 
@@ -111,6 +113,8 @@ cdef int deleted_keys_next(DeletedKeys *keys, Slice *key) noexcept nogil:
     cdef int code
     while True:
         code = _move(keys, &stored, &value, key)
+        if code == 0 and is_lease_key(key[0]):
+            continue
         if code != 0 or keys.is_emptied:
             return code
         code = undo_open(&stored, &value, &undo)

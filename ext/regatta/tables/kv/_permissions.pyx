@@ -204,6 +204,9 @@ cdef class Rights:
                 return True
         return False
 
+    def writes_any(self, bytes table not None):
+        return writes_to(self, slice_of(table))
+
     def concerns(self, bytes table not None):
         return self.concern(slice_of(table))
 

@@ -2,8 +2,9 @@ from cpython.bytes cimport PyBytes_AS_STRING
 from libc.stdint cimport uint8_t
 
 from regatta.base.wire._command cimport (
-    COMMAND_DELETE, COMMAND_PUT, COMMAND_TXN, TXN_COMPARE_FIELD, TXN_FAILURE_FIELD, Command,
-    Comparison, Operation, command_decode, comparison_decode, next_message, operation_decode,
+    COMMAND_DELETE, COMMAND_ETCD_TXN, COMMAND_PUT, COMMAND_REVOKE_LEASE, COMMAND_TXN,
+    TXN_COMPARE_FIELD, TXN_FAILURE_FIELD, Command, Comparison, Operation, command_decode,
+    comparison_decode, next_message, operation_decode,
 )
 
 cdef enum:
@@ -37,6 +38,8 @@ def command_work_us(bytes command not None):
         return WORK_SINGLE_US
     if decoded.type == COMMAND_DELETE:
         return WORK_RANGE_US if decoded.range_end.size else WORK_SINGLE_US
+    if decoded.type == COMMAND_REVOKE_LEASE or decoded.type == COMMAND_ETCD_TXN and decoded.pairs_max:
+        return WORK_RANGE_US
     if decoded.type == COMMAND_TXN:
         return txn_work_us(decoded.txn, TXN_COMPARE_FIELD)
     return WORK_SINGLE_US + len(command) // BATCH_BYTES_A_US

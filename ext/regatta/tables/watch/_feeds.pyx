@@ -5,6 +5,7 @@ from regatta.base.http2._linked_list cimport link_alone, link_append, link_init,
 from regatta.base.http2._stream cimport PREFIX_BYTES, stream_prefix
 from regatta.base.wire._buffer cimport buffer_free, buffer_reserve
 from regatta.base.wire._checksum cimport crc32c
+from regatta.storage._record cimport is_lease_key
 from regatta.tables.history._changes cimport (
     ENDING_BYTES_MAX, RESPONSE_BYTES_MAX, ending_write, selects,
 )
@@ -136,8 +137,10 @@ cdef void feeds_remove(Feeds *feeds, Feed *feed) noexcept nogil:
 cdef Feed *feeds_match(Feeds *feeds, Slice key) noexcept nogil:
     cdef Slice prefix = key
     cdef Link *link = feeds.ranges.after
-    cdef Feed *found = match_hashed(feeds, key, False, NULL)
     cdef size_t size
+    if is_lease_key(key):
+        return NULL
+    cdef Feed *found = match_hashed(feeds, key, False, NULL)
     for size in range(1, min(key.size, feeds.prefix_max) + 1):
         if feeds.prefixes[size]:
             prefix.size = size
