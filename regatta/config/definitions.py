@@ -5,7 +5,7 @@ environment variables all come from FLAGS.
 """
 
 from regatta.base import limits
-from regatta.config.endpoint import ENDPOINT, HTTP_URL
+from regatta.config.endpoint import ENDPOINT, ENDPOINT_TEXT, HTTP_URL
 from regatta.config.flags import (
     ADDRESS,
     BOOL,
@@ -275,6 +275,31 @@ FLAGS = Flags(
             str(limits.history_bytes_default),
             "disk space for the history of all tables; at most 1/10 of the disk",
         ),
+        Flag(
+            "etcd.address",
+            ENDPOINT_TEXT,
+            "",
+            "serve a table through etcd's v3 API here; host:port has TLS if the API port has",
+        ),
+        Flag(
+            "etcd.advertise-address",
+            ENDPOINT_TEXT,
+            "",
+            "address of that port in etcd's member list; by default --etcd.address",
+        ),
+        Flag("etcd.table", STRING, "etcd", "the table that is served through etcd's API"),
+        Flag(
+            "etcd.local-reads",
+            BOOL,
+            "false",
+            "at a follower cluster, answer linearizable reads locally; they may then be stale",
+        ),
+        Flag(
+            "etcd.progress-interval",
+            DURATION,
+            f"{limits.etcd_progress_s_default:g}s",
+            "interval of the progress notifications that an idle etcd watch may ask for",
+        ),
         Flag("kafka.brokers", STRINGS, "localhost:9092", "broker addresses"),
         Flag("kafka.timeout", DURATION, "10s", "timeout for connecting to a broker"),
         Flag("kafka.group-id", STRING, "regatta-local", "consumer group"),
@@ -481,6 +506,7 @@ FLAGS = Flags(
         "memory": "Memory",
         "scrub": "Scrubbing",
         "history": "History",
+        "etcd": "etcd's API",
         "kafka": "Kafka",
         "memberlist": "Cluster and node names",
         "raft": "Raft and storage",

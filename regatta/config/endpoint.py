@@ -66,6 +66,12 @@ def parse_socket_path(text: str) -> Path:
     return path
 
 
+def checked_endpoint(text: str) -> str:
+    """Return *text* unchanged, so that a missing scheme can be told. Raises ValueError."""
+    parse_endpoint(text)
+    return text
+
+
 ENDPOINT = Kind(
     "address",
     "host:port or a URL with http, https, unix or unixs",
@@ -73,6 +79,14 @@ ENDPOINT = Kind(
     "localhost:8443, http://localhost:8443 or unix:///run/regatta.sock",
     has_empty=True,
     empty=None,
+)
+ENDPOINT_TEXT = Kind(
+    "address",
+    "host:port or a URL with http, https, unix or unixs",
+    checked_endpoint,
+    "127.0.0.1:2379 or http://127.0.0.1:2379",
+    has_empty=True,
+    empty="",
 )
 HTTP_URL = Kind(
     "URL",

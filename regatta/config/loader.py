@@ -11,6 +11,7 @@ from regatta.config.api import (
     txn_settings,
 )
 from regatta.config.definitions import FLAGS
+from regatta.config.etcd import etcd_settings
 from regatta.config.flags import Source
 from regatta.config.history import history_settings
 from regatta.config.kafka import kafka_settings
@@ -40,6 +41,7 @@ def load(*sources: Source, warnings: Sequence[str] = ()) -> Settings:
         memory=memory_settings(values),
         scrub=ScrubSettings(values["scrub.max-bytes-per-second"]),
         history=history_settings(values),
+        etcd=etcd_settings(values),
         kafka=kafka_settings(values),
         memberlist=MemberlistSettings(
             values["memberlist.cluster-name"] or "default", values["memberlist.node-name"]

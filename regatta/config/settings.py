@@ -178,6 +178,18 @@ class ReplicationSettings:
 
 
 @dataclass(frozen=True, slots=True)
+class EtcdSettings:
+    """The port that serves a table through etcd's API."""
+
+    address: Endpoint
+    advertise_address: Endpoint | None
+    table: bytes
+    is_topic: bool  # this node fills the table from Kafka
+    has_local_reads: bool  # a follower cluster serves linearizable reads without its leader cluster
+    progress_interval_s: float
+
+
+@dataclass(frozen=True, slots=True)
 class Settings:
     """All settings of a node."""
 
@@ -193,6 +205,7 @@ class Settings:
     memory: MemorySettings
     scrub: ScrubSettings
     history: HistorySettings
+    etcd: EtcdSettings | None  # None unless the node serves etcd's API
     kafka: KafkaSettings
     memberlist: MemberlistSettings
     raft: RaftSettings

@@ -31,6 +31,7 @@ def without_others(values: Values) -> Iterator[str]:
     api, operators = values["api.address"], values["rest.address"]
     is_encrypted = any(isinstance(one, Endpoint) and one.encrypted for one in (api, operators))
     kafka = [name for name in values if name.startswith("kafka.")]
+    etcd = [name for name in values if name.startswith("etcd.")]
     following = [
         flag.name
         for flag in FLAGS.by_name.values()
@@ -43,6 +44,7 @@ def without_others(values: Values) -> Iterator[str]:
             not values["replication.leader-address"],
             "without --replication.leader-address",
         ),
+        (etcd, not values["etcd.address"], "without --etcd.address"),
         (kafka, not values["kafka.topics"], "without --kafka.topics"),
         (KAFKA_FILES, values["kafka.topics"] and not values["kafka.tls"], "without --kafka.tls"),
         (["raft.node-host-dir"], values["raft.wal-dir"], "when --raft.wal-dir is set"),

@@ -83,7 +83,8 @@ class NodeCollector(Collector):
         )
         if self._node is None:
             return
-        yield from call_metrics(self._node.router.methods.values(), self._node.native_calls)
+        methods = [one for router in self._node.routers for one in router.methods.values()]
+        yield from call_metrics(methods, self._node.native_calls)
         yield from rest_metrics(self._node.router.rest)
         yield from connection_metrics(self._node.listener)
         yield from certificate_metrics(self._node.expiry, self._node.peer_expiry)
@@ -91,7 +92,7 @@ class NodeCollector(Collector):
         yield from worker_metrics(self._node.workers)
         yield from memory_metrics()
         yield from store_metrics(self._node.engine)
-        yield from snapshot_metrics(self._node.engine)
+        yield from snapshot_metrics(self._node)
         yield from expiry_metrics(self._node.engine)
         yield from replication_metrics(self._node.replication)
         yield from history_metrics(self._node.engine)
@@ -293,9 +294,9 @@ def store_metrics(engine: Engine) -> Iterator[Metric]:
     yield from store.families.values()
 
 
-def snapshot_metrics(engine: Engine) -> Iterator[Metric]:
+def snapshot_metrics(node: NodeParts) -> Iterator[Metric]:
     """Return the metrics of long reads and of watchers."""
-    now = engine.snapshots.figures
+    now = node.engine.snapshots.figures
     gauges = {
         "snapshots": ("Client read snapshots, open or being opened.", now.open_count),
         "snapshots_waiting": ("Requests waiting for a read snapshot.", now.waiting_count),
@@ -304,7 +305,7 @@ def snapshot_metrics(engine: Engine) -> Iterator[Metric]:
             "Size of the pages that cannot be reused because of the oldest read snapshot.",
             now.kept_bytes,
         ),
-        "watchers": ("Watchers waiting for changes.", engine.watches.count),
+        "watchers": ("Watchers waiting for changes.", node.watcher_count),
     }
     for name, (text, value) in gauges.items():
         yield GaugeMetricFamily(f"regatta_{name}", text, value=value)

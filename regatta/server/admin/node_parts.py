@@ -1,7 +1,7 @@
 """The components of a node that the admin port reports on."""
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from regatta.base.measure import Lateness, NativeCalls
 from regatta.cluster.peer import Transport
@@ -14,6 +14,22 @@ from regatta.tables.engine import Engine, NodeHandler
 if TYPE_CHECKING:  # imported for types only: librdkafka is slow to load
     from regatta.kafka.consumer import Consumer
     from regatta.server.workers.supervisor import WorkerSupervisor
+
+
+class SecondApi(Protocol):
+    """The port that serves etcd's API."""
+
+    @property
+    def router(self) -> Router:
+        """Its methods, and its calls in flight."""
+
+    @property
+    def native_calls(self) -> dict[str, NativeCalls]:
+        """The counts of its native handler."""
+
+    @property
+    def watcher_count(self) -> int:
+        """The number of its watches."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,8 +47,20 @@ class NodeParts:
     peers: Transport | None  # None without a cluster
     peer_expiry: Expiry | None  # None if peer connections do not use TLS
     replication: Replication
+    etcd: SecondApi | None = None
+
+    @property
+    def routers(self) -> list[Router]:
+        """Return the router of each port for clients."""
+        return [self.router, self.etcd.router] if self.etcd else [self.router]
+
+    @property
+    def watcher_count(self) -> int:
+        """Return the number of watches on all ports."""
+        return self.engine.watches.count + (self.etcd.watcher_count if self.etcd else 0)
 
     @property
     def native_calls(self) -> list[dict[str, NativeCalls]]:
         """Return the native request counts of the main process and of each reader process."""
-        return [*self.handler.calls, *(self.workers.calls if self.workers else [])]
+        found = [*self.handler.calls, *(self.workers.calls if self.workers else [])]
+        return [*found, self.etcd.native_calls] if self.etcd else found

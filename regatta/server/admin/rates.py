@@ -101,7 +101,7 @@ def since(before: Counts, now: Counts) -> Counts:
 def count_calls(node: NodeParts) -> Counts:
     """Return the request counts of all methods and paths since startup."""
     found = {}
-    for method in node.router.methods.values():
+    for method in (one for router in node.routers for one in router.methods.values()):
         total = totals(method, node.native_calls)
         if total.started:
             count = sum(total.handled)

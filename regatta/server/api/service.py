@@ -108,18 +108,21 @@ def methods_of(services: Iterable[Service]) -> dict[str, Method]:
     return {
         method.path: method
         for service in services
-        for method in (_method(service, description) for description in service.descriptor.methods)
+        for method in (
+            method_of(service, description, service.policies.get(description.name))
+            for description in service.descriptor.methods
+        )
     }
 
 
-def _method(service: Service, description: MethodDescriptor) -> Method:
+def method_of(service: object, description: MethodDescriptor, policy: Policy | None) -> Method:
+    """Return a method with its handler in *service*. Raises TypeError without that or a policy."""
     handler = getattr(service, _snake_case(description.name), None)
-    policy = service.policies.get(description.name)
     if handler is None or policy is None:
         missing = "handler" if handler is None else "policy"
         raise TypeError(f"{type(service).__name__} has no {missing} for {description.full_name}")
     return Method(
-        path=f"/{service.descriptor.full_name}/{description.name}",
+        path=f"/{description.containing_service.full_name}/{description.name}",
         request_class=GetMessageClass(description.input_type),
         response_class=GetMessageClass(description.output_type),
         streams_requests=bool(description.client_streaming),

@@ -200,6 +200,7 @@ RULES = {
     "/regatta.following.v1.Leader/Report": FOLLOWER,
     "/regatta.following.v1.Leader/Copy": WHOLE_AT_POSITION,
     "/regatta.following.v1.Leader/Digests": WHOLE_AT_POSITION,
+    "/regatta.following.v1.Etcd/Forward": WHOLE_TABLE,  # each request is checked as well
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo": KNOWN,
     "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo": KNOWN,
 }

@@ -38,13 +38,18 @@ class Hosts:
     """The host names that a node on a loopback address accepts, and the origins that it allows."""
 
     def __init__(
-        self, allowed: Sequence[str], cert_file: Path | None, origins: Sequence[str] = ()
+        self,
+        allowed: Sequence[str],
+        cert_file: Path | None,
+        origins: Sequence[str] = (),
+        *,
+        apply_to_grpc: bool = True,
     ) -> None:
         """Accept addresses, `localhost`, the names in *allowed*, and those in the certificate.
 
         *origins* are written as browsers send them.
         """
-        self.origins = frozenset(origins)
+        self.origins, self.apply_to_grpc = frozenset(origins), apply_to_grpc
         self._allowed = frozenset(name.lower().rstrip(".") for name in allowed)
         self._cert_file = cert_file
 
@@ -137,7 +142,9 @@ class Guard:
                 if is_allowed:
                     call.added_headers = cors.response_headers(origins[0].encode())
                 sites = [] if is_allowed else values(call, b"sec-fetch-site")
-                if problem := self.problem([call.authority.decode("latin-1")], origins, sites):
+                is_exempt = call.is_grpc and self._hosts and not self._hosts.apply_to_grpc
+                hosts = [] if is_exempt else [call.authority.decode("latin-1")]
+                if problem := self.problem(hosts, origins, sites):
                     refuse(call, problem)
                     return
                 call.trust_authority()

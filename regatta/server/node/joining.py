@@ -50,7 +50,8 @@ async def wait_for_permission(
     runs = await asyncio.to_thread(OwnRuns, raft.log_dir, raft.log_dir / lock_name)
     own = Identity(
         *(raft.cluster_id, raft.node_id, stores.node_id, secrets.token_bytes(identity.id_bytes)),
-        *(said.address, said.client_url, said.name),
+        *(said.address, said.client_url, said.name, said.etcd_url),
+        etcd_table=said.etcd_table,
         run=runs.next_number,
         earlier_runs=runs.ids,
     )

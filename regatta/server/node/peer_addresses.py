@@ -9,6 +9,7 @@ from regatta.cluster.peer import PeerTls, identity
 from regatta.cluster.replica.cluster_config import ClusterConfig
 from regatta.config import RaftSettings, Settings
 from regatta.config.flags import Address
+from regatta.config.settings import ApiSettings, EtcdSettings
 from regatta.pb.members_pb2 import Member
 from regatta.server.net.tls import mutual_tls
 from regatta.storage.opening import Stores
@@ -40,11 +41,13 @@ def own_member(settings: Settings, stores: Stores) -> Member:
     return Member(
         id=settings.raft.node_id,
         address=str(settings.raft.address),
-        client_url=client_url(settings),
+        client_url=client_url(settings, settings.api),
         name=settings.memberlist.node_name,
         directory_id=stores.node_id,
         features=identity.features,
         version=__version__,
+        etcd_url=client_url(settings, settings.etcd) if settings.etcd else "",
+        etcd_table=settings.etcd.table if settings.etcd else b"",
     )
 
 
@@ -59,11 +62,11 @@ def addresses(member: Member, configured_addresses: Mapping[int, Address]) -> li
     return found
 
 
-def client_url(settings: Settings) -> str:
-    """Return the URL for clients. If the node listens on all addresses, use its Raft host."""
-    if settings.api.advertise_address is not None:
-        return str(settings.api.advertise_address)
-    endpoint = settings.api.address
+def client_url(settings: Settings, port: ApiSettings | EtcdSettings) -> str:
+    """Return the URL of a port. If the node listens on all addresses, use its Raft host."""
+    if port.advertise_address is not None:
+        return str(port.advertise_address)
+    endpoint = port.address
     if isinstance(endpoint.where, Path) or endpoint.where.host not in ("", "0.0.0.0", "::"):
         return str(endpoint)
     where = Address(settings.raft.address.host, endpoint.where.port)

@@ -138,10 +138,10 @@ async def start_workers(
     return workers
 
 
-def own_hosts(api: ApiSettings) -> Hosts:
+def own_hosts(api: ApiSettings, *, apply_to_grpc: bool = True) -> Hosts:
     """Return the host names and origins that the node accepts."""
     cert_file = api.cert_filename if api.address.encrypted else None
-    return Hosts(api.allowed_hosts, cert_file, api.allowed_origins)
+    return Hosts(api.allowed_hosts, cert_file, api.allowed_origins, apply_to_grpc=apply_to_grpc)
 
 
 def api_tls(api: ApiSettings) -> ssl.SSLContext | None:

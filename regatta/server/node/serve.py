@@ -46,6 +46,7 @@ from regatta.server.auth.authorizer import Authorizer
 from regatta.server.net.certificate_expiry import Expiry
 from regatta.server.node import banner, configured_tables, leaving
 from regatta.server.node.admin_port import OperatorsPort
+from regatta.server.node.etcd_port import EtcdForwarding, EtcdPort, PortParts, open_etcd_port
 from regatta.server.node.joining import Joining, join_cluster, wait_for_permission
 from regatta.server.node.memory_limit import memory_max
 from regatta.server.node.peer_addresses import cluster_config, own_member, peer_tls
@@ -97,6 +98,7 @@ class Node:
         self._view = NodeStatus()
         self._operators = OperatorsPort(settings, self._view)
         self._joining: Joining | None = None  # set in a cluster
+        self._etcd: EtcdPort | None = None  # set once the node serves etcd's API
         self._exit_stack = AsyncExitStack()  # stops the started parts in reverse order
 
     async def run(self) -> int:
@@ -150,7 +152,7 @@ class Node:
         health.set_serving(False)
         await asyncio.sleep(0.0 if self._stop.failed else self._settings.api.drain_s)
         await engine.hand_over()
-        await stop_services(parts, 0.0 if self._stop.failed else limits.stop_grace_s)
+        await stop_services(parts, self._etcd, 0.0 if self._stop.failed else limits.stop_grace_s)
         leaving.end_service(engine)
         await self._stop.wait()  # the groups of a leaving node may need its vote until then
 
@@ -183,6 +185,8 @@ class Node:
         methods = tuple(path.decode() for path in router.methods)
         native = NativeRest(handler, router.rest.native_counts[0])
         handlers = PortHandlers(native, router.connection, methods, token)
+        shared = engine, router, self._clients_tls, self._bounds, rights, replication.follower
+        etcd = self._etcd = await open_etcd_port(settings, own, PortParts(*shared))
         with suggesting_address("--api.address=localhost:9443"):
             listener, workers = await open_ports(
                 settings, self._clients_tls, self._bounds, handlers, engine
@@ -199,7 +203,7 @@ class Node:
         expiry, peer_expiry = self._watch_files()
         parts = NodeParts(
             *(engine, router, handler, listener, lateness, expiry, consumer, workers, peers),
-            *(peer_expiry, replication),
+            *(peer_expiry, replication, etcd),
         )
         return parts, health
 
@@ -396,6 +400,7 @@ def build_router(
         replication,
         replication.leader,
         HistoryService(engine, read_only, follower, age_s_max),
+        EtcdForwarding(engine, follower, read_only),
         *original_services(engine, replication.leader.offers),
     ]
     if settings.tables.enabled:
@@ -414,23 +419,27 @@ def read_only_tables(kafka: KafkaSettings) -> frozenset[bytes]:
     return frozenset(topic.encode() for topic in kafka.topics)
 
 
-async def stop_services(parts: NodeParts, grace_s: float) -> None:
+async def stop_services(parts: NodeParts, etcd: EtcdPort | None, grace_s: float) -> None:
     """Stop all services; calls in flight have *grace_s* to finish."""
     # All at the same time: they share the grace period, and no client reconnects to a part that is
     # about to stop.
     ends = [] if parts.workers is None else [parts.workers.stop(grace_s)]
     ends.append(parts.listener.stop(grace_s))
+    if etcd is not None:
+        ends.append(etcd.listener.stop(grace_s))
     if parts.consumer is not None:
         ends.append(parts.consumer.stop())
     ending = asyncio.create_task(end_endless_calls(parts))
     await asyncio.gather(*ends)
     ending.cancel()
-    await parts.router.close()
+    for router in parts.routers:
+        await router.close()
 
 
 async def end_endless_calls(parts: NodeParts) -> None:
     """End long-lived streams, after health watchers have been notified."""
     while True:
         await asyncio.sleep(limits.health_watch_stop_s)
-        parts.router.end_endless_calls()
+        for router in parts.routers:
+            router.end_endless_calls()
         parts.engine.watches.end(Code.UNAVAILABLE, stopping)

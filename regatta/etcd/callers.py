@@ -1,0 +1,128 @@
+"""Identifies the clients of the etcd port, and checks their permissions on its table."""
+
+import logging
+from collections.abc import Callable, Hashable, Iterable
+from contextlib import AbstractAsyncContextManager, nullcontext
+from dataclasses import dataclass
+
+from regatta.base import limits
+from regatta.base.errors import InvalidArgument, PermissionDenied, RegattaError, Unauthenticated
+from regatta.base.paced_log import PacedLog
+from regatta.base.printable import client_name
+from regatta.etcd import errors
+from regatta.etcd.pb.rpc_pb2 import (
+    Compare,
+    DeleteRangeRequest,
+    PutRequest,
+    RangeRequest,
+    TxnRequest,
+)
+from regatta.etcd.validation import Request, parts_of
+from regatta.server.api.call_context import Context
+from regatta.tables.kv._permissions import RIGHTS, Access, Rights
+
+log = logging.getLogger("regatta.etcd")
+
+READ, WRITE = RIGHTS["read"], RIGHTS["write"]
+Reserve = Callable[[int], AbstractAsyncContextManager[None]]
+
+
+@dataclass(slots=True)
+class Caller:
+    """The client of one request."""
+
+    context: Context
+    table: bytes
+    author: bytes
+    reserve: Reserve = lambda size: nullcontext()  # waits for memory for a response of that size
+    is_cancelled: Callable[[], bool] = bool  # whether the client has given up the request
+
+    @property
+    def client(self) -> Hashable:
+        """Requests of the same client share its limits."""
+        return self.context.client
+
+    def allows(self, right: int, key: bytes, range_end: bytes = b"") -> bool:
+        """Return whether the client has a permission on a key or a range."""
+        rights = self.context.rights
+        return rights is None or rights.allows(right, self.table, key, range_end)
+
+    def require(self, right: int, key: bytes, range_end: bytes = b"") -> None:
+        """Raise PermissionDenied unless the client has a permission on a key or a range."""
+        if not self.allows(right, key, range_end):
+            raise PermissionDenied(errors.PERMISSION_DENIED)
+
+    def require_each(self, right: int, keys: Iterable[bytes]) -> None:
+        """Raise PermissionDenied unless the client has a permission on all of the keys."""
+        for key in keys:
+            self.require(right, key)
+
+    def require_writer(self) -> None:
+        """Raise PermissionDenied unless the client may write some key of the table."""
+        rights = self.context.rights
+        if rights is not None and not rights.writes_any(self.table):
+            raise PermissionDenied(errors.PERMISSION_DENIED)
+
+    def check(self, request: Request) -> None:
+        """Raise PermissionDenied unless all parts of a valid request are allowed."""
+        if self.context.rights is not None:
+            for part in parts_of(request) if isinstance(request, TxnRequest) else [request]:
+                self._check_part(part)
+
+    def _check_part(self, part: Compare | RangeRequest | PutRequest | DeleteRangeRequest) -> None:
+        range_end = b"" if isinstance(part, PutRequest) else part.range_end
+        if isinstance(part, Compare | RangeRequest):
+            self.require(READ, part.key, range_end)
+            return
+        self.require(WRITE, part.key, range_end)
+        # The count of a deleted range would let a client list keys by bisection.
+        if part.prev_kv or range_end:
+            self.require(READ, part.key, range_end)
+
+
+class Authenticator:
+    """Finds the subject of a request, by its token or else by its client's certificate."""
+
+    def __init__(self, access: Access | None, table: bytes) -> None:
+        """Without *access*, every client may do everything."""
+        self._access, self._table = access, table
+        self._denials = PacedLog(log, limits.denied_lines_max, limits.denied_lines_s)
+
+    @property
+    def is_enabled(self) -> bool:
+        """Whether clients must authenticate."""
+        return self._access is not None
+
+    def admit(self, context: Context) -> None:
+        """Set the permissions in *context*. Raises an error for a client that has none here."""
+        if self._access is None:
+            return
+        token = context.metadata("token") or context.metadata("authorization") or ""
+        name = context.peer.common_name
+        context.rights = self._find(name, token.removeprefix("Bearer ").encode("latin-1"))
+        if context.rights is None and token:
+            raise Unauthenticated(errors.INVALID_TOKEN)
+        if context.rights is None and not name:
+            raise InvalidArgument(errors.NO_USER)
+        if context.rights is None or not context.rights.concerns(self._table):
+            raise PermissionDenied(errors.PERMISSION_DENIED)
+
+    def log_in(self, name: str, password: str) -> str:
+        """Return the token for a subject's name and token. Raises InvalidArgument."""
+        rights = self._find("", password.encode())
+        if rights is None or rights.subject != name:
+            raise InvalidArgument(errors.AUTHENTICATION_FAILED)
+        return password
+
+    def note(self, error: RegattaError, method: str, context: Context) -> None:
+        """Log an error if it says that the client was denied."""
+        if str(error) in (
+            *(errors.PERMISSION_DENIED, errors.NO_USER),
+            *(errors.INVALID_TOKEN, errors.AUTHENTICATION_FAILED),
+        ):
+            who = context.caller_name if context.rights else client_name(context.peer)
+            self._denials.info("%s is denied %s: %s", who, method, error)
+
+    def _find(self, name: str, token: bytes) -> Rights | None:
+        assert self._access is not None
+        return self._access.find(name.encode(), b"Bearer " + token if token else b"")

@@ -1,0 +1,243 @@
+"""etcd's JSON gateway and health checks, over HTTP/1.1 or HTTP/2."""
+
+import asyncio
+from collections.abc import Mapping
+from urllib.parse import parse_qs
+
+from google.protobuf.message import Message
+
+from regatta.base import clock, limits
+from regatta.base.errors import HTTP_STATUS, Code, DeadlineExceeded, InvalidArgument, as_json
+from regatta.base.http2 import Call
+from regatta.etcd import errors
+from regatta.etcd.duplex import Duplex, messages_in
+from regatta.etcd.exchanges import EtcdExchange
+from regatta.etcd.json_form import dumped, parse_requests, printed
+from regatta.etcd.methods import Gate, check_size
+from regatta.etcd.pb.rpc_pb2 import RangeResponse
+from regatta.etcd.ranges import LongResponse
+from regatta.etcd.status import VERSION, EtcdStatus, not_served
+from regatta.etcd.transactions import sized
+from regatta.server.api.call_context import Context
+from regatta.server.api.responses import text_of
+from regatta.server.api.router import CallDispatcher
+from regatta.server.api.service import Method
+
+JSON = [(b"content-type", b"application/json")]
+TEXT = [(b"content-type", b"text/plain; charset=utf-8")]
+PREFIXES = "/v3/", "/v3beta/"
+
+# The gRPC method of each path after a prefix.
+ROUTES = {
+    "kv/range": "/etcdserverpb.KV/Range",
+    "kv/put": "/etcdserverpb.KV/Put",
+    "kv/deleterange": "/etcdserverpb.KV/DeleteRange",
+    "kv/txn": "/etcdserverpb.KV/Txn",
+    "kv/compaction": "/etcdserverpb.KV/Compact",
+    "watch": "/etcdserverpb.Watch/Watch",
+    "lease/grant": "/etcdserverpb.Lease/LeaseGrant",
+    "lease/keepalive": "/etcdserverpb.Lease/LeaseKeepAlive",
+    **{
+        f"{above}lease/{name.lower()}": f"/etcdserverpb.Lease/Lease{name}"
+        for above in ("", "kv/")
+        for name in ("Revoke", "TimeToLive", "Leases")
+    },
+    **{
+        f"cluster/member/{name.lower()}": f"/etcdserverpb.Cluster/Member{name}"
+        for name in ("List", "Add", "Remove", "Update", "Promote")
+    },
+    **{
+        f"maintenance/{name.lower()}": f"/etcdserverpb.Maintenance/{name}"
+        for name in ("Status", "Alarm", "Defragment", "Hash", "HashKV", "Snapshot", "Downgrade")
+    },
+    "maintenance/transfer-leadership": "/etcdserverpb.Maintenance/MoveLeader",
+    "auth/authenticate": "/etcdserverpb.Auth/Authenticate",
+    "auth/status": "/etcdserverpb.Auth/AuthStatus",
+    **{f"lock/{name.lower()}": f"/v3lockpb.Lock/{name}" for name in ("Lock", "Unlock")},
+    **{
+        f"election/{name.lower()}": f"/v3electionpb.Election/{name}"
+        for name in ("Campaign", "Proclaim", "Leader", "Observe", "Resign")
+    },
+}
+
+
+class JsonOutlet:
+    """Sends each response of a stream as one line, in a chunk of its own."""
+
+    buffer_full = False
+
+    def __init__(self, call: Call, response_class: type[Message]) -> None:
+        self._call, self._response_class = call, response_class
+        self._unsent_bytes = 0
+        self.has_begun = False
+
+    @property
+    def unsent_bytes(self) -> int:
+        """The size of the lines since the client had last read all of them."""
+        if self._call.writable:
+            self._unsent_bytes = 0
+        return self._unsent_bytes
+
+    def send_data(self, data: bytes, *, encoded: bool) -> None:
+        """Send messages, each with gRPC's prefix."""
+        for message in messages_in(data):
+            self.send_line(b'{"result":%b}' % printed(self._response_class.FromString(message)))
+
+    def send_line(self, line: bytes) -> None:
+        """Send a line, and the head of the response before the first one."""
+        if not self.has_begun:
+            self.has_begun = True
+            self._call.send_head(200, JSON)
+        self._unsent_bytes = self.unsent_bytes + len(line)
+        self._call.send_data(line + b"\n", encoded=False)
+
+
+class GatewayExchange(EtcdExchange):
+    """A plain HTTP request."""
+
+    def __init__(
+        self,
+        connection: CallDispatcher,
+        call: Call,
+        methods: Mapping[str, Method],
+        gate: Gate,
+        status: EtcdStatus,
+    ) -> None:
+        super().__init__(connection, call)
+        self._methods, self._gate, self._status = methods, gate, status
+        self.context = Context(call.headers, connection.peer, None, connection)
+        self._lines: JsonOutlet | None = None  # for a method with a stream of responses
+        self._is_in_parts = False  # a part of a long response was sent
+
+    async def answer(self) -> None:
+        """Find the route, and send its response."""
+        path, _, query = text_of(self.call.path).partition("?")
+        route = next((path.removeprefix(one) for one in PREFIXES if path.startswith(one)), "")
+        target = ROUTES.get(route) or (route.startswith("auth/") and f"/etcdserverpb.Auth/{route}")
+        if path in ("/version", "/health", "/readyz", "/livez"):
+            await self._report(path, parse_qs(query).get("serializable") == ["true"])
+        elif not target:
+            self.refuse(Code.NOT_FOUND, "Not Found")
+        elif self.call.method != b"POST":
+            self._respond(405, as_json(Code.UNIMPLEMENTED, "Method Not Allowed"))
+        elif (method := self._methods.get(target)) is None:
+            self.refuse(
+                Code.UNIMPLEMENTED, not_served(target.replace("/auth/", "/")) or "Not Found"
+            )
+        else:
+            await self._count(method)
+
+    async def _report(self, path: str, serializable: bool) -> None:
+        if path == "/version":
+            versions = dict.fromkeys(("etcdserver", "etcdcluster", "storage"), VERSION)
+            self._respond(200, dumped(versions))
+            return
+        problem = await self._status.problem(serializable=serializable or path == "/livez")
+        if path == "/health":
+            body = dumped({"health": "false" if problem else "true", "reason": problem})
+            self._respond(503 if problem else 200, body)
+        else:
+            self._respond(503 if problem else 200, f"{problem or 'ok'}\n".encode(), TEXT)
+
+    async def _count(self, method: Method) -> None:
+        """Call a method, and count the call as a gRPC call of it."""
+        code = Code.CANCELLED
+        method.counts.started += 1
+        try:
+            await self._call(method)
+            code = Code.OK
+        except Exception as error:
+            code, text = self._gate.explain(error, method, self.context)
+            self.refuse(code, text)
+        finally:
+            self.duplex = None
+            method.counts.finish(code, clock.monotonic() - self.context.begun_s)
+
+    async def _call(self, method: Method) -> None:
+        caller = self._gate.caller_of(method, self.context, self)
+        async with self.connection.router.wheel.limit(limits.write_timeout_s, too_slow):
+            await self.until_complete()
+        body = self.call.take_body()
+        requests = await sized(len(body), lambda: encoded_requests(method, body))
+        body = b""
+        if method.policy.timeout_s is None:
+            self.endless = True
+            self.call.set_endless()
+        if method.streams_answers:
+            self._lines = JsonOutlet(self.call, method.response_class)
+        if self._lines is not None and method.streams_requests:
+            self.duplex = Duplex(self._lines, requests)
+            await method.handler(self.duplex, caller)
+        elif len(requests) > 1:
+            raise InvalidArgument("the body must have one JSON object")
+        elif self._lines is not None:
+            await self.send_each(
+                method.handler(method.decode(b"".join(requests)), caller), self._send_line
+            )
+        else:
+            await self._send(
+                method, await method.handler(method.decode(b"".join(requests)), caller)
+            )
+            return
+        if self._lines.has_begun:
+            self.call.end_response()
+        else:
+            self._respond(200, b"")
+
+    async def _send_line(self, response: Message) -> None:
+        assert self._lines is not None
+        self._lines.send_line(b'{"result":%b}' % printed(response))
+
+    async def _send(self, method: Method, response: Message | bytes | LongResponse) -> None:
+        if isinstance(response, LongResponse):
+            await self._send_long(response)
+            return
+        message = (
+            method.response_class.FromString(response) if isinstance(response, bytes) else response
+        )
+        self._respond(200, await sized(message.ByteSize(), lambda: printed(message)))
+
+    async def _send_long(self, response: LongResponse) -> None:
+        head, tail = (
+            printed(RangeResponse.FromString(one)) for one in (response.head, response.tail)
+        )
+        separator, self._is_in_parts = head[:-1] + b',"kvs":[', True
+        self.call.send_head(200, JSON)
+
+        async def send_page(page: bytes) -> None:
+            nonlocal separator
+            if page:
+                whole = await asyncio.to_thread(printed, RangeResponse.FromString(page))
+                self.call.send_data(separator + whole[len(b'{"kvs":[') : -2], encoded=False)
+                separator = b","
+
+        await self.send_each(response.pages(), send_page)
+        self.call.send_data(b"]," + tail[1:], encoded=False)
+        self.call.end_response()
+
+    def refuse(self, code: Code, text: str) -> None:
+        """Respond with an error. Once a response has begun, only a stream can report it."""
+        code, text = errors.translated(code, text, is_write=self.context.proposed)
+        if self._is_in_parts:
+            self.call.end_response(complete=False)
+        elif self._lines is not None and self._lines.has_begun:
+            self._lines.send_line(dumped({"error": {"code": int(code), "message": text}}))
+            self.call.end_response()
+        else:
+            self._respond(HTTP_STATUS[code], as_json(code, text))
+
+    def _respond(self, status: int, body: bytes, kind: list[tuple[bytes, bytes]] = JSON) -> None:
+        self.call.respond(status, [*kind, (b"content-length", b"%d" % len(body))], body)
+
+
+def encoded_requests(method: Method, body: bytes) -> list[bytes]:
+    """Convert a body to encoded requests. Raises InvalidArgument."""
+    requests = [one.SerializeToString() for one in parse_requests(method.request_class, body)]
+    for request in requests:
+        check_size(request)
+    return requests
+
+
+def too_slow() -> DeadlineExceeded:
+    """Return the error for a body that does not arrive."""
+    return DeadlineExceeded("the request body did not arrive in time")

@@ -1,0 +1,161 @@
+"""The service etcdserverpb.Lease."""
+
+import asyncio
+import secrets
+
+from regatta.base import limits
+from regatta.base.errors import NotFound, OutOfRange, ResourceExhausted
+from regatta.etcd import errors
+from regatta.etcd.callers import READ, WRITE, Caller
+from regatta.etcd.duplex import Duplex
+from regatta.etcd.key_space import KeySpace
+from regatta.etcd.pb.rpc_pb2 import (
+    LeaseGrantRequest,
+    LeaseGrantResponse,
+    LeaseKeepAliveRequest,
+    LeaseKeepAliveResponse,
+    LeaseLeasesRequest,
+    LeaseLeasesResponse,
+    LeaseRevokeRequest,
+    LeaseRevokeResponse,
+    LeaseStatus,
+    LeaseTimeToLiveRequest,
+    LeaseTimeToLiveResponse,
+)
+from regatta.etcd.renewals import LeaseRenewer
+from regatta.etcd.validation import NO_END, decoded
+from regatta.pb import regatta_pb2
+from regatta.pb.mvcc_pb2 import Command, KeyValue
+from regatta.storage import RangeScan, leases
+from regatta.storage._leases import attached_keys, read_lease
+from regatta.tables.engine import ReadSnapshot
+
+
+class EtcdLease:
+    """Handlers of etcdserverpb.Lease."""
+
+    def __init__(self, space: KeySpace) -> None:
+        self._space, self.renewer = space, LeaseRenewer(space)
+
+    async def lease_grant(self, request: LeaseGrantRequest, caller: Caller) -> LeaseGrantResponse:
+        """Create a lease."""
+        space = self._space
+        caller.require_writer()
+        if limits.lease_ttl_s_max < request.TTL:
+            raise OutOfRange(errors.TTL_TOO_LARGE)
+        if (forwarded := await space.forward("LeaseGrant", request, caller)) is not None:
+            return space.localized(LeaseGrantResponse.FromString(forwarded))
+        lease = request.ID or 1 + secrets.randbelow(2**63 - 1)
+        ttl_s = max(request.TTL, limits.lease_ttl_s_min)
+        record = KeyValue(key=leases.lease_key(lease), value=leases.ttl_value(ttl_s))
+        record.deadline_ms = space.engine.time_ms() + ttl_s * 1000
+        command = Command(type=Command.GRANT_LEASE, kv=record)
+        result = await space.propose(command, caller, adds_data=True)
+        return LeaseGrantResponse(header=space.header(result.number), ID=lease, TTL=ttl_s)
+
+    async def lease_revoke(
+        self, request: LeaseRevokeRequest, caller: Caller
+    ) -> LeaseRevokeResponse:
+        """End a lease, and delete its keys in one revision."""
+        space = self._space
+        await self._require_on_keys(WRITE, request.ID, caller)
+        if (forwarded := await space.forward("LeaseRevoke", request, caller)) is not None:
+            return space.localized(LeaseRevokeResponse.FromString(forwarded))
+        if not request.ID:
+            raise NotFound(errors.LEASE_NOT_FOUND)
+        command = Command(type=Command.REVOKE_LEASE, kv=KeyValue(key=leases.lease_key(request.ID)))
+        result = await space.propose(command, caller)
+        return LeaseRevokeResponse(header=space.header(result.number))
+
+    async def lease_keep_alive(self, duplex: Duplex, caller: Caller) -> None:
+        """Renew the leases that a stream names, until the client has closed its side."""
+        while True:
+            asked: list[int] = []
+            while len(asked) < limits.slice_pairs_max and not duplex.is_full:
+                if (message := duplex.take()) is None:
+                    break
+                asked.append(decoded(LeaseKeepAliveRequest, message).ID)
+            if asked:
+                await self._renew(asked, duplex, caller)
+            elif duplex.has_ended and not duplex.is_full:
+                return
+            else:
+                await duplex.wait()
+
+    async def _renew(self, asked: list[int], duplex: Duplex, caller: Caller) -> None:
+        caller.require_writer()
+        revision, ttls_s = await self.renewer.renew(asked)
+        header = self._space.header(revision)
+        duplex.send(
+            *[LeaseKeepAliveResponse(header=header, ID=one, TTL=ttls_s[one]) for one in asked]
+        )
+
+    async def lease_time_to_live(
+        self, request: LeaseTimeToLiveRequest, caller: Caller
+    ) -> LeaseTimeToLiveResponse:
+        """Return the remaining time of a lease, and its keys if they are requested."""
+        space = self._space
+        await space.catch_up()
+        with space.engine.snapshot() as snapshot:
+            table = space.state(snapshot)
+            record = read_lease(snapshot, table.table_id, request.ID)
+        header = space.header(table.meta.key_space.changed)
+        response = LeaseTimeToLiveResponse(header=header, ID=request.ID, TTL=-1)
+        if record is not None:
+            response.grantedTTL = leases.ttl_of(record[0])
+            left_s = (record[1] - space.engine.time_ms() - 1) // 1000
+            response.TTL = min(max(left_s, 0), response.grantedTTL)
+        if record is not None and request.keys:
+            async with caller.reserve(limits.lease_keys_bytes_max):
+                keys = await self._keys_of(READ, request.ID, caller)
+                await asyncio.to_thread(response.keys.extend, keys)
+        return response
+
+    async def lease_leases(
+        self, request: LeaseLeasesRequest, caller: Caller
+    ) -> LeaseLeasesResponse:
+        """List all leases."""
+        space = self._space
+        caller.require(READ, NO_END, NO_END)  # whoever knows a lease's id can renew it
+        await space.catch_up()
+        response = LeaseLeasesResponse(header=space.header())
+        query = regatta_pb2.RangeRequest(key=leases.PREFIX, range_end=leases.PREFIX_END)
+
+        def start(snapshot: ReadSnapshot) -> tuple[None, RangeScan]:
+            return None, snapshot.scan(space.state(snapshot).table_id, query, with_leases=True)
+
+        async with caller.reserve(limits.etcd_held_bytes_max):
+            while query.key:
+                async with space.engine.reading(caller.client) as reading:
+                    _, scan = await reading.begin(start)
+                    page, query.key = scan.take_page()[0], scan.next_key or b""
+                await asyncio.to_thread(add_leases, response, page)
+        return response
+
+    async def _require_on_keys(self, right: int, lease: int, caller: Caller) -> None:
+        """Raise PermissionDenied unless the caller has a permission on all keys of a lease."""
+        if not caller.allows(right, NO_END, NO_END):
+            caller.require_writer()
+            await self._space.catch_up()
+            await self._keys_of(right, lease, caller)
+
+    async def _keys_of(self, right: int, lease: int, caller: Caller) -> list[bytes]:
+        """Return the keys of a lease, on which the caller must have a permission."""
+
+        def read() -> list[bytes]:
+            with self._space.engine.snapshot() as snapshot:
+                keys = attached_keys(snapshot, self._space.state(snapshot).table_id, lease)
+            caller.require_each(right, keys)
+            return keys
+
+        return await asyncio.to_thread(read)
+
+
+def add_leases(response: LeaseLeasesResponse, page: bytes) -> None:
+    """Add the leases whose records are in a page of a scan. Raises ResourceExhausted."""
+    records = regatta_pb2.RangeResponse.FromString(page).kvs
+    response.leases.extend(LeaseStatus(ID=leases.lease_of(one.key)) for one in records)
+    if len(response.leases) > limits.etcd_listed_leases_max:
+        raise ResourceExhausted(
+            f"there are more than {limits.etcd_listed_leases_max:,} leases, which cannot be listed"
+        )

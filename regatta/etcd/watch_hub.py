@@ -1,0 +1,175 @@
+"""Reads a table's changes for etcd watchers: once for all that are up to date, else for each."""
+
+import asyncio
+import logging
+from collections.abc import Callable
+
+from regatta.base import limits
+from regatta.base.errors import OutOfRange, RegattaError
+from regatta.etcd._watchers import EtcdWatcher, EtcdWatchers
+from regatta.etcd.key_space import KeySpace
+from regatta.etcd.validation import NO_END
+from regatta.pb.regatta_pb2 import WatchRequest
+from regatta.storage import TableState
+from regatta.tables.engine import RevisionMap, TableWatch, Timeline
+from regatta.tables.history import wait_for_revision
+from regatta.tables.history.revisions import history_begin
+
+log = logging.getLogger("regatta.etcd")
+
+failure_pause_s = 0.05  # before the watchers of a failed reader continue on their own
+
+
+class EventsLost(Exception):
+    """A watcher cannot get all of its events. A new one can start at `revision`."""
+
+    def __init__(self, revision: int) -> None:
+        super().__init__(revision)
+        self.revision = revision
+
+
+class WatchHub:
+    """The watchers that are up to date. One task reads the log for them while there are any."""
+
+    def __init__(self, space: KeySpace) -> None:
+        self._space = space
+        self._watchers: EtcdWatchers | None = None  # while the task runs
+        self._task: asyncio.Task[None] | None = None
+        self._on_sent: set[Callable[[], None]] = set()
+        self._catching_up = asyncio.Semaphore(limits.etcd_catch_ups_max)
+
+    def join(self, watcher: EtcdWatcher, newest: int) -> bool:
+        """Add a watcher unless it is behind; *newest* is a revision that the table has reached."""
+        if self._watchers is None:
+            self._watchers = EtcdWatchers(min(watcher.revision, newest))
+            self._task = asyncio.get_running_loop().create_task(self._run(self._watchers))
+        return self._watchers.add(watcher)
+
+    def leave(self, watcher: EtcdWatcher) -> None:
+        """Remove a watcher if it has joined."""
+        if self._watchers is not None:
+            self._watchers.remove(watcher)
+
+    def progress(self, changed: int, on_sent: Callable[[], None]) -> int | None:
+        """Return the revision of the last change, at least *changed*, that all watchers were sent.
+
+        If they lack that one, return None, and call *on_sent* once more was sent.
+        """
+        watchers = self._watchers
+        if watchers is None or changed <= watchers.sent_revision == watchers.revision:
+            return max(changed, watchers.changed if watchers else 0)
+        self._on_sent.add(on_sent)
+        return None
+
+    def close(self) -> None:
+        """Stop reading."""
+        if self._task is not None:
+            self._task.cancel()
+
+    async def _run(self, watchers: EtcdWatchers) -> None:
+        try:
+            watch = await self._watch(watchers.revision, NO_END, NO_END, prev_kv=True)
+            while watchers.count:
+                if watch.is_current and not watch.replica.failure:
+                    await wait_for_revision(watch.replica, watch.replica.done + 1)
+                await self._step(watch, watchers)
+                self._notify()
+        except RegattaError:  # each watcher finds out by itself whether it can continue
+            await asyncio.sleep(failure_pause_s)
+        except Exception:
+            log.exception("cannot read the changes for etcd watchers")
+            await asyncio.sleep(failure_pause_s)
+        finally:
+            self._watchers = self._task = None
+            watchers.release()
+            self._notify()
+
+    def _notify(self) -> None:
+        while self._on_sent:
+            self._on_sent.pop()()
+
+    async def _watch(
+        self, revision: int, key: bytes, range_end: bytes, *, prev_kv: bool
+    ) -> TableWatch:
+        request = WatchRequest(table=self._space.name, key=key, range_end=range_end)
+        request.since_revision, request.prev_kv, request.every_key = revision, prev_kv, True
+        await self._space.open()
+        watch = await self._space.engine.watch(request)
+        watch.begin()
+        return watch
+
+    async def _step(self, watch: TableWatch, watchers: EtcdWatchers) -> bool:
+        """Send the events of the next revisions. Returns False if they were too large to hold."""
+        space, is_held = self._space, True
+        while True:
+            for response in await watch.next():
+                is_held = watchers.take(response)
+            if watch.complete_index is not None:
+                break
+            await asyncio.sleep(0)
+        watchers.seal(watch.revision)
+        while True:
+            watchers.send(
+                space.cluster_id, space.engine.node, space.term, limits.watch_deliveries_max
+            )
+            if watchers.sent_revision == watchers.revision and watch.is_current:
+                return is_held
+            await asyncio.sleep(0)
+            if watchers.sent_revision == watchers.revision:
+                return is_held
+
+    # Watchers that are behind.
+
+    async def catch_up(self, watcher: "LaggingWatcher") -> bool:
+        """Send a watcher some of the events that it lacks. Returns whether it has joined.
+
+        Raises EventsLost.
+        """
+        await self._space.open()
+        table = self._space.state()
+        newest = RevisionMap(table).newest
+        if watcher.start - 1 != watcher.revision > newest:  # the table has lost revisions
+            raise EventsLost(table.meta.key_space.changed + 1)
+        if watcher.revision >= table.meta.key_space.changed:
+            watcher.revision, watcher.watch = max(watcher.revision, newest), None
+            return self.join(watcher, newest)
+        alone = EtcdWatchers(watcher.revision, compacted=watcher.compacted, is_shared=False)
+        try:
+            async with self._catching_up:
+                watch = watcher.watch = watcher.watch or await self._watch(
+                    watcher.revision, watcher.key, watcher.range_end, prev_kv=watcher.prev_kv
+                )
+                alone.add(watcher)
+                if not await self._step(watch, alone):
+                    raise EventsLost(alone.revision + 1)
+        except OutOfRange:
+            raise EventsLost(max(self._oldest_start(), watcher.revision + 2)) from None
+        finally:
+            alone.remove(watcher)
+        if not (watch.is_current and self.join(watcher, watch.revision)):
+            return False
+        watcher.watch = None
+        return True
+
+    def _oldest_start(self) -> int:
+        """Return the lowest revision at which a watch can start."""
+        space = self._space
+        with space.engine.snapshot() as snapshot:
+            table: TableState = space.state(snapshot)
+            assert space.replica is not None
+            begin = history_begin(snapshot, space.replica)
+            floor = Timeline(snapshot, space.name).oldest.floor
+        revisions, (changed, compacted) = RevisionMap(table), table.meta.key_space
+        # The indexes of a followed table are not its revisions.
+        logged = changed if revisions.upstream_until(begin) else begin + revisions.offset
+        return max(min(max(logged, floor), changed) + 1, compacted)
+
+
+class LaggingWatcher(EtcdWatcher):
+    """A watcher with the state that it needs whenever it is behind."""
+
+    __slots__ = ("compacted", "start", "watch")
+
+    start: int  # as in its request
+    compacted: int  # as of its creation
+    watch: TableWatch | None  # its own reader of the log
