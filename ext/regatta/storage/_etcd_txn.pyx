@@ -172,6 +172,7 @@ cdef int _check(EtcdRun *run, const EtcdOperation *operation) noexcept nogil:
     cdef uint8_t[STORED_KEY_MAX] room
     cdef MDB_val key, value
     cdef Record record
+    cdef bint is_missing, is_attached
     cdef int code
     if operation.type == ETCD_RANGE:
         # The proposer leaves a revision in the request only if it could not read it.
