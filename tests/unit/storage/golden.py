@@ -14,10 +14,11 @@ from google.protobuf.descriptor import Descriptor
 from regatta.cluster.members import members_record as members
 from regatta.cluster.peer import state_file
 from regatta.cluster.replica.table_commands import sources_of, upstream_command
+from regatta.etcd.pb import rpc_pb2 as rpc
 from regatta.kafka._topic_batch import Cursor, encode
 from regatta.pb import regatta_pb2 as pb
 from regatta.pb.members_pb2 import Member, Members
-from regatta.pb.mvcc_pb2 import Command, KeyValue
+from regatta.pb.mvcc_pb2 import Command, KeyValue, StoredKeyValue
 from regatta.pb.peer_pb2 import PieceRequest
 from regatta.raft import (
     ConfChange,
@@ -49,11 +50,13 @@ from regatta.tables.kv._txn_request import TxnBytes
 from regatta.tables.kv._write_request import SingleWrite
 from regatta.tables.snapshots.chunks import encode_head
 from tests.integration.kafka.batch_model import cursors_of, record
+from tests.unit.storage import key_spaces
 from tests.unit.storage.replicated import CLUSTER, COPIED, batch, copy_end, followed_creation
 from tests.unit.storage.storage import GROUP, dump, running, settle
 
 PATH = Path(__file__).parent / "formats" / f"{format_version}.txt"
 NOW_MS, ID = 1_700_000_000_000, bytes(range(16))
+FLOOR = 9  # the revisions of the last two tables start above this
 Log = dict[str, Command | bytes]  # commands by their descriptions
 
 
@@ -115,6 +118,8 @@ def catalogue_log() -> Log:
         log[f"create {name}"] = creation = followed_creation(name.encode())
         creation.revision_floor = 10**13
     record_of_members = Members(members=[Member(id=1, address="host:5012")], features=31)
+    record_of_members.members[0].etcd_url = "http://host:2379"
+    record_of_members.members[0].etcd_table = b"etcd"
     deleted = KeyValue(key=b"gone", value=Deletion.pack(GROUP + 4, 7))
     return log | {
         "create gone": table_creation(b"gone", ID),
@@ -123,9 +128,13 @@ def catalogue_log() -> Log:
         "compact the history of gone": Command(
             type=Command.COMPACT_HISTORY, kv=KeyValue(key=b"gone"), compact_revision=1
         ),
-        "raise the revisions of new tables": Command(type=Command.RAISE_REVISION, revision_floor=9),
+        "raise the revisions of new tables": Command(
+            type=Command.RAISE_REVISION, revision_floor=FLOOR
+        ),
         "members": members.replace_command(members.Record(), record_of_members),
         "cluster id": Command(kv=KeyValue(key=cluster_id_key, value=bytes(16) + CLUSTER)),
+        "create etcd": table_creation(b"etcd", ID),
+        "create etcd copy": followed_creation(b"etcd copy"),
     }
 
 
@@ -208,6 +217,63 @@ def staged_log() -> Log:
     }
 
 
+def key_space_log() -> Log:
+    txn, put, grant = key_spaces.etcd_txn, key_spaces.etcd_put, key_spaces.grant
+    is_missing = rpc.Compare(key=b"held", target=rpc.Compare.CREATE, create_revision=0)
+    operations = [
+        {"request_range": {"key": b"a", "range_end": b"z"}},
+        {"request_delete_range": {"key": b"n", "range_end": b"o", "prev_kv": True}},
+        {"request_delete_range": {"key": b"missing"}},
+    ]
+    nested = txn(
+        success=[{"request_txn": {"compare": [is_missing], "failure": operations}}],
+    )
+    nested.pairs_max, nested.answer_bytes_max = 150_000, 1 << 16
+    guarded = put(b"held", b"1", ignore_lease=True)
+    guarded.batch.add(key=b"held", mod_revision=FLOOR + 6)
+    saved = StoredKeyValue(key=b"saved", create_revision=1, mod_revision=2, version=9, lease=-1)
+    rolled_back = Command(type=Command.TXN, has_leases=True)
+    rolled_back.txn.success.add(request_put=key_spaces.put_with_lease(b"rolled back", -1))
+    return {
+        "put before the key space": single("Put", key=b"older", value=b"no version"),
+        "begin the key space": txn(),
+        "grant a lease": grant(-1, NOW_MS + 60_000),
+        "grant a lease to revoke": grant(2, NOW_MS + 60_000),
+        "grant a lease that expires": grant(3, NOW_MS + 2000),
+        "put with a lease": put(b"held", b"1", lease=-1),
+        "put that keeps the value and the lease": guarded,
+        "put a key to revoke": put(b"revoked", b"1", lease=2),
+        "put a key that expires": put(b"expired", b"1", lease=3),
+        "native put in a key space": single("Put", key=b"native", value=b"1", ttl_ms=9000),
+        "native put that keeps the TTL": single("Put", key=b"native", value=b"2", keep_ttl=True),
+        "failure branch": txn(compare=[is_missing], failure=[{"request_put": {"key": b"other"}}]),
+        "nested transaction": nested,
+        "put with a version": Command(kv=key_spaces.as_key_value(saved)),
+        "transaction with leases": rolled_back,
+        "revoke a lease": key_spaces.revoke(2),
+        "expire a lease": Command(type=Command.EXPIRE, time_ms=NOW_MS + 5000),
+        "compact the key space": key_spaces.compact(FLOOR + 7),
+    }
+
+
+def key_space_copy_log(upstream_entries: bytes) -> Log:
+    end = copy_end()
+    end.meta.key_space.changed, end.meta.key_space.compacted = COPIED - 1, COPIED - 2
+    return {
+        "finish a copy with a key space": end,
+        "upstream entries of a key space": batch(COPIED, COPIED + 40, upstream_entries),
+    }
+
+
+def as_sent(machine: StateMachine, group: int, entries: list[Entry]) -> bytes:
+    """Return applied entries as a follower cluster receives them."""
+    with ReadSnapshot(machine.environment) as snapshot:
+        sent = encode_batches(
+            snapshot, group, entries, 0, is_followed=False, revision_offset=COPIED
+        )
+    return b"".join(one[0] for one in sent)
+
+
 def apply(machine: StateMachine, group: int, log: Log, lines: list[str]) -> list[Entry]:
     """Apply the next entries of a group, and add a line for each.
 
@@ -238,16 +304,15 @@ def data_lines(path: Path) -> list[str]:
             META_GROUP, encode_conf_state(ConfState(voters=(1, 2), learners=(3,)))
         )
         apply(machine, META_GROUP, catalogue_log(), lines)
-        entries = apply(machine, GROUP, own_log(), lines)
+        sent = as_sent(machine, GROUP, apply(machine, GROUP, own_log(), lines))
         with ReadSnapshot(machine.environment) as snapshot:
-            sent = encode_batches(
-                snapshot, GROUP, entries, 0, is_followed=False, revision_offset=COPIED
-            )
             table = snapshot.find(b"own")
         apply(machine, GROUP + 1, topic_log(), lines)
-        apply(machine, GROUP + 2, followed_log(b"".join(one[0] for one in sent)), lines)
+        apply(machine, GROUP + 2, followed_log(sent), lines)
         apply(machine, GROUP + 3, promoted_log(), lines)
         apply(machine, GROUP + 5, staged_log(), lines)
+        sent = as_sent(machine, GROUP + 6, apply(machine, GROUP + 6, key_space_log(), lines))
+        apply(machine, GROUP + 7, key_space_copy_log(sent), lines)
         machine.add_piece(GROUP, encode_head(PieceRequest(), table, 0, b""))
         settle(machine)
     return lines + record_lines("data", path, ("data", "meta", "history"))
@@ -298,6 +363,8 @@ def description() -> list[str]:
         path = Path(folder)
         return [
             *schema(Command.DESCRIPTOR, set()),
+            *schema(StoredKeyValue.DESCRIPTOR, set()),
+            *schema(rpc.TxnRequest.DESCRIPTOR, set()),
             *schema(Members.DESCRIPTOR, set()),
             *data_lines(path / "data"),
             *log_lines(path / "log"),
