@@ -33,6 +33,7 @@ GROUPS = {
         "replication": "show a follower cluster's lag, hold its tables, or promote it",
         "backup": "back up the tables of a running node to a directory",
         "restore": "restore tables from a backup, to the same or another cluster",
+        "migrate-etcd": "copy the keys and leases of a running etcd into a table",
         "check": "check a stopped node's directories for damage",
         "recover": "start a new cluster from one node after losing the majority",
         "cert": "create certificates for nodes and clients",
@@ -46,7 +47,8 @@ GROUPS = {
     },
 }
 COMMANDS = {name: text for group in GROUPS.values() for name, text in group.items()}
-MODULES = {"del": "delete"}  # all other modules are named after their commands
+# All other modules are named after their commands.
+MODULES = {"del": "delete", "migrate-etcd": "migrate_etcd"}
 
 
 def module_of(name: str) -> ModuleType:
@@ -59,5 +61,5 @@ def listed() -> str:
     lines: list[str] = []
     for title, group in GROUPS.items():
         lines += ["", f"{title}:"]
-        lines += [f"  regatta {name:<12}{text}" for name, text in group.items()]
+        lines += [f"  regatta {name:<14}{text}" for name, text in group.items()]
     return "\n".join(lines[1:])

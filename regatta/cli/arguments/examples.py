@@ -138,6 +138,14 @@ EXAMPLES = {
         ),
         ("cancel an unfinished restore", "regatta restore --dir=backups --give-up"),
     ),
+    "migrate-etcd": (
+        ("check that etcd can be copied", "regatta migrate-etcd http://127.0.0.1:2379 --dry-run"),
+        ("copy etcd into the table etcd", "regatta migrate-etcd http://127.0.0.1:2379"),
+        (
+            "use TLS, and ask for a user's password",
+            "regatta migrate-etcd https://etcd.example.com:2379 --etcd-ca=ca.crt --etcd-user=root",
+        ),
+    ),
     "check": (
         ("check the directories of a stopped node", "regatta check"),
         ("use a node's configuration file", "regatta check --config=/etc/regatta/config.yaml"),

@@ -49,6 +49,7 @@ LINES = {
     "replication": ["hold t", "release t"],
     "backup": ["--table=t"],
     "restore": ["", "--give-up"],
+    "migrate-etcd": ["unixs:///dev/null/etcd"],
     "check": ["directory"],
     "recover": ["--dry-run --raft.node-host-dir=raft --raft.state-machine-dir=data"],
     "cert": ["ca", "node localhost", "client me localhost"],

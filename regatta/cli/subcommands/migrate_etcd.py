@@ -1,0 +1,232 @@
+"""`regatta migrate-etcd`: copies a running etcd into a table."""
+
+import argparse
+import os
+import re
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import closing, suppress
+from typing import TYPE_CHECKING
+
+from regatta.base import clock
+from regatta.base.printable import printable
+from regatta.cli.arguments.parser import Parser
+from regatta.cli.client import target
+from regatta.cli.client.connection import EXIT_CODES, connected
+from regatta.cli.client.factory import load_messages
+from regatta.cli.exits import FAILED, SUCCESS, WRONG_USAGE, CommandError
+from regatta.cli.formats.encoding import as_utf8
+from regatta.cli.output import progress_bar
+from regatta.cli.output.confirmation import is_confirmed
+from regatta.cli.output.text import counted, print_notice, print_text
+
+if TYPE_CHECKING:  # these load gRPC and the storage engine, which the help does not need
+    from regatta.etcd.migration.records import EtcdCopy
+    from regatta.etcd.migration.source import EtcdSource
+    from regatta_client import Client
+    from regatta_client.settings import Settings
+
+PASSWORD_VARIABLE = "ETCDCTL_PASSWORD"
+UNCHANGED = "No keys were changed."
+USAGE = "ETCD_URL [--table NAME] [--dry-run] [--allow-writes] [--yes] [flags]"
+DESCRIPTION = """\
+Copy all keys and leases of a running etcd into a table, as of one revision. Keys keep their
+revisions and versions, and each lease starts again with its whole TTL. The copy replaces the table
+atomically once it is complete, so a run that fails or is interrupted leaves its keys unchanged.
+
+Stop etcd's clients first: the command fails if they write during the copy. It asks for confirmation
+if the table has keys; without a terminal, it then requires --yes."""
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Run the command and return its exit code."""
+    options = parser().parse_args(arguments)
+    if not options.table:
+        raise CommandError("--table: the name is empty", "Name a table.", exit_code=WRONG_USAGE)
+    found = target.find(options)
+    settings, password = etcd_settings(options, found.timeout_s), read_password(options)
+    load_messages()
+    os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would also print the errors it raises
+    from regatta.etcd.migration.errors import MigrationError
+    from regatta.etcd.migration.source import EtcdSource, Login
+
+    login = Login(options.etcd_user, password) if options.etcd_user else None
+    try:
+        with closing(EtcdSource(settings, login)) as source:
+            source.log_in()
+            if options.dry_run:
+                check(source)
+                return SUCCESS
+            source.revision()  # report a problem with etcd before asking for confirmation
+            with connected(options, found) as client:
+                if options.yes or may_replace(client, options.table):
+                    migrate(source, client, options.table, allows_writes=options.allow_writes)
+    except MigrationError as error:
+        remedy = error.remedy if options.dry_run else f"{UNCHANGED} {error.remedy}"
+        exit_code = EXIT_CODES.get(error.code, FAILED)
+        raise CommandError(str(error), remedy.strip(), exit_code=exit_code) from None
+    return SUCCESS
+
+
+def etcd_settings(options: argparse.Namespace, timeout_s: float) -> "Settings":
+    """Return the settings for the connection to etcd. Raises CommandError."""
+    from regatta_client.address import parse_address
+    from regatta_client.credentials import CERTIFICATE, KEY, read
+    from regatta_client.settings import Settings
+
+    try:
+        address = parse_address(options.etcd_url)
+    except ValueError:
+        remedy = "Give the client URL of one member, such as http://127.0.0.1:2379."
+        raise CommandError("the URL of etcd is invalid", remedy, exit_code=WRONG_USAGE) from None
+    try:
+        if (options.etcd_cert is None) != (options.etcd_key is None):
+            raise ValueError("--etcd-cert and --etcd-key must be used together")
+        if (options.etcd_ca or options.etcd_cert) and not address.encrypted:
+            raise ValueError(f"{address.url} does not use TLS, but a certificate is given")
+        return Settings(
+            (address,),
+            ca=read(options.etcd_ca, "ca", CERTIFICATE),
+            cert=read(options.etcd_cert, "cert", CERTIFICATE),
+            key=read(options.etcd_key, "key", KEY),
+            timeout_s=timeout_s,
+        )
+    except OSError as error:
+        problem = f"cannot read {error.filename}: {error.strerror}"
+    except (ValueError, TypeError) as error:
+        problem = re.sub(r"^`(ca|cert|key)`", r"--etcd-\1", str(error))
+    raise CommandError(problem, exit_code=WRONG_USAGE)
+
+
+def read_password(options: argparse.Namespace) -> str:
+    """Return the password of --etcd-user, or "" without a user. Raises StartError."""
+    remedy = f"Put the password in {PASSWORD_VARIABLE}, or in the file of --etcd-password-file."
+    if not options.etcd_user:
+        if options.etcd_password_file is not None:
+            raise CommandError("--etcd-password-file requires --etcd-user", exit_code=WRONG_USAGE)
+        return ""
+    if ":" in options.etcd_user:
+        raise CommandError("--etcd-user takes only a name", remedy, exit_code=WRONG_USAGE)
+    if options.etcd_password_file is not None:
+        return target.content(options.etcd_password_file).rstrip("\r\n")
+    if PASSWORD_VARIABLE in os.environ:
+        password = os.environ[PASSWORD_VARIABLE]
+        if password.encode(errors="replace").decode() != password:
+            raise CommandError(f"{PASSWORD_VARIABLE} is not valid UTF-8", exit_code=WRONG_USAGE)
+        return password
+    if sys.stdin.isatty():
+        from getpass import getpass
+
+        with suppress(EOFError):
+            return getpass(f"Password of {printable(options.etcd_user)} in etcd: ")
+    raise CommandError("--etcd-user requires a password", remedy, exit_code=WRONG_USAGE)
+
+
+def may_replace(client: "Client", table: str) -> bool:
+    """Return whether the table is empty, or the user agrees to lose its keys."""
+    from regatta_client import NotFound, PermissionDenied
+
+    try:
+        if not list(client.table(table.encode()).scan(limit=1, keys_only=True)):
+            return True
+        print_notice(f"regatta: table {printable(table)} is not empty")
+    except NotFound:
+        return True
+    except PermissionDenied:
+        print_notice(f"regatta: no permission to check whether table {printable(table)} is empty")
+    return is_confirmed(f"Replace all keys of {table} with those of etcd?")
+
+
+def check(source: "EtcdSource") -> None:
+    """Read and check everything in etcd, and print what would be copied."""
+    from regatta.etcd.migration.records import EtcdCopy
+
+    begun_s, copy = clock.monotonic(), EtcdCopy(source)
+    with progress_bar.shown("checking", copy.key_count) as progress:
+        for _ in copy.blocks(lambda count: progress(count, count)):
+            pass
+    print_text(f"can copy {summary(copy)}, read in {clock.monotonic() - begun_s:.1f} s")
+
+
+def migrate(source: "EtcdSource", client: "Client", table: str, *, allows_writes: bool) -> None:
+    """Replace a table with the contents of etcd, and print the result."""
+    from regatta.etcd.migration.errors import MigrationError
+    from regatta.etcd.migration.records import EtcdCopy
+    from regatta.etcd.migration.upload import EtcdUpload
+    from regatta_client import DeadlineExceeded, Unavailable
+
+    begun_s, copy = clock.monotonic(), EtcdCopy(source)
+    warning = ""
+
+    def blocks() -> Iterator[bytes]:
+        nonlocal warning
+        yield from copy.blocks(lambda count: progress(count, count))
+        if later := copy.later_revision():
+            warning = f"etcd was written to during the copy: it is at revision {later}"
+            if not allows_writes:
+                raise MigrationError(
+                    f"{warning}, but the copy is of revision {copy.revision}",
+                    "Stop etcd's clients and try again, or add --allow-writes.",
+                )
+
+    upload = EtcdUpload(client, table.encode(), copy, blocks)
+    with progress_bar.shown("copying", copy.key_count) as progress:
+        try:
+            revision = upload.run()
+        except (Unavailable, DeadlineExceeded) as error:
+            state = "The table may have been replaced." if upload.is_sent else UNCHANGED
+            error.remedy = f"{state} {error.remedy or 'Run the command again.'}"
+            raise
+    took_s = clock.monotonic() - begun_s
+    print_text(f"copied {summary(copy)} in {took_s:.1f} s")
+    print_text(f"table {printable(table)} is now at revision {revision}")
+    if copy.omitted_count:
+        print_notice(f"regatta: left out {counted(copy.omitted_count, 'key')} of ended leases")
+    if warning:
+        print_notice(f"regatta: {warning}; the table lacks the changes after {copy.revision}")
+
+
+def summary(copy: "EtcdCopy") -> str:
+    """Describe the contents of a copy that has been read."""
+    keys = counted(copy.key_count - copy.omitted_count, "key")
+    return f"{keys} and {counted(copy.lease_count, 'lease')} of etcd's revision {copy.revision}"
+
+
+def parser() -> Parser:
+    """Build the argument parser."""
+    found = Parser("regatta migrate-etcd", USAGE, description=DESCRIPTION)
+    found.add_argument(
+        "etcd_url",
+        metavar="ETCD_URL",
+        help="client URL of a member of etcd; host:port implies https",
+    )
+    found.add_argument(
+        "--table",
+        type=as_utf8,
+        default="etcd",
+        metavar="NAME",
+        help="table to replace (default etcd)",
+    )
+    found.add_argument(
+        "--dry-run",
+        action="store_true",
+        help="only read etcd, and check that a table can store all its keys",
+    )
+    found.add_argument(
+        "--allow-writes",
+        action="store_true",
+        help="replace the table even if the copy lacks writes that etcd received meanwhile",
+    )
+    found.add_argument("--yes", action="store_true", help="do not ask for confirmation")
+    group = found.add_argument_group("etcd options")
+    group.add_argument("--etcd-ca", metavar="FILE", help="CA certificate used to verify etcd")
+    group.add_argument("--etcd-cert", metavar="FILE", help="client certificate, if etcd needs one")
+    group.add_argument("--etcd-key", metavar="FILE", help="private key of the client certificate")
+    group.add_argument("--etcd-user", type=as_utf8, metavar="NAME", help="log in as this user")
+    group.add_argument(
+        "--etcd-password-file",
+        metavar="FILE",
+        help=f"file with the user's password (default: {PASSWORD_VARIABLE}, or a prompt)",
+    )
+    target.add_flags(found)
+    return found

@@ -1,0 +1,98 @@
+"""Replaces a table with a copy of etcd, by sending the copy to the Restore method as a backup."""
+
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+
+from regatta.base import limits
+from regatta.etcd.migration.errors import MigrationError
+from regatta.etcd.migration.records import EtcdCopy
+from regatta.tables.backups import snappy_frames
+from regatta_client import Client, RegattaError
+from regatta_client.blocking.restore import METHOD
+from regatta_client.pb.maintenance_pb2 import RestoreInfo, RestoreMessage, RestoreResponse
+from regatta_client.pb.regatta_pb2 import StatusRequest, StatusResponse
+from regatta_client.pb.replication_pb2 import SnapshotChunk
+from regatta_client.settings import endless_s
+
+STATUS = "/regatta.v1.Cluster/Status"
+cleanup_timeout_s = 5.0
+
+
+class EtcdUpload:
+    """One Restore call, which reads etcd as it goes."""
+
+    def __init__(
+        self, client: Client, table: bytes, copy: EtcdCopy, blocks: Callable[[], Iterator[bytes]]
+    ) -> None:
+        """Prepare to send the records of *copy* that *blocks* yields."""
+        self._nodes, self._table, self._copy, self._blocks = client._nodes, table, copy, blocks
+        self._failure: Exception | None = None
+        self.is_sent = False  # until then, the table cannot have been replaced
+
+    def run(self) -> int:
+        """Replace the table, and return its new revision.
+
+        Raises RegattaError, MigrationError, or the error of *blocks*.
+        """
+        self._check_support()
+        try:
+            response = self._nodes.upload(
+                METHOD, self._messages, RestoreResponse, timeout_s=endless_s
+            )
+        except KeyboardInterrupt:
+            self._discard()
+            raise
+        except RegattaError:
+            if self._failure is None:
+                raise
+            self._discard()
+            raise self._failure from None
+        return response.index
+
+    def _check_support(self) -> None:
+        """Reject a node that predates etcd's API: it would silently drop versions and leases."""
+        request = StatusRequest(config=True)
+        status = self._nodes.call(STATUS, request, StatusResponse, is_read=True)
+        if status.config.fields and "etcd.table" not in status.config.fields:
+            problem = f"node {status.id} does not support etcd's API"
+            raise MigrationError(problem, "Upgrade all nodes of the cluster.")
+
+    def _messages(self) -> Iterator[RestoreMessage]:
+        """Yield the requests, in a thread of gRPC. An exception cancels the call."""
+        copy = self._copy
+        lead = max(copy.revision - 1000 * copy.taken_ms, 0)
+        info = RestoreInfo(table=self._table, taken_ms=copy.taken_ms, revision_lead=lead)
+        yield RestoreMessage(info=info)
+        yield chunk_message(snappy_frames.stream_identifier)
+        try:
+            for block in joined(self._blocks(), limits.backup_chunk_bytes):
+                yield from map(chunk_message, snappy_frames.pack(block, limits.backup_chunk_bytes))
+        except Exception as error:
+            self._failure = error
+            raise
+        self.is_sent = True
+
+    def _discard(self) -> None:
+        """Free the disk space of the keys that were uploaded, if a node responds."""
+        message = RestoreMessage(info=RestoreInfo(table=self._table, gives_up=True))
+        with suppress(RegattaError):
+            self._nodes.upload(
+                METHOD, lambda: iter([message]), RestoreResponse, timeout_s=cleanup_timeout_s
+            )
+
+
+def joined(blocks: Iterator[bytes], bytes_min: int) -> Iterator[bytes]:
+    """Join small blocks, since a node waits for a log write after each message."""
+    waiting = b""
+    for block in blocks:
+        waiting += block
+        if len(waiting) >= bytes_min:
+            yield waiting
+            waiting = b""
+    if waiting:
+        yield waiting
+
+
+def chunk_message(data: bytes) -> RestoreMessage:
+    """Return the request for a part of the stream."""
+    return RestoreMessage(chunk=SnapshotChunk(data=data, len=len(data)))
