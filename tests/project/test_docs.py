@@ -23,6 +23,7 @@ from regatta.config.flags import BOOL, Flag
 from regatta.pb import maintenance_pb2, regatta_pb2, replication_pb2
 from regatta.server.api.rest import ROUTES
 from testing import java
+from testing.daemon import free_port
 from tools.openapi import messages_in, tables as tables_of
 
 ROOT = Path(__file__).parents[2]
@@ -264,7 +265,9 @@ def packages_can_be_had() -> bool:
     [
         ("Python", []),
         ("Go", ["go"]),
+        ("Watch and lock in Go", ["go"]),
         ("Java", ["java", "mvn"]),
+        ("Watch and lock in Java", ["java", "mvn"]),
         ("Node", ["npm"]),
     ],
 )
@@ -281,6 +284,9 @@ def test_quick_start_works_verbatim(tmp_path: Path, heading: str, programs: list
     page = (ROOT / "docs/quick-start.md").read_text().replace("~/regatta", str(checkout))
     directories = "--raft.node-host-dir=raft --raft.state-machine-dir=data"
     start = f"{sys.executable} -m regatta --dev-mode --api.reflection-api {directories}"
+    if heading.startswith("Watch and lock"):
+        page = page.replace("127.0.0.1:2379", f"127.0.0.1:{free_port()}")
+        start += " " + re.findall(r"`make run ARGS=(\S+)`", page)[0]
     with node(checkout, start) as port:
         page = page.replace("localhost:8443", f"localhost:{port}")
         for path in filter(Path.is_file, (checkout / "docs/examples").rglob("*")):

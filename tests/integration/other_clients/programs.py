@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -29,11 +30,16 @@ def go_client() -> list[str]:
 
 def java_client() -> list[str]:
     """Return the command that runs the Java client."""
+    return java_program("java", "Clients")
+
+
+def java_program(project: str, main_class: str) -> list[str]:
+    """Return the command that runs a class of the Maven project in the directory *project*."""
     if missing := [name for name in ("java", "mvn") if shutil.which(name) is None]:
         pytest.skip("needs " + " and ".join({"java": "Java", "mvn": "Maven"}[n] for n in missing))
-    folder = made("java", build_java)
+    folder = made(project, partial(build_java, project))
     class_path = f"{folder / 'classes'}:{(folder / 'class-path').read_text().strip()}"
-    return ["java", *java.QUICK, "-cp", class_path, "Clients"]
+    return ["java", *java.QUICK, "-cp", class_path, main_class]
 
 
 def made(language: str, build: Callable[[Path], None]) -> Path:
@@ -62,11 +68,11 @@ def build_go(folder: Path) -> None:
     run_go("build", "-o", "clients", ".", directory=folder)
 
 
-def build_java(folder: Path) -> None:
+def build_java(project: str, folder: Path) -> None:
     """Generate the Java classes and build the client with Maven."""
     class_path = f"-Dmdep.outputFile={folder / 'class-path'}"
     goals = ["compile", "dependency:build-classpath"]
-    run(["mvn", "-q", "-B", "-f", str(HERE / "java"), f"-Dbuilt={folder}", class_path, *goals])
+    run(["mvn", "-q", "-B", "-f", str(HERE / project), f"-Dbuilt={folder}", class_path, *goals])
 
 
 def run(command: Sequence[str]) -> None:
