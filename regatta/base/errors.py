@@ -22,6 +22,7 @@ NO_HISTORY = (
     "some members run a version without history, or have never run: start or upgrade all nodes, "
     "then retry"
 )
+KEY_IS_RESERVED = "key has the prefix that is reserved for leases: use another key"
 NO_KEY_SPACES = (
     "some members run a version without etcd's API, or have never run: start or upgrade all nodes, "
     "then retry"

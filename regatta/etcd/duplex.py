@@ -3,7 +3,7 @@
 import asyncio
 import struct
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Protocol
 
 from google.protobuf.message import Message
@@ -38,6 +38,7 @@ class Duplex:
         self._woken: asyncio.Future[None] | None = None
         self._is_due = False  # `wake` was called while nobody waited
         self._awaits_output = False
+        self.on_wake: Callable[[], None] | None = None  # for a stream that no task waits on
 
     def take(self) -> bytes | None:
         """Return the next request, or None if there is none now."""
@@ -57,15 +58,20 @@ class Duplex:
         )
         return self._awaits_output
 
-    def send(self, *responses: Message) -> None:
-        """Send responses."""
+    def send(self, response: Message) -> None:
+        """Send a response."""
+        self.send_encoded([response.SerializeToString()])
+
+    def send_encoded(self, responses: list[bytes]) -> None:
+        """Send encoded responses."""
         self.sent_count += len(responses)
-        data = b"".join([framed(one.SerializeToString()) for one in responses])
-        self.outlet.send_data(data, encoded=False)
+        self.outlet.send_data(b"".join(map(framed, responses)), encoded=False)
 
     def wake(self) -> None:
         """End the current or the next `wait`."""
-        if self._woken is None or self._woken.done():
+        if self.on_wake is not None:
+            self.on_wake()
+        elif self._woken is None or self._woken.done():
             self._is_due = True
         else:
             self._woken.set_result(None)

@@ -37,8 +37,8 @@ class CallDuplex(Duplex):
 
     @property
     def has_ended(self) -> bool:
-        """Whether the client has closed its side."""
-        return self._call.ended
+        """Whether the client has closed its side, and all of its requests were taken."""
+        return self._call.ended and not self._call.unread_bytes
 
     def on_change(self) -> None:
         """Wake the task, unless the client has only read responses for which nobody waits."""

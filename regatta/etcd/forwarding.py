@@ -81,7 +81,9 @@ async def run(table: ServedTable, request: ForwardRequest, caller: Caller) -> Fo
         case "Renew":
             caller.require_writer()
             leases = decoded(Renewals, message).leases[: 2 * limits.slice_pairs_max]
-            revision, ttls_s = await table.lease.renewer.renew(leases)
+            if not leases:
+                raise InvalidArgument("request: it names no lease")
+            revision, ttls_s, _ = await table.lease.renewer.renew(leases)
             response = Renewals(ttls_s=[ttls_s[one] for one in leases], revision=revision)
             return ForwardResponse(response=response.SerializeToString())
         case "Txn":

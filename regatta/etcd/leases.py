@@ -12,8 +12,6 @@ from regatta.etcd.key_space import KeySpace
 from regatta.etcd.pb.rpc_pb2 import (
     LeaseGrantRequest,
     LeaseGrantResponse,
-    LeaseKeepAliveRequest,
-    LeaseKeepAliveResponse,
     LeaseLeasesRequest,
     LeaseLeasesResponse,
     LeaseRevokeRequest,
@@ -23,7 +21,7 @@ from regatta.etcd.pb.rpc_pb2 import (
     LeaseTimeToLiveResponse,
 )
 from regatta.etcd.renewals import LeaseRenewer
-from regatta.etcd.validation import NO_END, decoded
+from regatta.etcd.validation import NO_END
 from regatta.pb import regatta_pb2
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.storage import RangeScan, leases
@@ -69,26 +67,7 @@ class EtcdLease:
 
     async def lease_keep_alive(self, duplex: Duplex, caller: Caller) -> None:
         """Renew the leases that a stream names, until the client has closed its side."""
-        while True:
-            asked: list[int] = []
-            while len(asked) < limits.slice_pairs_max and not duplex.is_full:
-                if (message := duplex.take()) is None:
-                    break
-                asked.append(decoded(LeaseKeepAliveRequest, message).ID)
-            if asked:
-                await self._renew(asked, duplex, caller)
-            elif duplex.has_ended and not duplex.is_full:
-                return
-            else:
-                await duplex.wait()
-
-    async def _renew(self, asked: list[int], duplex: Duplex, caller: Caller) -> None:
-        caller.require_writer()
-        revision, ttls_s = await self.renewer.renew(asked)
-        header = self._space.header(revision)
-        duplex.send(
-            *[LeaseKeepAliveResponse(header=header, ID=one, TTL=ttls_s[one]) for one in asked]
-        )
+        await self.renewer.serve(duplex, caller)
 
     async def lease_time_to_live(
         self, request: LeaseTimeToLiveRequest, caller: Caller

@@ -2,18 +2,80 @@
 
 import asyncio
 from collections.abc import Sequence
+from functools import partial
+from itertools import islice
+from typing import NamedTuple
 
 from regatta.base import limits
-from regatta.base.errors import RegattaError, Unavailable
+from regatta.base.errors import Unavailable
 from regatta.etcd import errors
+from regatta.etcd.callers import Caller
+from regatta.etcd.duplex import Duplex
 from regatta.etcd.key_space import KeySpace
 from regatta.etcd.pb.forwarding_pb2 import Renewals
+from regatta.etcd.pb.rpc_pb2 import LeaseKeepAliveRequest, LeaseKeepAliveResponse
+from regatta.etcd.validation import decoded
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.storage._leases import read_lease
 from regatta.storage.leases import lease_key, ttl_of
 
-# The header's revision, and the TTL of each lease, which is 0 if the lease has ended.
-Renewed = tuple[int, dict[int, int]]
+
+class Renewed(NamedTuple):
+    """The result of a batch."""
+
+    revision: int
+    ttls_s: dict[int, int]  # by lease; 0 if it has ended
+    header: bytes  # an encoded response that has only its header
+
+
+class Renewal:
+    """A request to renew up to 1,000 leases."""
+
+    def __init__(self, leases: Sequence[int]) -> None:
+        self.leases = leases
+        self.done: asyncio.Future[Renewed | None] = asyncio.get_running_loop().create_future()
+
+    def take(self) -> Sequence[int]:
+        """Return the leases for the next batch."""
+        return self.leases
+
+    def respond(self, renewed: Renewed) -> None:
+        """Pass on the result of that batch."""
+        self.done.set_result(renewed)
+
+
+class RenewalStream(Renewal):
+    """A keep-alive stream. The renewer reads it, which is much cheaper than waking a task."""
+
+    def __init__(self, duplex: Duplex, caller: Caller) -> None:
+        super().__init__([])
+        self._duplex, self._caller = duplex, caller
+
+    def take(self) -> Sequence[int]:
+        """Return the leases that the client has asked for. Raises the stream's error."""
+        duplex, leases = self._duplex, list[int]()
+        if duplex.is_full:
+            return leases
+        while len(leases) < limits.slice_pairs_max and (message := duplex.take()) is not None:
+            leases.append(decoded(LeaseKeepAliveRequest, message).ID)
+        if leases:
+            self._caller.require_writer()
+        elif duplex.has_ended:
+            self.done.set_result(None)
+        self.leases = leases
+        return leases
+
+    def respond(self, renewed: Renewed) -> None:
+        """Send a response to each request."""
+        _, ttls_s, header = renewed
+        self._duplex.send_encoded(
+            [
+                header + LeaseKeepAliveResponse(ID=one, TTL=ttls_s[one]).SerializeToString()
+                for one in self.leases
+            ]
+        )
+        if len(self.leases) == limits.slice_pairs_max or self._duplex.has_ended:
+            self._duplex.wake()
 
 
 class LeaseRenewer:
@@ -21,57 +83,82 @@ class LeaseRenewer:
 
     def __init__(self, space: KeySpace) -> None:
         self._space = space
-        self._waiting: list[tuple[Sequence[int], asyncio.Future[Renewed]]] = []
+        self._waiting: dict[Renewal, None] = {}  # in the order of their arrival
         self._task: asyncio.Task[None] | None = None
 
-    def renew(self, leases: Sequence[int]) -> asyncio.Future[Renewed]:
-        """Return a future for the result of giving up to 1,000 leases their whole TTL again."""
-        loop = asyncio.get_running_loop()
-        renewed: asyncio.Future[Renewed] = loop.create_future()
-        self._waiting.append((leases, renewed))
-        if self._task is None:
-            self._task = loop.create_task(self._run())
+    async def renew(self, leases: Sequence[int]) -> Renewed:
+        """Give up to 1,000 leases their whole TTL again."""
+        self._queue(renewal := Renewal(leases))
+        renewed = await renewal.done
+        assert renewed is not None
         return renewed
+
+    async def serve(self, duplex: Duplex, caller: Caller) -> None:
+        """Renew the leases that a stream names, until the client has closed its side."""
+        stream = RenewalStream(duplex, caller)
+        duplex.on_wake = partial(self._queue, stream)
+        try:
+            self._queue(stream)
+            await stream.done
+        finally:
+            duplex.on_wake = None
 
     def close(self) -> None:
         """Stop renewing."""
         if self._task is not None:
             self._task.cancel()
 
+    def _queue(self, renewal: Renewal) -> None:
+        self._waiting[renewal] = None
+        if self._task is None:
+            self._task = asyncio.get_running_loop().create_task(self._run())
+
     async def _run(self) -> None:
         try:
             while self._waiting:
                 count = await self._renew_next()
                 # A single client that waits for each response would only be slowed down.
-                if count > 1 and len(self._waiting) < limits.slice_pairs_max:
+                if 1 < count < limits.slice_pairs_max:
                     await asyncio.sleep(limits.renewal_hold_s_max)
+                elif not count:
+                    await asyncio.sleep(0)
         finally:
             self._task = None
 
     async def _renew_next(self) -> int:
-        """Renew the leases of the oldest requests. Returns their number, or 0 if too many."""
+        """Renew the leases of the oldest requests, and return their number."""
         leases: set[int] = set()
-        taken = 0
-        while taken < len(self._waiting) and len(leases) < limits.slice_pairs_max:
-            leases.update(self._waiting[taken][0])
-            taken += 1
-        batch, self._waiting = self._waiting[:taken], self._waiting[taken:]
+        batch: list[Renewal] = []
+        for renewal in list(islice(self._waiting, limits.slice_pairs_max)):
+            if len(leases) >= limits.slice_pairs_max:
+                break
+            del self._waiting[renewal]
+            try:
+                if not renewal.done.done() and (asked := renewal.take()):
+                    leases.update(asked)
+                    batch.append(renewal)
+            except Exception as error:
+                renewal.done.set_exception(error)
+        if not batch:
+            return 0
         outcome: Renewed | Exception = Unavailable(errors.STOPPED)
         try:
-            outcome = await self._renew(sorted(leases))
-        except RegattaError as error:
+            revision, ttls_s = await self._renew(sorted(leases))
+            header = LeaseKeepAliveResponse(header=self._space.header(revision))
+            outcome = Renewed(revision, ttls_s, header.SerializeToString())
+        except Exception as error:
             outcome = error
         finally:
-            for _, renewed in batch:
-                if renewed.done():
+            for renewal in batch:
+                if renewal.done.done():
                     continue
                 if isinstance(outcome, Exception):
-                    renewed.set_exception(outcome)
+                    renewal.done.set_exception(outcome)
                 else:
-                    renewed.set_result(outcome)
-        return len(leases) if len(leases) < limits.slice_pairs_max else 0
+                    renewal.respond(outcome)
+        return len(leases)
 
-    async def _renew(self, leases: list[int]) -> Renewed:
+    async def _renew(self, leases: list[int]) -> tuple[int, dict[int, int]]:
         space = self._space
         await space.open()
         if (origin := space.origin) is not None:

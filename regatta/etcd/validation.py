@@ -8,7 +8,7 @@ from typing import TypeVar
 from google.protobuf.message import DecodeError, Message
 
 from regatta.base import limits
-from regatta.base.errors import InvalidArgument
+from regatta.base.errors import KEY_IS_RESERVED, InvalidArgument
 from regatta.etcd import errors
 from regatta.etcd.pb.rpc_pb2 import (
     Compare,
@@ -100,7 +100,7 @@ def _check_put(put: PutRequest) -> None:
             "use a shorter key"
         )
     if put.key.startswith(leases.PREFIX):
-        raise InvalidArgument("key has the prefix that is reserved for leases: use another key")
+        raise InvalidArgument(KEY_IS_RESERVED)
 
 
 def _writes_of(branch: Sequence[RequestOp]) -> tuple[set[bytes], list[Interval]]:

@@ -6,10 +6,16 @@ from functools import partial
 from typing import NamedTuple
 
 from regatta.base import limits
-from regatta.base.errors import OutOfRange, ResourceExhausted, too_long
+from regatta.base.errors import (
+    KEY_IS_RESERVED,
+    InvalidArgument,
+    OutOfRange,
+    ResourceExhausted,
+    too_long,
+)
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.server.api.call_context import Context
-from regatta.tables.engine import Engine, Moment, RangeScan, ReadSnapshot, Timeline
+from regatta.tables.engine import LEASE_PREFIX, Engine, Moment, RangeScan, ReadSnapshot, Timeline
 
 
 class RangePage(NamedTuple):
@@ -89,7 +95,7 @@ class RangeReader:
         request = self._request
         timeline = Timeline(snapshot, request.table)
         view = timeline.view(Moment(request.revision, request.time_ms))
-        check_lengths(request)
+        check_keys(request)
         incarnation = timeline.table.incarnation if timeline.table else b""
         self._context.table_read = view.revision, incarnation
         scan = snapshot.scan(view.table_id, request, revision=view.past)
@@ -104,8 +110,10 @@ def page_of(head: tuple[int, int], scan: RangeScan) -> RangePage:
     return RangePage(*head, pairs, count, more, scan.next_key)
 
 
-def check_lengths(request: RangeRequest) -> None:
-    """Raise FailedPrecondition for a key that is too long."""
+def check_keys(request: RangeRequest) -> None:
+    """Raise FailedPrecondition for a key that is too long, InvalidArgument for a reserved one."""
+    if not request.range_end and request.key.startswith(LEASE_PREFIX):
+        raise InvalidArgument(KEY_IS_RESERVED)
     for field in ("key", "range_end"):
         size = len(getattr(request, field))
         if size > limits.key_bytes_max:

@@ -6,6 +6,7 @@ from regatta.storage._diff import DiffScan
 from regatta.storage._expiry_reader import due_keys
 from regatta.storage._history_reads import names_with_ended_eras
 from regatta.storage.eras import HISTORY_OFF
+from regatta.storage.leases import PREFIX as LEASE_PREFIX
 from regatta.tables.engine.engine import Engine, NativeParts, patience_s
 from regatta.tables.engine.local_tables import check_table_name, is_table_name
 from regatta.tables.engine.status import TableFigures
@@ -23,6 +24,7 @@ from regatta.tables.watch.watching import TableWatch
 
 __all__ = [
     "HISTORY_OFF",
+    "LEASE_PREFIX",
     "META_GROUP",
     "Applied",
     "ChangeCursor",

@@ -12,7 +12,7 @@ cdef enum:
     # Checking disk space costs as much as the rest of a Put, so space is reserved for this many
     # commands at a time.
     RESERVED_COMMANDS = 32
-    RESERVED_COMMAND_BYTES = 2048   # per command; a larger command reserves its own space
+    RESERVED_COMMAND_BYTES = 2048   # per command; one of up to a page counts twice, a larger one reserves its own
 
 SKIPPED = "a snapshot replaced the table's log: the write may still have taken effect"
 REPLACED = "the log entry was overwritten by another leader: nothing was written"
@@ -31,8 +31,9 @@ cdef class Backlog:
         if (share.bytes + command_bytes > self.bytes_max - self.bytes
                 or share.work_us + work_us > self.work_us_max - self.work_us):
             return BUSY
-        if in_advance and command_bytes <= RESERVED_COMMAND_BYTES:
-            if not self.reserve_in_advance(adds_data):
+        if in_advance and command_bytes <= 2 * RESERVED_COMMAND_BYTES:
+            if not self.reserve_in_advance(adds_data) or (
+                    command_bytes > RESERVED_COMMAND_BYTES and not self.reserve_in_advance(adds_data)):
                 return NO_ROOM
         elif not self.reserve_room(command_bytes, count, adds_data):
             return NO_ROOM

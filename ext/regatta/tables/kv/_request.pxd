@@ -2,7 +2,7 @@
 from libc.stdint cimport uint64_t
 
 from regatta.base.wire._reader cimport Slice
-from regatta.storage._record cimport USER_KEY_MAX
+from regatta.storage._record cimport USER_KEY_MAX, is_lease_key
 from regatta.storage._scan cimport Query
 
 cdef struct Request:            # borrows the message's bytes
@@ -31,6 +31,7 @@ cdef inline bint request_is_sound(const Request *request) noexcept nogil:
     return (request.table.size > 0
             and 1 <= query.key.size <= USER_KEY_MAX
             and query.range_end.size <= USER_KEY_MAX
+            and not (is_lease_key(query.key) and query.range_end.size == 0)
             and not (query.keys_only and query.count_only)
             # The bitwise OR is negative if any of the numbers is.
             and (query.limit | query.min_mod_revision | query.max_mod_revision

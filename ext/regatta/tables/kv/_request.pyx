@@ -3,6 +3,7 @@ from libc.string cimport memset
 
 from regatta.base.wire._command cimport OP_RANGE, Operation, next_message, operation_decode
 from regatta.base.wire._reader cimport KIND_BYTES, KIND_VARINT, Field, Slice, field_next
+from regatta.storage._record cimport is_lease_key
 
 cdef enum:                      # fields of TxnRequest
     TXN_TABLE = 1
@@ -38,6 +39,7 @@ cdef bint reads_key(Slice message) noexcept nogil:
     cdef Operation operation
     return (operation_decode(message, &operation) == 0 and operation.type == OP_RANGE
             and 1 <= operation.key.size <= USER_KEY_MAX and operation.range_end.size == 0
+            and not is_lease_key(operation.key)
             and operation.limit >= 0 and not (operation.keys_only and operation.count_only))
 
 

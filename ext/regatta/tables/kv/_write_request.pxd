@@ -16,6 +16,7 @@ cdef enum Fault:                # validation error in a request or in a part of 
     MALFORMED
     NO_TABLE
     NO_KEY
+    RESERVED_KEY
     LONG_KEY
     LONG_RANGE_END
     LONG_VALUE

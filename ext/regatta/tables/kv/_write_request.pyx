@@ -18,10 +18,10 @@ from regatta.base.wire._sized cimport (
     number_size, number_write,
 )
 from regatta.base.wire._stamps cimport stamp_size, stamp_write
-from regatta.storage._record cimport USER_KEY_MAX
+from regatta.storage._record cimport USER_KEY_MAX, is_lease_key
 
 from regatta.base import limits
-from regatta.base.errors import InvalidArgument, too_long
+from regatta.base.errors import KEY_IS_RESERVED, InvalidArgument, too_long
 
 cdef enum:
     TTL_FIELD = 100             # fields of write requests
@@ -183,6 +183,8 @@ cdef Fault fault_of_write(const Write *write, int *value) noexcept nogil:
     if write.key.size > USER_KEY_MAX:
         value[0] = <int>write.key.size
         return LONG_KEY
+    if write.range_end.size == 0 and is_lease_key(write.key):
+        return RESERVED_KEY
     if write.range_end.size > USER_KEY_MAX and write.kind == WRITE_TOUCH:
         value[0] = <int>write.range_end.size
         return LONG_RANGE_END
@@ -225,6 +227,8 @@ cdef Fault fault_of_comparison(Slice message, int *value) noexcept nogil:
         return NO_KEY
     if comparison.key.size > USER_KEY_MAX or comparison.range_end.size > USER_KEY_MAX:
         return _long_key(comparison.key, comparison.range_end, value)
+    if comparison.range_end.size == 0 and is_lease_key(comparison.key):
+        return RESERVED_KEY
     if not COMPARE_EQUAL <= comparison.result <= COMPARE_NOT_EQUAL:
         value[0] = comparison.result
         return BAD_RESULT
@@ -256,6 +260,8 @@ cdef Fault fault_of_operation(Slice message, int *value) noexcept nogil:
     if operation.key.size > USER_KEY_MAX or (
             operation.type != OP_DELETE and operation.range_end.size > USER_KEY_MAX):
         return _long_key(operation.key, operation.range_end, value)
+    if operation.range_end.size == 0 and is_lease_key(operation.key):
+        return RESERVED_KEY
     value[0] = <int>operation.value.size
     if operation.value.size > value_bytes_max:
         return LONG_VALUE
@@ -265,6 +271,8 @@ cdef Fault fault_of_operation(Slice message, int *value) noexcept nogil:
 cdef object error_of(Fault fault, int value):
     if fault == NO_TABLE:
         return InvalidArgument("table must be set")
+    if fault == RESERVED_KEY:
+        return InvalidArgument(KEY_IS_RESERVED)
     if fault == LONG_KEY:
         return too_long("key", value)
     if fault == LONG_RANGE_END:
