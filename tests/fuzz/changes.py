@@ -11,12 +11,12 @@ from regatta.pb.regatta_pb2 import WatchResponse
 from regatta.raft import Entry
 from regatta.storage import ReadSnapshot, StateMachine
 from regatta.tables.history._changes import encode_changes
-from tests.fuzz import messages
+from tests.fuzz import etcd_messages, messages
 from tests.fuzz.messages import varint
 from tests.fuzz.mutation import below, mutate_bytes, pick
 from tests.unit.storage.storage import GROUP, Applier, running
 
-MARKS = (b"", b"\1", b"\2", b"\3\1\0k", b"\4", b"\0\1", b"\0\0\3\2\0ke")
+MARKS = (b"", b"\1", b"\2", b"\3\1\0k", b"\4", b"\0\1", b"\0\0\3\2\0ke", b"\5", b"\5\2")
 
 
 def deletions(chance: Random) -> bytes:
@@ -46,7 +46,9 @@ def changes(directory: Path) -> Iterator[Callable[[Random], None]]:
                 key = letter + GROUP.to_bytes(8, "big") + (1).to_bytes(8, "big")
                 records[key] = checksum(key + content).to_bytes(4, "little") + content
             environment.write_meta(records)
-            payload = messages.changed(chance, messages.command(chance).SerializeToString())
+            payload = messages.changed(
+                chance, etcd_messages.any_command(chance).SerializeToString()
+            )
             key, range_end = pick(chance, messages.KEYS), pick(chance, messages.ENDS)
             with ReadSnapshot(environment) as snapshot, suppress(DataLoss):
                 for response in encode_changes(

@@ -72,6 +72,11 @@ def document(chance: Random) -> bytes:
     value: Any = pick(chance, BODIES)
     for _ in range(below(chance, 4)):
         value = change(chance, value)
+    return damaged(chance, value)
+
+
+def damaged(chance: Random, value: Any) -> bytes:
+    """Return a value as JSON, which is sometimes not well-formed."""
     text = json.dumps(value, ensure_ascii=chance.random() < 0.7).encode(errors="surrogatepass")
     turn = chance.random()
     if turn < 0.6:

@@ -14,8 +14,9 @@ from regatta.pb.regatta_pb2 import DeleteRangeRequest, PutRequest, RangeRequest,
 from tests.fuzz.mutation import below, mutate_bytes, pick, shuffle_some
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-DATA, HEADERS, CONTINUATION = 0, 1, 9
-END_HEADERS = 4
+DATA, HEADERS, SETTINGS, CONTINUATION = 0, 1, 4, 9
+END_STREAM, END_HEADERS = 1, 4
+FRAME_BYTES_MAX = 16_384
 
 TABLE, KEY, VALUE = b"table", b"key", b"value"
 RANGE = RangeRequest(table=TABLE, key=KEY).SerializeToString()
@@ -196,3 +197,33 @@ def changed_conversation(chance: Random, seeds: Sequence[list[Frame]] = SEEDS) -
 def encode(frames: Iterable[Frame]) -> bytes:
     """Encode a whole conversation, including the preface."""
     return PREFACE + b"".join([frame.encode() for frame in frames])
+
+
+def literal(name: bytes, value: bytes) -> bytes:
+    """Return a header as a plain HPACK literal."""
+    return bytes([0, len(name)]) + name + bytes([len(value)]) + value
+
+
+def call(method: bytes, body: bytes, service: bytes = b"regatta.v1.KV") -> bytes:
+    """Return the bytes that a client sends to call one method of a service."""
+    headers = b"".join(
+        literal(*pair)
+        for pair in (
+            (b":method", b"POST"),
+            (b":scheme", b"https"),
+            (b":authority", b"localhost"),
+            (b":path", b"/%b/%b" % (service, method)),
+            (b"content-type", b"application/grpc"),
+            (b"te", b"trailers"),
+        )
+    )
+    data = message(body)
+    pieces = [data[at : at + FRAME_BYTES_MAX] for at in range(0, len(data), FRAME_BYTES_MAX)]
+    return encode(
+        [
+            Frame(SETTINGS, 0, 0, b""),
+            Frame(HEADERS, END_HEADERS, 1, headers),
+            *[Frame(DATA, 0, 1, piece) for piece in pieces[:-1]],
+            Frame(DATA, END_STREAM, 1, pieces[-1]),
+        ]
+    )

@@ -10,7 +10,7 @@ from regatta.cluster.peer.identity import Identity, RefusedError, read_handshake
 from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.raft import MalformedMessage, Message, decode_message
 from regatta.tables.snapshots.chunks import ENTRY_HEAD, HEAD, IS_LAST
-from tests.fuzz import messages, raft
+from tests.fuzz import etcd_messages, raft
 from tests.fuzz.mutation import below, mutate_bytes, pick
 
 EPOCH = 4711
@@ -63,10 +63,12 @@ def piece(chance: Random, after: int, keys: list[bytes]) -> bytes:
     index = after + below(chance, 4) + (after == 0)
     entries = []
     for number in range(after + 1, index + 1) if after else ():
-        command = messages.command(chance).SerializeToString()
-        marks = pick(chance, (b"", b"", b"\0", b"\1", b"\2", b"\3\1\0a", b"\4"))
+        command = etcd_messages.any_command(chance).SerializeToString()
+        marks = pick(chance, (b"", b"", b"\0", b"\1", b"\2", b"\3\1\0a", b"\4", b"\5"))
         entries.append(ENTRY_HEAD.pack(number, len(command), len(marks)) + command + marks)
     pairs = [KeyValue(key=key, create_revision=1, mod_revision=index, value=key) for key in keys]
+    for pair in pairs if chance.random() < 0.3 else ():
+        etcd_messages.add_stored_fields(chance, pair)
     body = b"".join(entries)
     flags = IS_LAST * (chance.random() < 0.3)
     head = HEAD.pack(after, index, 1, 0, len(keys), 0, INCARNATION, flags, len(body))

@@ -12,7 +12,7 @@ from regatta.replication.proposals import check_entries
 from regatta.storage import ReadSnapshot, StateMachine
 from regatta.tables.history._changes import encode_changes
 from regatta.tables.history._entry_batches import encode_batches
-from tests.fuzz import messages
+from tests.fuzz import etcd_messages, messages
 from tests.fuzz.changes import MARKS, deletions
 from tests.fuzz.mutation import below, mutate_bytes, pick
 from tests.unit.storage.replicated import batch, followed
@@ -23,7 +23,7 @@ OTHER_TYPES = Command.TOUCH, Command.EXPIRE, Command.INCREMENT, Command.REPLICAT
 
 def entries(chance: Random, revision: int) -> bytes:
     """Return a few entries after *revision*, with random outcomes."""
-    sequence = [messages.command(chance) for _ in range(below(chance, 4))]
+    sequence = [etcd_messages.any_command(chance) for _ in range(below(chance, 4))]
     for number, entry in enumerate(sequence, revision + 1):
         entry.leader_index, entry.marks = number, pick(chance, MARKS)
         entry.deleted_keys = deletions(chance)

@@ -2,9 +2,7 @@
 
 import asyncio
 import json
-import os
 import struct
-import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -19,7 +17,7 @@ from regatta.base.errors import Code, InvalidArgument, RegattaError, StartError
 from regatta.base.http2 import Call, Session, live_streams
 from regatta.base.wire._snappy import unframe
 from regatta.cluster.replica._leaders import Leaders
-from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue, Txn
+from regatta.pb.mvcc_pb2 import Command, CommandResult, Txn
 from regatta.pb.regatta_pb2 import (
     DeleteRangeRequest,
     PutRequest,
@@ -29,7 +27,6 @@ from regatta.pb.regatta_pb2 import (
     TxnRequest,
     TxnResponse,
 )
-from regatta.raft import Entry
 from regatta.server.api import json_codec
 from regatta.server.api.kv import KV
 from regatta.server.api.maintenance import Maintenance
@@ -52,6 +49,11 @@ from tests.fuzz import (
     client,
     config_files,
     documents,
+    etcd_commands,
+    etcd_json,
+    etcd_messages,
+    etcd_requests,
+    etcd_watches,
     file_headers,
     journal_batches,
     kafka,
@@ -65,24 +67,21 @@ from tests.fuzz import (
     txns,
     writes,
 )
+from tests.fuzz.applier import Applier
 from tests.fuzz.frames import (
     DATA,
-    HEADERS,
-    Frame,
+    FRAME_BYTES_MAX,
+    SETTINGS,
+    call,
     changed_conversation,
-    encode,
-    message,
     parse_frames,
 )
-from tests.fuzz.handlers import GROUP, META_GROUP, VALUE, read_handler
+from tests.fuzz.handlers import GROUP, VALUE, read_handler
 from tests.fuzz.mutation import below, mutate_bytes, pick
 from tests.unit.storage import pages
 from tests.unit.storage.storage import running
 
 Run = Callable[[Random], None]
-
-SETTINGS, END_STREAM, END_HEADERS = 4, 1, 4
-FRAME_BYTES_MAX = 16_384
 
 
 def nothing() -> None:
@@ -160,36 +159,6 @@ def http2(directory: Path) -> Iterator[Run]:
 
 
 # Protobuf, the read path: compared with the protobuf package.
-
-
-def literal(name: bytes, value: bytes) -> bytes:
-    """Return a header as a plain HPACK literal."""
-    return bytes([0, len(name)]) + name + bytes([len(value)]) + value
-
-
-def call(method: bytes, body: bytes) -> bytes:
-    """Return the bytes that a client sends to call one method of regatta.v1.KV."""
-    headers = b"".join(
-        literal(*pair)
-        for pair in (
-            (b":method", b"POST"),
-            (b":scheme", b"https"),
-            (b":authority", b"localhost"),
-            (b":path", b"/regatta.v1.KV/" + method),
-            (b"content-type", b"application/grpc"),
-            (b"te", b"trailers"),
-        )
-    )
-    data = message(body)
-    pieces = [data[at : at + FRAME_BYTES_MAX] for at in range(0, len(data), FRAME_BYTES_MAX)]
-    return encode(
-        [
-            Frame(SETTINGS, 0, 0, b""),
-            Frame(HEADERS, END_HEADERS, 1, headers),
-            *[Frame(DATA, 0, 1, piece) for piece in pieces[:-1]],
-            Frame(DATA, END_STREAM, 1, pieces[-1]),
-        ]
-    )
 
 
 @contextmanager
@@ -324,80 +293,6 @@ def native_writes(directory: Path) -> Iterator[Run]:
 CODES = (Code.OK, Code.RESOURCE_EXHAUSTED, Code.ABORTED, Code.INTERNAL)
 
 
-class Applier:
-    """A state machine and its thread. Commands are applied one at a time."""
-
-    def __init__(self, directory: Path) -> None:
-        self.environment = Environment(directory, checkpointed=True)
-        self._turns = os.eventfd(0)
-        self.machine = StateMachine(self.environment, self._turns)
-        self._thread = threading.Thread(target=self.machine.run, daemon=True)
-        self._thread.start()
-        self._entries_made = self._index = 0
-        self._group = 0
-        self.make_table()
-
-    def make_table(self) -> None:
-        """Create the table, replacing the existing one."""
-        gone = KeyValue(key=messages.TABLE, value=struct.pack(">QQ", self._group, self._index))
-        new = KeyValue(key=messages.TABLE)
-        for command in (Command(type=Command.DELETE, kv=gone), Command(kv=new)):
-            self._entries_made += 1
-            self._apply(META_GROUP, self._entries_made, command.SerializeToString())
-        state = ReadSnapshot(self.environment).find(messages.TABLE)
-        assert state is not None
-        self._group, self._index = state.group, state.applied_index
-
-    def apply(self, payload: bytes) -> tuple[int, bool, bytes]:
-        """Apply one command and return its result."""
-        self._index += 1
-        return self._apply(self._group, self._index, payload)
-
-    def _apply(self, group: int, index: int, payload: bytes) -> tuple[int, bool, bytes]:
-        self.machine.apply(group, [Entry(1, index, data=payload)])
-        self.machine.flush()
-        while self.machine.committed < self.machine.queued:
-            os.eventfd_read(self._turns)
-            assert self.machine.failure is None
-        (result,) = self.machine.take_results()
-        return result
-
-    def add_piece(self, piece: bytes) -> tuple[int, bool, bytes]:
-        """Apply a snapshot chunk to the table, and return the result."""
-        self.machine.add_piece(self._group, piece)
-        self.machine.flush()
-        while self.machine.committed < self.machine.queued:
-            os.eventfd_read(self._turns)
-            assert self.machine.failure is None
-        (result,) = self.machine.take_results()
-        return result
-
-    def check_counts(self) -> None:
-        """Check that all data is readable and matches the counts in the catalogue."""
-        snapshot = ReadSnapshot(self.environment)
-        state = snapshot.find(messages.TABLE)
-        assert state is not None
-        scan = snapshot.scan(state.table_id, RangeRequest(key=b"\0", range_end=b"\0"))
-        kvs: list[KeyValue] = []
-        while not scan.exhausted:
-            scan.finish_page()
-            kvs += RangeResponse.FromString(scan.take_page()[0]).kvs
-        assert state.applied_index == self._index
-        assert state.key_count == len(kvs)
-        assert [pair.key for pair in kvs] == sorted({pair.key for pair in kvs})
-        snapshot.hash()
-        for position in snapshot.positions(state.group):
-            assert min(position.partition, position.next, position.skipped) >= 0
-            assert 1 <= len(position.topic) <= 249
-
-    def close(self) -> None:
-        """Stop the thread and close the environment."""
-        self.machine.close()
-        self._thread.join()
-        self.environment.close()
-        os.close(self._turns)
-
-
 @contextmanager
 def commands(directory: Path) -> Iterator[Run]:
     """Fuzz the state machine with log commands and read-only transactions."""
@@ -411,6 +306,8 @@ def commands(directory: Path) -> Iterator[Run]:
             command = messages.meta_command(chance)
         if chance.random() < 0.1:
             command = messages.history_command(chance)
+        if chance.random() < 0.1:
+            command = etcd_messages.command(chance)
         proper = command.SerializeToString()
         payload = messages.changed(chance, proper)
         code, _, result = applier.apply(payload)
@@ -418,7 +315,7 @@ def commands(directory: Path) -> Iterator[Run]:
             # The table is closed or follows a leader cluster, or stopped at an unknown command.
             applier.make_table()
             return
-        assert code in CODES
+        assert code in CODES or result.startswith(b"etcdserver: "), (code, result)
         if code == Code.OK:
             CommandResult.FromString(result)
         else:
@@ -465,7 +362,9 @@ def backups(directory: Path) -> Iterator[Run]:
 
     def run(chance: Random) -> None:
         stream = RecordReader(bytes(16), 0, 0)
-        commands = [messages.command(chance).SerializeToString() for _ in range(below(chance, 9))]
+        commands = [
+            etcd_messages.any_command(chance).SerializeToString() for _ in range(below(chance, 9))
+        ]
         found = b"".join(len(one).to_bytes(8, "little") + one for one in commands)
         if chance.random() < 0.3:
             found = mutate_bytes(chance, found)
@@ -735,4 +634,9 @@ TARGETS = {
     "keys": reads_of_keys,
     "client": client.conversations,
     "answers": client.answers,
+    "etcd-command": etcd_commands.commands,
+    "etcd-call": etcd_requests.calls,
+    "etcd-read": etcd_requests.reads,
+    "etcd-watch": etcd_watches.watches,
+    "etcd-json": etcd_json.bodies,
 }
