@@ -1,0 +1,34 @@
+"""The Go programs of other projects' test suites, rebuilt whenever their modules change."""
+
+import hashlib
+import shutil
+from pathlib import Path
+
+import pytest
+
+from testing.compiled import ROOT, locked
+from testing.go import run_go
+
+HERE = Path(__file__).parent
+
+needs_go = pytest.mark.skipif(shutil.which("go") is None, reason="needs Go")
+
+
+def kubernetes_tests() -> Path:
+    """Return the program that runs the tests of Kubernetes' etcd layer."""
+    return _built("kubernetes", ["test", "-c", "-vet=off"], "k8s.io/apiserver/pkg/storage/etcd3")
+
+
+def robustness() -> Path:
+    """Return the program that records and checks the traffic of etcd's robustness tests."""
+    return _built("robustness", ["build"], ".")
+
+
+def _built(module: str, command: list[str], package: str) -> Path:
+    sources = sorted(path for path in (HERE / module).rglob("*") if path.is_file())
+    digest = hashlib.sha256(b"".join(path.read_bytes() for path in sources)).hexdigest()
+    program = ROOT / "build/etcd-suites" / f"{module}-{digest[:16]}" / module
+    with locked(program.parent):
+        if not program.exists():
+            run_go(*command, "-o", str(program), package, directory=HERE / module)
+    return program

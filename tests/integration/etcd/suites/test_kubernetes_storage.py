@@ -1,0 +1,121 @@
+"""Runs the tests of Kubernetes' etcd layer, unchanged, with a new store for each case.
+
+The variable KUBERNETES_TESTS chooses some of them, as Go's option -run does.
+"""
+
+import os
+import re
+import socketserver
+import subprocess
+import tempfile
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from pathlib import Path
+
+import pytest
+
+from testing.etcd import NO_ETCD, etcd_daemon, etcd_url, find_etcd, real_etcd
+from tests.integration.etcd.suites.programs import kubernetes_tests, needs_go
+
+RUN_S_MAX = 1500
+pytestmark = [pytest.mark.long, needs_go, pytest.mark.timeout(RUN_S_MAX + 60)]
+
+# Expects a put to have the revision of the previous put plus 1. In Regatta the compaction and the
+# failed transaction between them are log entries, which leave a gap.
+EXPECTED_FAILURES = {"TestCompactConflict"}
+# TestCompact gives up with this message if a transaction and a compaction take over 100 ms.
+TOO_SLOW = re.compile(
+    r"compact_test\.go:\d+: No waiters\n(?:(?!---|===).*\n)*--- FAIL: TestCompact "
+)
+
+# Takes the interval of progress notifications in milliseconds, or 0, and yields the store's URL.
+Store = Callable[[int], AbstractContextManager[str]]
+
+
+@contextmanager
+def new_regatta(progress_ms: int) -> Iterator[str]:
+    flags = [f"--etcd.progress-interval={progress_ms}ms"] if progress_ms else []
+    with tempfile.TemporaryDirectory() as directory, etcd_daemon(Path(directory), *flags) as node:
+        yield etcd_url(node)
+        assert node.is_running(), node.stderr
+        assert "Traceback" not in node.stderr, node.stderr
+
+
+@contextmanager
+def new_etcd(progress_ms: int) -> Iterator[str]:
+    flags = [f"--watch-progress-notify-interval={progress_ms}ms"] if progress_ms else []
+    with real_etcd("--unsafe-no-fsync", "--heartbeat-interval=10", *flags) as etcd:
+        yield f"http://{etcd.address}"
+
+
+@contextmanager
+def providing(new_store: Store) -> Iterator[str]:
+    """Run a store for each connection, as kubernetes/server/embed expects; yield the address."""
+    errors: list[Exception] = []
+
+    class Handler(socketserver.StreamRequestHandler):
+        def handle(self) -> None:
+            try:
+                with new_store(int(self.rfile.readline())) as url:
+                    self.wfile.write(f"{url}\n".encode())
+                    self.rfile.read()
+            except Exception as error:
+                errors.append(error)
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield f"127.0.0.1:{server.socket.getsockname()[1]}"
+        finally:
+            server.shutdown()
+    if errors:
+        raise ExceptionGroup("stores have failed", errors)
+
+
+def run_suite(new_store: Store, log: Path) -> dict[str, str]:
+    """Return PASS, FAIL or SKIP for each test and subtest, by name."""
+    chosen = os.environ.get("KUBERNETES_TESTS", "")
+    command = [kubernetes_tests(), "-test.v", f"-test.run={chosen}", f"-test.timeout={RUN_S_MAX}s"]
+    with providing(new_store) as address, log.open("w") as output:
+        environment = os.environ | {"STORE_PROVIDER": address}
+        subprocess.run(command, env=environment, stdout=output, stderr=output, check=False)
+    text = log.read_text(errors="replace")
+    assert re.search(r"^(PASS|FAIL)$", text, re.MULTILINE), f"the suite did not finish; see {log}"
+    results = re.findall(r"^ *--- (PASS|FAIL|SKIP): (\S+)", text, re.MULTILINE)
+    assert results, "no test has run"
+    too_slow = {"TestCompact": "SKIP"} if TOO_SLOW.search(text) else {}
+    return {name: result for result, name in results} | too_slow
+
+
+def failures(results: dict[str, str]) -> set[str]:
+    """Return the failed cases, without the tests that merely contain them."""
+    failed = {name for name, result in results.items() if result == "FAIL"}
+    return {name for name in failed if not any(one.startswith(f"{name}/") for one in failed)}
+
+
+def summary(results: dict[str, str]) -> str:
+    tests = [result for name, result in results.items() if "/" not in name]
+    cases = list(results.values())
+    others = [f"; {result} {name}" for name, result in results.items() if result != "PASS"]
+    return (
+        f"{tests.count('PASS')} of {len(tests)} tests pass, with subtests "
+        f"{cases.count('PASS')} of {len(cases)}{''.join(others)}"
+    )
+
+
+def test_regatta_passes_kubernetes_storage_tests(tmp_path, record_property):
+    log = tmp_path / "suite.log"
+    results = run_suite(new_regatta, log)
+    record_property("Kubernetes' storage tests", f"Regatta: {summary(results)}")
+    assert failures(results) == EXPECTED_FAILURES & results.keys(), f"see {log}"
+
+
+def test_etcd_passes_kubernetes_storage_tests(tmp_path, record_property):
+    """Show that a failure with Regatta is not caused by the way in which stores are started."""
+    if find_etcd() is None:
+        pytest.skip(NO_ETCD)
+    log = tmp_path / "suite.log"
+    results = run_suite(new_etcd, log)
+    record_property("Kubernetes' storage tests", f"etcd: {summary(results)}")
+    assert failures(results) == set(), f"see {log}"
