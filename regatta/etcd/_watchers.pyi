@@ -38,7 +38,8 @@ class EtcdWatcher:
     @property
     def prev_kv(self) -> bool: ...
     @property
-    def has_joined(self) -> bool: ...
+    def has_joined(self) -> bool:
+        """Whether it is among some EtcdWatchers."""
 
 @final
 class EtcdWatchers:

@@ -10,6 +10,7 @@ from regatta.etcd import errors
 from regatta.etcd.callers import Caller
 from regatta.etcd.key_space import KeySpace
 from regatta.etcd.kv import EtcdKV, decode_txn
+from regatta.etcd.lease_keys import require_use
 from regatta.etcd.leases import EtcdLease
 from regatta.etcd.origin import LeaderCluster
 from regatta.etcd.pb.forwarding_pb2 import Renewals
@@ -79,10 +80,10 @@ async def run(table: ServedTable, request: ForwardRequest, caller: Caller) -> Fo
             await space.catch_up()
             return ForwardResponse(revision=RevisionMap(space.state()).newest)
         case "Renew":
-            caller.require_writer()
             leases = decoded(Renewals, message).leases[: 2 * limits.slice_pairs_max]
             if not leases:
                 raise InvalidArgument("request: it names no lease")
+            await require_use(space, leases, caller)
             revision, ttls_s, _ = await table.lease.renewer.renew(leases)
             response = Renewals(ttls_s=[ttls_s[one] for one in leases], revision=revision)
             return ForwardResponse(response=response.SerializeToString())

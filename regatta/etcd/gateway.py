@@ -113,7 +113,9 @@ class GatewayExchange(EtcdExchange):
         """Find the route, and send its response."""
         path, _, query = text_of(self.call.path).partition("?")
         route = next((path.removeprefix(one) for one in PREFIXES if path.startswith(one)), "")
-        target = ROUTES.get(route) or (route.startswith("auth/") and f"/etcdserverpb.Auth/{route}")
+        target = ROUTES.get(route) or (
+            route.startswith("auth/") and "/etcdserverpb.Auth/" + route[5:].title().replace("/", "")
+        )
         if path in ("/version", "/health", "/readyz", "/livez"):
             await self._report(path, parse_qs(query).get("serializable") == ["true"])
         elif not target:
@@ -121,9 +123,7 @@ class GatewayExchange(EtcdExchange):
         elif self.call.method != b"POST":
             self._respond(405, as_json(Code.UNIMPLEMENTED, "Method Not Allowed"))
         elif (method := self._methods.get(target)) is None:
-            self.refuse(
-                Code.UNIMPLEMENTED, not_served(target.replace("/auth/", "/")) or "Not Found"
-            )
+            self.refuse(Code.UNIMPLEMENTED, not_served(target) or "Not Found")
         else:
             await self._count(method)
 

@@ -126,7 +126,8 @@ def _value_of(field: Any, value: Any) -> Any:
     if field.message_type is not None:
         return _object_of(value)
     if field.enum_type is not None:
-        return field.enum_type.values_by_number[value].name
+        known = field.enum_type.values_by_number.get(value)
+        return known.name if known else value
     if isinstance(value, bytes):
         return base64.b64encode(value).decode()
     return value if isinstance(value, bool) else str(value)

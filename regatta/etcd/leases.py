@@ -6,9 +6,10 @@ import secrets
 from regatta.base import limits
 from regatta.base.errors import NotFound, OutOfRange, ResourceExhausted
 from regatta.etcd import errors
-from regatta.etcd.callers import READ, WRITE, Caller
+from regatta.etcd.callers import READ, Caller
 from regatta.etcd.duplex import Duplex
 from regatta.etcd.key_space import KeySpace
+from regatta.etcd.lease_keys import keys_of, require_use
 from regatta.etcd.pb.rpc_pb2 import (
     LeaseGrantRequest,
     LeaseGrantResponse,
@@ -25,7 +26,7 @@ from regatta.etcd.validation import NO_END
 from regatta.pb import regatta_pb2
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.storage import RangeScan, leases
-from regatta.storage._leases import attached_keys, read_lease
+from regatta.storage._leases import read_lease
 from regatta.tables.engine import ReadSnapshot
 
 
@@ -56,7 +57,7 @@ class EtcdLease:
     ) -> LeaseRevokeResponse:
         """End a lease, and delete its keys in one revision."""
         space = self._space
-        await self._require_on_keys(WRITE, request.ID, caller)
+        await require_use(space, [request.ID], caller)
         if (forwarded := await space.forward("LeaseRevoke", request, caller)) is not None:
             return space.localized(LeaseRevokeResponse.FromString(forwarded))
         if not request.ID:
@@ -86,7 +87,7 @@ class EtcdLease:
             response.TTL = min(max(left_s, 0), response.grantedTTL)
         if record is not None and request.keys:
             async with caller.reserve(limits.lease_keys_bytes_max):
-                keys = await self._keys_of(READ, request.ID, caller)
+                keys = await keys_of(space, request.ID, caller, READ)
                 await asyncio.to_thread(response.keys.extend, keys)
         return response
 
@@ -110,24 +111,6 @@ class EtcdLease:
                     page, query.key = scan.take_page()[0], scan.next_key or b""
                 await asyncio.to_thread(add_leases, response, page)
         return response
-
-    async def _require_on_keys(self, right: int, lease: int, caller: Caller) -> None:
-        """Raise PermissionDenied unless the caller has a permission on all keys of a lease."""
-        if not caller.allows(right, NO_END, NO_END):
-            caller.require_writer()
-            await self._space.catch_up()
-            await self._keys_of(right, lease, caller)
-
-    async def _keys_of(self, right: int, lease: int, caller: Caller) -> list[bytes]:
-        """Return the keys of a lease, on which the caller must have a permission."""
-
-        def read() -> list[bytes]:
-            with self._space.engine.snapshot() as snapshot:
-                keys = attached_keys(snapshot, self._space.state(snapshot).table_id, lease)
-            caller.require_each(right, keys)
-            return keys
-
-        return await asyncio.to_thread(read)
 
 
 def add_leases(response: LeaseLeasesResponse, page: bytes) -> None:

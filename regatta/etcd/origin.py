@@ -74,8 +74,9 @@ class LeaderCluster:
             except (Unavailable, FailedPrecondition) as error:
                 if str(error).startswith(errors.PREFIX):
                     raise
+                cause = self._follower.problem or str(error).removeprefix("nothing was written: ")
                 raise type(error)(
-                    f"a linearizable read needs the leader cluster, but failed: {error}. Use "
+                    f"a linearizable read needs the leader cluster, but failed: {cause}. Use "
                     "serializable reads, or set --etcd.local-reads"
                 ) from None
 

@@ -29,7 +29,7 @@ TOO_MUCH_TO_HOLD = (
 CountKey = tuple[int, bytes, int, bytes, bytes]  # group, incarnation, revision, key, range_end
 
 
-class Position(NamedTuple):
+class RangePosition(NamedTuple):
     """How far a range has been read."""
 
     key: bytes  # the next one; empty at the end
@@ -75,7 +75,7 @@ class RangeRead:
     ) -> None:
         self._space, self._counts, self._request, self._caller = space, counts, request, caller
         self._encoded = request.SerializeToString()
-        self._position = Position(request.key)
+        self._position = RangePosition(request.key)
         # These are set by the first page.
         self._count_key: CountKey | None = None
         self._known_count: int | None = None
@@ -83,7 +83,7 @@ class RangeRead:
 
     async def pages(self) -> AsyncGenerator[bytes]:
         """Yield the encoded field `kvs` in parts. Each further call reads the same keys again."""
-        self._position = Position(self._request.key)
+        self._position = RangePosition(self._request.key)
         with self._space.engine.snapshot() as snapshot:
             _, scan = self._scan(snapshot)
             page = self._take(scan) if scan.work(0) else None
@@ -130,7 +130,7 @@ class RangeRead:
 
     def _take(self, scan: EtcdScan) -> bytes:
         page, position = scan.take()
-        self._position = Position(*position)
+        self._position = RangePosition(*position)
         return page
 
     def remember_rest(self, last_page: bytes) -> None:
@@ -208,7 +208,9 @@ def has_filters(request: RangeRequest) -> bool:
 def needs_sorting(request: RangeRequest) -> bool:
     """Return whether a response may differ from one in key order."""
     is_in_order = not request.sort_target and request.sort_order != RangeRequest.DESCEND
-    return bool(request.range_end) and not (is_in_order or request.count_only)
+    # When it sorts by value, etcd returns the leases even with keys_only.
+    matters = request.range_end or (request.keys_only and request.sort_target == RangeRequest.VALUE)
+    return bool(matters) and not (is_in_order or request.count_only)
 
 
 def unsorted(request: RangeRequest) -> RangeRequest:

@@ -12,6 +12,7 @@ from regatta.etcd import errors
 from regatta.etcd.callers import Caller
 from regatta.etcd.duplex import Duplex
 from regatta.etcd.key_space import KeySpace
+from regatta.etcd.lease_keys import may_use_all, require_use
 from regatta.etcd.pb.forwarding_pb2 import Renewals
 from regatta.etcd.pb.rpc_pb2 import LeaseKeepAliveRequest, LeaseKeepAliveResponse
 from regatta.etcd.validation import decoded
@@ -50,6 +51,7 @@ class RenewalStream(Renewal):
     def __init__(self, duplex: Duplex, caller: Caller) -> None:
         super().__init__([])
         self._duplex, self._caller = duplex, caller
+        self.is_restricted = False  # each lease must be checked, starting with `leases`
 
     def take(self) -> Sequence[int]:
         """Return the leases that the client has asked for. Raises the stream's error."""
@@ -58,11 +60,13 @@ class RenewalStream(Renewal):
             return leases
         while len(leases) < limits.slice_pairs_max and (message := duplex.take()) is not None:
             leases.append(decoded(LeaseKeepAliveRequest, message).ID)
-        if leases:
-            self._caller.require_writer()
-        elif duplex.has_ended:
-            self.done.set_result(None)
         self.leases = leases
+        if leases and not (self.is_restricted or may_use_all(self._caller)):
+            self.is_restricted = True
+            self.done.set_result(None)
+            return []
+        if not leases and duplex.has_ended and not self.is_restricted:
+            self.done.set_result(None)
         return leases
 
     def respond(self, renewed: Renewed) -> None:
@@ -102,6 +106,15 @@ class LeaseRenewer:
             await stream.done
         finally:
             duplex.on_wake = None
+        while stream.is_restricted:
+            if stream.leases:
+                await require_use(self._space, stream.leases, caller)
+                stream.respond(await self.renew(stream.leases))
+            elif duplex.has_ended:
+                return
+            else:
+                await duplex.wait()
+            stream.take()
 
     def close(self) -> None:
         """Stop renewing."""

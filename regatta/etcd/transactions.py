@@ -23,6 +23,7 @@ from regatta.etcd import errors
 from regatta.etcd._reads import EtcdReadTxn
 from regatta.etcd.callers import Caller
 from regatta.etcd.key_space import KeySpace
+from regatta.etcd.lease_keys import require_use
 from regatta.etcd.pb.rpc_pb2 import (
     Compare,
     DeleteRangeRequest,
@@ -59,6 +60,7 @@ class Plan:
         self.sorted: dict[Place, RangeRequest] = {}
         self.earlier: dict[Place, tuple[RangeRequest, RangeRequest]] = {}  # and in the request
         self.kept_values: list[PutRequest] = []
+        self.leases: set[int] = set()
         for part in parts_of(self.request):
             self._note(part)
         for place, read in ranges_in(self.request):
@@ -67,6 +69,8 @@ class Plan:
     def _note(self, part: Compare | RangeRequest | PutRequest | DeleteRangeRequest) -> None:
         if isinstance(part, PutRequest):
             self.writes = self.adds_data = True
+            if part.lease:
+                self.leases.add(part.lease)
             if part.ignore_value:
                 self.kept_values.append(part)
             return
@@ -97,6 +101,8 @@ class Transactions:
         plan = await sized(size, lambda: Plan(request, caller))
         if plan.writes and size > limits.etcd_request_bytes_max:
             raise InvalidArgument(errors.REQUEST_TOO_LARGE)
+        if plan.leases:
+            await require_use(self._space, plan.leases, caller)
         if not plan.writes:
             # As in etcd, a nested transaction is always linearizable.
             is_flat = all(

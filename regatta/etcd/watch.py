@@ -4,7 +4,12 @@ import asyncio
 from collections.abc import AsyncGenerator
 
 from regatta.base import limits
-from regatta.base.errors import PermissionDenied, RegattaError, ResourceExhausted
+from regatta.base.errors import (
+    FailedPrecondition,
+    PermissionDenied,
+    RegattaError,
+    ResourceExhausted,
+)
 from regatta.etcd import errors
 from regatta.etcd._watchers import WatchOutlet
 from regatta.etcd.callers import READ, Authenticator, Caller
@@ -234,6 +239,11 @@ class WatchStream:
             has_joined = await self._hub.catch_up(watcher)
         except EventsLost as lost:
             self._cancel_lost(watcher, lost.revision)
+            return
+        except FailedPrecondition:
+            if not self._space.engine.history.is_off(self._space.state()):
+                raise
+            self._cancel(watcher.id, HISTORY_IS_OFF)
             return
         del self._behind[watcher.id]
         if not has_joined:

@@ -50,7 +50,8 @@ ALLOWED: dict[str, str] = {
     "server.admin": "base cluster.peer tables.engine kafka server.net server.api server.workers",
     "server.console": "base pb config tables.engine kafka server.net server.api server.admin",
     "etcd.pb": "",
-    "etcd": "base pb config.settings cluster.replica storage tables replication server.api server.net",
+    "etcd": "base pb config.settings storage cluster.replica tables replication server.net "
+    "server.api etcd.pb",
     "etcd.migration": "base pb storage etcd tables.backups",
     "server.node": "*",
     "cli": "*",

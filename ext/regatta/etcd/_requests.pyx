@@ -60,7 +60,8 @@ cdef inline bint _allows(const Permit *permit, int right, Slice key, Slice range
 cdef bint is_plain_range(const EtcdOperation *request, const Permit *permit) noexcept nogil:
     cdef bint is_in_order = request.sort_target == 0 and request.sort_order <= ASCEND
     return (request.sort_order <= DESCEND and request.sort_target <= SORT_TARGET_MAX
-            and (is_in_order or request.range_end.size == 0) and _allows(permit, READ, request.key, request.range_end))
+            and (is_in_order or request.range_end.size == 0 and not request.keys_only)
+            and _allows(permit, READ, request.key, request.range_end))
 
 
 cdef bint is_plain_write(int type, Slice message, const Permit *permit, WriteShape *shape) noexcept nogil:
@@ -76,6 +77,9 @@ cdef bint _is_plain(const EtcdOperation *operation, const Permit *permit, WriteS
         return False
     if operation.type == ETCD_RANGE:
         return operation.revision == 0 and is_plain_range(operation, permit)
+    # A put needs permission on all keys of its lease, which only the router can list.
+    if operation.lease and not _allows(permit, WRITE, Slice(<const uint8_t *>b"\0", 1), Slice(<const uint8_t *>b"\0", 1)):
+        return False
     shape.has_put |= operation.type == ETCD_PUT
     return (not (operation.ignore_value or operation.ignore_lease and operation.lease)
             and _allows(permit, WRITE, operation.key, operation.range_end)

@@ -7,8 +7,8 @@ from cpython.bytes cimport PyBytes_FromStringAndSize
 
 from regatta.base.wire._buffer cimport Buffer, buffer_free, buffer_reserve
 from regatta.base.wire._command cimport (
-    COMMAND_ADD_TTL, COMMAND_DELETE, COMMAND_PUT, COMMAND_TOUCH, Pair, next_message, pair_decode,
-    plain_pair,
+    COMMAND_ADD_TTL, COMMAND_DELETE, COMMAND_PUT, COMMAND_TOUCH, NEXT_VERSION, Pair, next_message,
+    pair_decode, plain_pair,
 )
 from regatta.base.wire._key_values cimport marker_add, record_add
 from regatta.base.wire._reader cimport Slice
@@ -36,7 +36,10 @@ cdef int _add(Sink *sink, int type, const Pair *pair, Slice range_end, uint64_t 
 
 
 cdef int _add_put(Sink *sink, const Pair *pair, uint64_t revision) noexcept nogil:
-    return _add(sink, COMMAND_PUT, pair, Slice(NULL, 0), revision)
+    cdef Pair put = pair[0]
+    if put.version == NEXT_VERSION:     # the order of create revisions decides who holds a lock
+        put.create_revision = put.mod_revision = revision
+    return _add(sink, COMMAND_PUT, &put, Slice(NULL, 0), revision)
 
 
 cdef int _add_delete(Sink *sink, Slice key, Slice range_end, uint64_t revision) noexcept nogil:
@@ -94,7 +97,6 @@ cdef int _convert(Part *part, Records *records, Slice piece, Slice *last_key) no
     while code == 0 and found > 0:
         if pair_decode(message, &pair) < 0:
             return PIECE_MALFORMED
-        pair.create_revision = pair.mod_revision = 0    # restored keys get new ones
         code = _add_put(&records.sink, &pair, 0)
         last_key[0] = pair.key
         found = next_message(&pairs, PAIR_FIELD, &message)

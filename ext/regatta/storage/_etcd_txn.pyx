@@ -82,7 +82,7 @@ cdef int _choose(EtcdRun *run, Slice request, int depth) noexcept nogil:
     cdef EtcdOperation operation
     cdef Slice rest = request, part
     cdef bint holds = True
-    cdef int code = 0
+    cdef int code = 0, found
     if depth == TXN_DEPTH_MAX or path.count == 8 * PATH_BYTES_MAX:
         return _malformed(run)
     while code == 0 and holds and next_message(&rest, TXN_COMPARE_FIELD, &part) > 0:
@@ -91,7 +91,10 @@ cdef int _choose(EtcdRun *run, Slice request, int depth) noexcept nogil:
         code = _compare(run, &comparison, &holds)
     path.bits[path.count // 8] |= (not holds) << path.count % 8
     path.count += 1
-    while code == 0 and next_message(&request, TXN_SUCCESS_FIELD if holds else TXN_FAILURE_FIELD, &part) > 0:
+    while code == 0:
+        found = next_message(&request, TXN_SUCCESS_FIELD if holds else TXN_FAILURE_FIELD, &part)
+        if found <= 0:
+            return _malformed(run) if found < 0 else 0
         if etcd_operation_decode(part, &operation) < 0 or operation.type != ETCD_TXN and not _is_key(operation.key):
             return _malformed(run)
         if operation.type == ETCD_TXN:

@@ -79,6 +79,9 @@ cdef inline Record _record_of(const Pair *pair, uint64_t revision, const Record 
         record.deadline_ms, record.lease = old.deadline_ms, old.lease
     if pair.version == NEXT_VERSION:
         record.version = 1 if old == NULL else version_of(old) + 1
+        if 0 < pair.create_revision == pair.mod_revision <= revision:   # a change in a backup
+            record.mod_revision = max(pair.mod_revision, 0 if old == NULL else old.mod_revision)
+            record.create_revision = pair.mod_revision if old == NULL else old.create_revision
     elif pair.version > 0:
         record.version = pair.version
         if 0 < pair.create_revision <= pair.mod_revision <= revision:

@@ -67,7 +67,7 @@ cdef int marker_add(Buffer *records, uint64_t revision, uint64_t written_ms) noe
 
 
 cdef inline bint has_revisions(const Pair *pair) noexcept nogil:
-    return pair.version > 0 and pair.create_revision and pair.mod_revision
+    return pair.version != 0 and pair.create_revision and pair.mod_revision
 
 
 cdef inline size_t pair_size(const Pair *pair) noexcept nogil:
