@@ -5,6 +5,8 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from random import Random
 
+from google.protobuf.empty_pb2 import Empty
+
 from regatta.base.errors import Code
 from regatta.etcd.pb.rpc_pb2 import TxnRequest, TxnResponse
 from regatta.pb.mvcc_pb2 import Command, CommandResult
@@ -98,6 +100,8 @@ def check(replicas: Replicas, chance: Random) -> None:
         replicas.reset()  # the entry has become another command; the target `command` has those
         return
     if code == Code.OK:
+        if logged and logged.type == Command.ETCD_TXN and not logged.HasField("txn"):
+            assert etcd_messages.parsed(Empty, logged.etcd_txn) is not None, "ran broken fields"
         response = CommandResult.FromString(result).etcd_response
         is_unreadable = logged and etcd_messages.parsed(TxnRequest, logged.etcd_txn) is None
         assert is_unreadable or etcd_messages.parsed(TxnResponse, response) is not None
