@@ -192,6 +192,18 @@ def test_leases_need_permissions_on_their_keys(login: Login) -> None:
     app.lease_revoke(ID=own)
 
 
+def test_lease_cannot_be_used_without_permission_on_its_keys(login: Login) -> None:
+    app, foreign = login("app"), grant(login("root"), b"secret")
+    assert refusal(app.put, key=b"app/attached", lease=foreign) == DENIED
+    put = op_put(b"app/attached", lease=foreign)
+    assert refusal(app.txn, success=[put]) == DENIED
+    assert refusal(app.txn, success=[RequestOp(request_txn=TxnRequest(success=[put]))]) == DENIED
+    with app.lease_keep_alive() as renewals:
+        assert refusal(renewals.renew, foreign) == DENIED
+    assert get(app, b"app/attached") is None
+    app.put(key=b"app/attached", lease=grant(app, b"app/first"))
+
+
 def test_lock_needs_permissions_on_its_name(login: Login) -> None:
     app = login("app")
     call = unary(app.channel, "v3lockpb.Lock", "Lock", lock_pb2.LockResponse)

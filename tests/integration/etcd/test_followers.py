@@ -299,10 +299,10 @@ def test_follower_gets_leases_of_restored_table(site: EtcdSite) -> None:
     core = site.started("core")
     there, here = site.etcd(core), site.etcd(site.started("region", leaders=(core,)))
     lease = fill(there)
-    site.client(core).backup(site.directory / "backup")
+    site.client(core).backup(site.directory)
     there.lease_revoke(ID=lease)
     assert once_available(state_of, here) == state_of(there)
-    site.client(core).restore(site.directory / "backup")
+    site.client(core).restore(site.directory)
     restored = once_available(state_of, there)
     assert lease in restored.leases
     assert once_available(state_of, here) == restored

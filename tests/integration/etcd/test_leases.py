@@ -165,10 +165,13 @@ def test_leases_and_watches_survive_leader_change(site: EtcdSite) -> None:
     assert once_available(state_of, site.etcd(leader)) == state_of(clients[0])
 
 
-def test_calls_that_require_a_leader_fail_without_quorum(site: EtcdSite) -> None:
-    nodes = site.cluster()
-    site.start(*nodes[:2])
-    site.start(nodes[2])
+@pytest.mark.parametrize("survivor", ["leader", "follower"])
+def test_calls_that_require_a_leader_fail_without_quorum(site: EtcdSite, survivor: str) -> None:
+    site.start(*(nodes := site.cluster()))
+    client = site.etcd(nodes[0])
+    once_available(client.range, key=b"key")
+    leader = nodes[wait_until(lambda: client.status().leader, "a leader") - 1]
+    nodes.sort(key=lambda node: node is leader, reverse=survivor == "leader")
     patient, strict = site.etcd(nodes[0]), site.etcd(nodes[0], REQUIRE_LEADER)
     once_available(patient.put, key=b"key", value=b"1")
     with (
@@ -177,6 +180,7 @@ def test_calls_that_require_a_leader_fail_without_quorum(site: EtcdSite) -> None
         strict.lease_keep_alive() as renewals,
     ):
         renewals.renew(grant(strict))
+        time.sleep(1)  # an idle group goes to sleep, and then sends no heartbeats
         for node in nodes[1:]:
             node.kill_9()
         assert refusal(ending.receive) == refusal(renewals.receive) == NO_LEADER

@@ -129,9 +129,9 @@ def test_without_history_only_watches_and_earlier_revisions_fail(site: EtcdSite)
         table.set_retention(0)
         lease = grant(client, b"leased")
         written = client.put(key=b"key", value=b"2", prev_kv=True)
-        # An event without its previous pair would be wrong.
         response = stream.receive()
-        assert response.canceled or response.events[0].prev_kv == written.prev_kv, response
+        assert response.canceled
+        assert "history is off" in response.cancel_reason
     assert (written.prev_kv.value, get(client, b"key").version) == (b"1", 2)
     assert get(client, b"key", revision=written.header.revision).value == b"2"
     assert refusal(client.range, key=b"key", revision=written.prev_kv.mod_revision) == COMPACTED

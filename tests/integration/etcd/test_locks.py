@@ -182,6 +182,25 @@ def test_waiter_keeps_its_place_across_a_restart(site: EtcdSite) -> None:
 
 
 @pytest.mark.long
+def test_restore_keeps_holder_and_order_of_waiters(site: EtcdSite) -> None:
+    node = site.started("node")
+    queue, operator = Queue(site.etcd(node), b"name"), site.client(node)
+    leases = sorted((grant(queue.client) for _ in range(4)), reverse=True)
+    for number, lease in enumerate(leases):
+        queue.client.put(key=queue.key_of(lease), lease=lease)
+        if number % 2:
+            operator.backup(site.directory, incremental=number > 1)
+    operator.restore(site.directory)
+    once_available(queue.client.range, key=b"name")
+    waiters, released = [queue.join("Lock", lease) for lease in leases], 0
+    for waiter in waiters:
+        held = waiter.result()
+        assert held.header.revision >= released
+        assert queue.call("Leader", name=queue.name).kv.key == held.key
+        released = queue.call("Unlock", key=held.key).header.revision
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("flags", [(), ("--etcd.local-reads",)], ids=["default", "local reads"])
 def test_lock_excludes_across_clusters(site: EtcdSite, flags: tuple[str, ...]) -> None:
     core = site.started("core")

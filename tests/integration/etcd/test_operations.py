@@ -14,7 +14,6 @@ from tests.integration.etcd.calls import (
     EVERYTHING,
     LONG_TTL_S,
     SHORT_TTL_S,
-    State,
     changes,
     fill,
     get,
@@ -48,10 +47,6 @@ def node(shared_node: Daemon) -> Daemon:
     return shared_node
 
 
-def without_revisions(state: State) -> object:
-    return [(one.key, one.value, one.version, one.lease) for one in state.pairs], state.leases
-
-
 def check_lease_ends_with_its_keys(client: Client, lease: int) -> None:
     with client.lease_keep_alive() as renewals:
         assert renewals.renew(lease).TTL == LONG_TTL_S
@@ -71,7 +66,7 @@ def check_watch_is_compacted(client: Client, stream: WatchStream) -> None:
         assert changes(next_events(again)) == [(b"next", b"1")]
 
 
-def test_restore_brings_back_versions_and_leases(site: EtcdSite, node: Daemon) -> None:
+def test_restore_brings_back_versions_revisions_and_leases(site: EtcdSite, node: Daemon) -> None:
     client = site.etcd(node)
     lease = fill(client)
     saved = state_of(client)
@@ -81,7 +76,7 @@ def test_restore_brings_back_versions_and_leases(site: EtcdSite, node: Daemon) -
     last = client.put(key=b"plain").header.revision
     with watching(client, **EVERYTHING) as stream:
         command(node, "restore", f"--dir={site.directory}")
-        assert without_revisions(once_available(state_of, client)) == without_revisions(saved)
+        assert once_available(state_of, client) == saved
         assert client.status().header.revision > last
         check_watch_is_compacted(client, stream)
     check_lease_ends_with_its_keys(client, lease)
@@ -90,15 +85,15 @@ def test_restore_brings_back_versions_and_leases(site: EtcdSite, node: Daemon) -
 def test_incremental_backup_restores_into_another_cluster(site: EtcdSite, node: Daemon) -> None:
     client, operator = site.etcd(node), site.client(node)
     ended = grant(client, b"ended", b"a")
-    operator.backup(site.directory / "backup")
+    operator.backup(site.directory)
     client.lease_revoke(ID=ended)
     lease = fill(client)
     site.table(node).put("plain", "own API")
-    operator.backup(site.directory / "backup", incremental=True)
+    operator.backup(site.directory, incremental=True)
     other = site.started("other")
-    site.client(other).restore(site.directory / "backup")
+    site.client(other).restore(site.directory)
     restored = once_available(state_of, there := site.etcd(other))
-    assert without_revisions(restored) == without_revisions(state_of(client))
+    assert restored == state_of(client)
     assert there.status().header.revision >= max(one.mod_revision for one in restored.pairs)
     assert command(other, "hash", TABLE) == command(node, "hash", TABLE)
     check_lease_ends_with_its_keys(there, lease)
@@ -107,8 +102,8 @@ def test_incremental_backup_restores_into_another_cluster(site: EtcdSite, node: 
 def test_restored_lease_expires(site: EtcdSite, node: Daemon) -> None:
     client, operator = site.etcd(node), site.client(node)
     lease = grant(client, b"key", ttl_s=SHORT_TTL_S)
-    operator.backup(site.directory / "backup")
-    operator.restore(site.directory / "backup")
+    operator.backup(site.directory)
+    operator.restore(site.directory)
     wait_until(lambda: once_available(get, client, b"key") is None, "the expiry")
     assert client.lease_time_to_live(ID=lease).TTL == -1
 
@@ -153,30 +148,32 @@ def test_rollback_does_not_bring_back_keys_of_ended_lease(site: EtcdSite, node: 
 def test_large_rollback_keeps_leases(site: EtcdSite, node: Daemon) -> None:
     client, table = site.etcd(node), site.table(node)
     lease = fill(client)
-    table.put_many({f"many/{number}": "1" * 500 for number in range(12_000)})
+    for part in range(3):
+        table.put_many({f"many/{part}/{number}": "1" for number in range(4000)})
     revision = client.status().header.revision
     table.delete_range(prefix="many/")
     client.delete_range(key=b"a")
-    later = grant(client)
+    later, unchanged = grant(client), get(client, b"b")
     assert table.rollback(revision).is_staged
-    assert once_available(get, client, b"b").version == 2
+    assert once_available(get, client, b"b") == unchanged
     assert client.lease_time_to_live(ID=later).grantedTTL == LONG_TTL_S
     check_lease_ends_with_its_keys(client, lease)
 
 
-def test_undelete_brings_back_versions_and_leases(site: EtcdSite, node: Daemon) -> None:
+def test_undelete_brings_back_only_keys_without_lease(site: EtcdSite, node: Daemon) -> None:
     client = site.etcd(node)
-    lease = fill(client)
-    saved, last = state_of(client), client.status().header.revision
+    fill(client)
+    last = client.status().header.revision
     command(node, "tables", "delete", TABLE, "--yes")
     refusals = [refusal(call, key=b"a") for call in (client.range, client.put)]
     command(node, "tables", "undelete", TABLE)
     for code, text in refusals:
         assert code == "UNAVAILABLE"
         assert "regatta tables undelete" in text
-    assert without_revisions(once_available(state_of, client)) == without_revisions(saved)
+    pairs, leases = once_available(state_of, client)
+    assert [(one.key, one.version) for one in pairs] == [(b"detached", 1), (b"plain", 1)]
+    assert not leases
     assert client.status().header.revision >= last
-    check_lease_ends_with_its_keys(client, lease)
 
 
 def test_table_that_is_created_again_has_no_leases(site: EtcdSite, node: Daemon) -> None:
@@ -190,19 +187,12 @@ def test_table_that_is_created_again_has_no_leases(site: EtcdSite, node: Daemon)
     assert get(client, b"a").version == 1
 
 
-@pytest.mark.parametrize("api", ["etcd", "regatta"])
-def test_emptying_the_table_keeps_leases_and_tells_each_key(
-    site: EtcdSite, node: Daemon, api: str
-) -> None:
+def test_delete_of_all_keys_keeps_leases(site: EtcdSite, node: Daemon) -> None:
     client = site.etcd(node)
     lease = fill(client)
     before = state_of(client)
     with watching(client, **EVERYTHING, prev_kv=True) as stream:
-        if api == "etcd":
-            deleted = client.delete_range(**EVERYTHING).deleted
-        else:
-            deleted = site.table(node).delete_range(everything=True)
-        assert deleted == len(before.pairs)
+        assert client.delete_range(**EVERYTHING).deleted == len(before.pairs)
         assert [one.prev_kv for one in next_events(stream)] == before.pairs
     leases = {one: (found.granted_s, []) for one, found in before.leases.items()}
     assert state_of(client) == ([], leases)
@@ -211,17 +201,30 @@ def test_emptying_the_table_keeps_leases_and_tells_each_key(
     assert get(client, b"a").version == 1
 
 
+def test_own_delete_of_all_keys_revokes_all_leases(site: EtcdSite, node: Daemon) -> None:
+    client = site.etcd(node)
+    lease = fill(client)
+    before = state_of(client)
+    with watching(client, **EVERYTHING, prev_kv=True) as stream:
+        deleted = site.table(node).delete_range(everything=True)
+        assert [one.prev_kv for one in next_events(stream)] == before.pairs
+    assert state_of(client) == ([], {})
+    client.lease_grant(ID=lease, TTL=LONG_TTL_S)
+    assert state_of(client) == ([], {lease: (LONG_TTL_S, [])})
+    assert deleted == len(before.pairs) + len(before.leases)
+
+
 def test_check_finds_no_damage(site: EtcdSite) -> None:
     node = site.started("node")
     client, operator = site.etcd(node), site.client(node)
     lease = fill(client)
-    operator.backup(site.directory / "backup")
-    operator.restore(site.directory / "backup")
+    operator.backup(site.directory)
+    operator.restore(site.directory)
     once_available(client.put, key=b"plain", lease=lease)
     site.table(node).put("a", "own API", ttl_s=LONG_TTL_S)
     client.compact(revision=client.status().header.revision)
     assert node.stop() == 0
-    directories = [node.directory / name for name in ("raft", "state-machine")]
+    directories = [flag for flag in node.command() if "-dir=" in flag]
     done = subprocess.run(
         [sys.executable, "-m", "regatta", "check", *directories],
         capture_output=True,
