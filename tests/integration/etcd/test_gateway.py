@@ -130,7 +130,7 @@ def test_renewals_end_after_their_responses(
     assert results == [(lease, str(LONG_TTL_S)), ("404", None)]
 
 
-def test_watch_continues_after_its_body_and_ends_with_its_connection(
+def test_watch_continues_after_its_body(
     shared_daemon: Daemon, etcd: Client, kind: Protocol, prefix: bytes
 ) -> None:
     a, b = prefix + b"a", prefix + b"b"
@@ -145,7 +145,15 @@ def test_watch_continues_after_its_body_and_ends_with_its_connection(
         revision = str(etcd.delete_range(key=b).header.revision)
         deleted = {"key": encoded(b), "mod_revision": revision}
         assert next(results)["events"] == [{"type": "DELETE", "kv": deleted, "prev_kv": put["kv"]}]
-    wait_until(lambda: scrape(shared_daemon)("regatta_watchers") == 0, "the end of the watches")
+
+
+@pytest.mark.long
+def test_watch_ends_with_its_connection(shared_daemon: Daemon, kind: Protocol) -> None:
+    request = {"create_request": {"key": encoded(b"key")}}
+    with streaming(shared_daemon, kind, "/v3/watch", request) as lines:
+        assert next(lines)["result"]["created"]
+        assert scrape(shared_daemon)("regatta_watchers") > 0
+    wait_until(lambda: scrape(shared_daemon)("regatta_watchers") == 0, "the end of the watch")
 
 
 def test_each_message_of_a_stream_is_one_chunk(

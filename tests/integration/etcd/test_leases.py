@@ -189,11 +189,11 @@ def test_calls_that_require_a_leader_fail_without_quorum(site: EtcdSite, survivo
         assert refusal(strict.range, key=b"key", serializable=True) == NO_LEADER
         assert get(patient, b"key", serializable=True).value == b"1"
         code, text = refusal(patient.range, key=b"key")
-        assert (code, text[:12]) == ("UNAVAILABLE", "etcdserver: "), text
         assert list(patient.status().errors) == [NO_LEADER[1]]
         nodes[1].start()
         once_available(strict.put, key=b"key", value=b"2")
         assert changes(next_events(lasting)) == [(b"key", b"2")]
+    assert (code, text.partition(":")[0]) == ("UNAVAILABLE", "etcdserver"), text
 
 
 def test_new_member_gets_versions_and_leases_by_snapshot(site: EtcdSite) -> None:

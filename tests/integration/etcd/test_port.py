@@ -89,6 +89,7 @@ def test_calls_that_require_a_leader_work_while_there_is_one(etcd: Client, prefi
         assert stream.receive().events[0].kv == get(etcd, prefix)
 
 
+@pytest.mark.long
 def test_metrics_count_calls_and_watches(
     shared_daemon: Daemon, etcd: Client, prefix: bytes
 ) -> None:
