@@ -47,6 +47,8 @@ def translated(code: Code, text: str, *, is_write: bool) -> tuple[Code, str]:
             return Code.RESOURCE_EXHAUSTED, TOO_MANY_REQUESTS
         if "is stopping" in text:
             return code, STOPPED
+        if text.startswith("no node leads"):
+            return code, TIMED_OUT
         if "leader" in text and "leader cluster" not in text:
             return code, TIMED_OUT if is_write and "may still" in text else LEADER_CHANGED
     return code, text

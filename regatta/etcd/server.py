@@ -14,7 +14,7 @@ from regatta.etcd._handler import EtcdHandler
 from regatta.etcd.callers import Authenticator
 from regatta.etcd.exchanges import EtcdExchange, EtcdGrpcExchange
 from regatta.etcd.gateway import GatewayExchange
-from regatta.etcd.key_space import KeySpace
+from regatta.etcd.key_space import KeySpace, waiting
 from regatta.etcd.kv import EtcdKV
 from regatta.etcd.leases import EtcdLease
 from regatta.etcd.locks import EtcdElection, EtcdLock, KeyQueues
@@ -126,7 +126,11 @@ class EtcdServer(Router):
     async def _open(self) -> str:
         """Open the table unless it is open. Returns the error, if any."""
         try:
-            await self.space.open()
+            replica = await self.space.open()
+            # A sleeping group does not notice that its leader has lost the majority.
+            if replica.leads and self.space.engine.status.has_silent_nodes:
+                async with waiting():
+                    await self.space.engine.catch_up(self.space.name)
         except RegattaError as error:
             return str(error)
         return ""

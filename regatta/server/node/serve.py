@@ -152,6 +152,7 @@ class Node:
         health.set_serving(False)
         await asyncio.sleep(0.0 if self._stop.failed else self._settings.api.drain_s)
         await engine.hand_over()
+        await engine.expirer.close()  # clients cannot renew their TTLs here any longer
         await stop_services(parts, self._etcd, 0.0 if self._stop.failed else limits.stop_grace_s)
         leaving.end_service(engine)
         await self._stop.wait()  # the groups of a leaving node may need its vote until then
@@ -426,7 +427,8 @@ async def stop_services(parts: NodeParts, etcd: EtcdPort | None, grace_s: float)
     ends = [] if parts.workers is None else [parts.workers.stop(grace_s)]
     ends.append(parts.listener.stop(grace_s))
     if etcd is not None:
-        ends.append(etcd.listener.stop(grace_s))
+        # After that time, only clients that do not read their responses are left.
+        ends.append(etcd.listener.stop(min(grace_s, limits.etcd_wait_s_max)))
     if parts.consumer is not None:
         ends.append(parts.consumer.stop())
     ending = asyncio.create_task(end_endless_calls(parts))

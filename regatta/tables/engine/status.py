@@ -52,6 +52,11 @@ class EngineStatus:
         return self._driver.stall
 
     @property
+    def has_silent_nodes(self) -> bool:
+        """Whether some other node of the cluster is unreachable."""
+        return not all(map(self._driver.is_reachable, self._driver.other_nodes))
+
+    @property
     def is_disk_full(self) -> bool:
         """Whether writes that add data are refused for lack of disk space."""
         return self._driver.admission.is_short or self._driver.admission.is_full

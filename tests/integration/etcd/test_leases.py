@@ -165,6 +165,20 @@ def test_leases_and_watches_survive_leader_change(site: EtcdSite) -> None:
     assert once_available(state_of, site.etcd(leader)) == state_of(clients[0])
 
 
+def test_lease_does_not_expire_during_a_slow_shutdown(site: EtcdSite) -> None:
+    """A watcher that does not read delays the shutdown for longer than the TTL."""
+    client = site.etcd(node := site.started("node"))
+    with site.etcd(node).watch() as stalled:
+        stalled.create(key=b"large")
+        stalled.receive()
+        for _ in range(20):
+            client.put(key=b"large", value=bytes(1_000_000))
+        lease = grant(client, b"held", ttl_s=6)
+        assert node.stop() == 0
+    node.start()
+    assert once_available(site.etcd(node).lease_time_to_live, ID=lease, keys=True).keys == [b"held"]
+
+
 @pytest.mark.parametrize("survivor", ["leader", "follower"])
 def test_calls_that_require_a_leader_fail_without_quorum(site: EtcdSite, survivor: str) -> None:
     site.start(*(nodes := site.cluster()))
