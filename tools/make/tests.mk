@@ -129,7 +129,8 @@ sanitize-short: build/.sanitized .venv/.requirements-dev ## run the quick part o
 
 # Each input is derived from its number: `make fuzz INPUTS=1 FIRST=4711` repeats one. TARGET is http2,
 # http1, rest, range, write, txn, command, json, raft, snappy, kafka-batch, lookup, pages, journal, peer,
-# piece, replicated, authorization, files, keys, client or answers; the default is all of them.
+# piece, replicated, authorization, files, keys, client, answers, etcd-command, etcd-call, etcd-read,
+# etcd-watch or etcd-json; the default is all of them.
 fuzz: build/.sanitized .venv/.requirements-dev ## feed random input to the sanitized build; INPUTS=20000, TARGET=name
 	$(SANITIZED) $(ELSEWHERE) PYTHONPATH=$(CURDIR)/build/sanitize:$(CURDIR) .venv/bin/python \
 	  -m tests.fuzz $(TARGET) --inputs $(or $(INPUTS),20000) --first $(or $(FIRST),0) $(ARGS)
