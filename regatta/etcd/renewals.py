@@ -56,11 +56,11 @@ class RenewalStream(Renewal):
     def take(self) -> Sequence[int]:
         """Return the leases that the client has asked for. Raises the stream's error."""
         duplex, leases = self._duplex, list[int]()
+        self.leases = leases
         if duplex.is_full:
             return leases
         while len(leases) < limits.slice_pairs_max and (message := duplex.take()) is not None:
             leases.append(decoded(LeaseKeepAliveRequest, message).ID)
-        self.leases = leases
         if leases and not (self.is_restricted or may_use_all(self._caller)):
             self.is_restricted = True
             self.done.set_result(None)

@@ -216,7 +216,7 @@ class WatchStream:
     def check_permissions(self) -> None:
         """Check the permissions again before anything else is sent."""
         for watcher in self._watchers.values():
-            if watcher.has_joined:
+            if watcher.id not in self._behind and watcher.id not in self._lost:
                 self._hub.leave(watcher)
                 self._behind[watcher.id] = watcher
         self._must_check = True
