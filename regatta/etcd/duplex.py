@@ -21,6 +21,10 @@ class Outlet(Protocol):
         """The size of the responses that the client has not received yet."""
 
     @property
+    def writable(self) -> bool:
+        """Whether it has received all of them. If not, the stream is notified when it has."""
+
+    @property
     def buffer_full(self) -> bool:
         """Whether the client's connection takes no more responses."""
 
@@ -53,9 +57,8 @@ class Duplex:
     def is_full(self) -> bool:
         """Whether the client should read before more is sent. If so, its reading wakes the task."""
         outlet = self.outlet
-        self._awaits_output = (
-            outlet.unsent_bytes > limits.etcd_unsent_bytes_max or outlet.buffer_full
-        )
+        is_behind = outlet.unsent_bytes > limits.etcd_unsent_bytes_max and not outlet.writable
+        self._awaits_output = is_behind or outlet.buffer_full
         return self._awaits_output
 
     def send(self, response: Message) -> None:
@@ -94,7 +97,7 @@ class Duplex:
 class QueueOutlet:
     """Keeps responses for a reader within the node."""
 
-    buffer_full = False
+    writable = buffer_full = False
 
     def __init__(self) -> None:
         self.unsent_bytes = 0

@@ -64,7 +64,7 @@ ROUTES = {
 class JsonOutlet:
     """Sends each response of a stream as one line, in a chunk of its own."""
 
-    buffer_full = False
+    writable = buffer_full = False
 
     def __init__(self, call: Call, response_class: type[Message]) -> None:
         self._call, self._response_class = call, response_class

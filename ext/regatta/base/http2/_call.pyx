@@ -54,7 +54,10 @@ cdef class Call:
     @property
     def writable(self):
         cdef Stream *stream = self.stream
-        if stream == NULL or stream.sent < stream.answer.size:
+        if stream == NULL:
+            return False
+        if stream.sent < stream.answer.size:
+            stream.is_blocked |= stream.may_be_silent
             return False
         return not self.check_full()
 

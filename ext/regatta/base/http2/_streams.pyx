@@ -352,7 +352,8 @@ cdef class Streams(Responder):
             else:
                 buffer_recycle(&stream.answer)
             count_memory(self, stream)
-            if stream.dispatched and not stream.finished:
+            # A stream of requests may get many responses that no task waits for.
+            if stream.dispatched and not stream.finished and (stream.is_blocked or not stream.may_be_silent):
                 self.notify(stream)
         if collected.size >= collected_bytes_max:
             collected_enough = True
