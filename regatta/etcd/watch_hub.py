@@ -53,7 +53,7 @@ class WatchHub:
     def progress(self, changed: int, on_sent: Callable[[], None]) -> int | None:
         """Return the revision of the last change, at least *changed*, that all watchers were sent.
 
-        If they lack that one, return None, and call *on_sent* once more was sent.
+        If *changed* has not been sent yet, return None, and call *on_sent* after the next events.
         """
         watchers = self._watchers
         if watchers is None or changed <= watchers.sent_revision == watchers.revision:

@@ -34,7 +34,7 @@ FILTERS = ("min_mod_revision", "max_mod_revision", "min_create_revision", "max_c
 
 
 class Generator:
-    """Has a method for each kind of request, with the name of the client's method."""
+    """Generates requests. Each method is named after the client method that sends its request."""
 
     def __init__(self, model: Model, chance: random.Random) -> None:
         self._model = model

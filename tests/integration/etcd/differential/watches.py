@@ -347,7 +347,7 @@ class Streams:
         self.may_be_behind = False
 
     def finish(self) -> None:
-        """Close the client's side. The watches go on."""
+        """Close the client's side of the stream, which does not end its watches."""
         self.catch_up()
         self.is_finished = True
         for receiver in self._receivers:
