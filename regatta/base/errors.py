@@ -23,6 +23,8 @@ NO_HISTORY = (
     "then retry"
 )
 KEY_IS_RESERVED = "key has the prefix that is reserved for leases: use another key"
+HANDED_OVER = "a switchover has moved the writes to another cluster: nothing was written, so retry"
+NO_SWITCHOVERS = "some members run a version without this feature, or have never run: upgrade them"
 NO_KEY_SPACES = (
     "some members run a version without etcd's API, or have never run: start or upgrade all nodes, "
     "then retry"

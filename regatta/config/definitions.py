@@ -345,7 +345,7 @@ FLAGS = Flags(
             "memberlist.cluster-name",
             NAME,
             "default",
-            "cluster name reported by Cluster/MemberList; must be the same on all nodes",
+            "cluster name shown to clients and other clusters; must be the same on all nodes",
         ),
         Flag(
             "memberlist.node-name",
@@ -473,6 +473,25 @@ FLAGS = Flags(
         ),
         Flag(
             "replication.local-tables", NAMES, "", "writable tables that exist only in this cluster"
+        ),
+        Flag(
+            "replication.tables",
+            NAMES,
+            "",
+            "tables to replicate, in whose names * matches any text; defaults to all tables",
+        ),
+        Flag(
+            "replication.delay",
+            DURATION,
+            "0s",
+            "apply each change only this long after it was written",
+        ),
+        Flag(
+            "replication.undelayed-tables",
+            NAMES,
+            "",
+            "tables that replication.delay does not apply to, such as those with locks; * matches "
+            "any text",
         ),
         Flag(
             "replication.max-recovery-in-flight",

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+from regatta.base import limits
 from regatta.config.endpoint import Endpoint, parse_endpoint
 from regatta.config.flags import Values, quoted
 from regatta.config.settings import ReplicationSettings
@@ -9,11 +10,9 @@ from regatta.config.token import token_of
 from regatta.config.usage import usage_error
 
 
-def replication_settings(values: Values) -> ReplicationSettings | None:
-    """Return the validated replication.* flags, or None if no leader address is set."""
+def replication_settings(values: Values) -> ReplicationSettings:
+    """Return the validated replication.* flags."""
     leaders = tuple(leader(values, text) for text in values["replication.leader-address"])
-    if not leaders:
-        return None
     ca, cert, key = (values[f"replication.{name}-filename"] for name in ("ca", "cert", "key"))
     if bool(cert) != bool(key):
         problem = "--replication.cert-filename and --replication.key-filename must be set together"
@@ -23,8 +22,12 @@ def replication_settings(values: Values) -> ReplicationSettings | None:
         if token and not one.encrypted and not isinstance(one.where, Path):
             problem = f"cannot send the token to {one}: the connection is not encrypted"
             raise usage_error(problem, "Use an https:// address for the leader cluster.")
-    # Tables that this node creates because of other settings are local too.
-    local = (*values["replication.local-tables"], *values["kafka.topics"], *values["tables.names"])
+    if not 0 <= values["replication.delay"] <= limits.follower_delay_s_max:
+        problem = f"{values.place('replication.delay')} must be between 0 and 168h"
+        raise usage_error(problem, "Use a duration such as 10m.")
+    # Tables that a follower creates because of other settings are local too.
+    private = values["replication.local-tables"]
+    local = (*private, *values["kafka.topics"], *(values["tables.names"] if leaders else ()))
     return ReplicationSettings(
         leaders=leaders,
         ca_filename=Path(ca) if ca else None,
@@ -33,10 +36,28 @@ def replication_settings(values: Values) -> ReplicationSettings | None:
         server_name=values["replication.server-name"],
         skips_verification=values["replication.insecure-skip-verify"],
         local_tables=frozenset(name.encode() for name in local),
+        private_tables=frozenset(name.encode() for name in private),
+        selected_tables=patterns(values, "replication.tables"),
+        delay_s=values["replication.delay"],
+        undelayed_tables=patterns(values, "replication.undelayed-tables"),
         copies_max=max(values["replication.max-recovery-in-flight"], 1),
         copy_bytes_per_s=values["replication.max-snapshot-recv-bytes-per-second"],
         token=token,
     )
+
+
+def patterns(values: Values, flag: str) -> tuple[bytes, ...]:
+    """Return the table patterns of a flag. Raises StartError if they exceed the limits."""
+    found = tuple(dict.fromkeys(name.encode() for name in values[flag]))
+    if len(found) > limits.follower_patterns_max:
+        problem = f"{values.place(flag)} has more than {limits.follower_patterns_max} entries"
+        raise usage_error(problem, "Use a pattern such as prices-* for several tables.")
+    if any(len(one) > limits.table_name_bytes_max for one in found):
+        problem = (
+            f"{values.place(flag)} has an entry of more than {limits.table_name_bytes_max} bytes"
+        )
+        raise usage_error(problem, "Separate the names with commas.")
+    return found
 
 
 def leader(values: Values, text: str) -> Endpoint:

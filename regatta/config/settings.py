@@ -163,7 +163,7 @@ class RaftSettings:
 
 @dataclass(frozen=True, slots=True)
 class ReplicationSettings:
-    """Settings for following a leader cluster."""
+    """Settings for following a leader cluster, which any cluster may do after a switchover."""
 
     leaders: tuple[Endpoint, ...]  # nodes of the leader or of follower clusters; used one at a time
     ca_filename: Path | None  # None for the system's CAs
@@ -172,6 +172,10 @@ class ReplicationSettings:
     server_name: str  # expected in the server certificate; empty for the address's host
     skips_verification: bool
     local_tables: frozenset[bytes]
+    private_tables: frozenset[bytes]  # those of them that --replication.local-tables lists
+    selected_tables: tuple[bytes, ...]  # patterns; none for all tables
+    delay_s: float
+    undelayed_tables: tuple[bytes, ...]  # patterns
     copies_max: int  # maximum concurrent full table copies
     copy_bytes_per_s: int  # 0 for no limit
     token: str = field(repr=False)  # empty for none
@@ -209,7 +213,7 @@ class Settings:
     kafka: KafkaSettings
     memberlist: MemberlistSettings
     raft: RaftSettings
-    replication: ReplicationSettings | None  # None unless the node follows another cluster
+    replication: ReplicationSettings
     followers_bytes_per_s: int  # combined send rate to follower clusters; 0 for no limit
     shown: Mapping[str, str]  # every flag as a string, with secrets masked
     given: Mapping[str, str]  # the location of each explicitly set flag

@@ -12,7 +12,12 @@ KAFKA_FILES = [f"kafka.{name}-filename" for name in ("server-cert", "client-cert
 
 def idle_settings(values: Values) -> tuple[str, ...]:
     """Return a warning for each reason why a given setting has no effect."""
-    return (*without_effect(values), *without_others(values), *never_true(values))
+    return (
+        *without_effect(values),
+        *without_others(values),
+        *never_true(values),
+        *delayed_locks(values),
+    )
 
 
 def without_effect(values: Values) -> Iterator[str]:
@@ -32,17 +37,18 @@ def without_others(values: Values) -> Iterator[str]:
     is_encrypted = any(isinstance(one, Endpoint) and one.encrypted for one in (api, operators))
     kafka = [name for name in values if name.startswith("kafka.")]
     etcd = [name for name in values if name.startswith("etcd.")]
-    following = [
-        flag.name
-        for flag in FLAGS.by_name.values()
-        if flag.name.startswith("replication.") and not flag.help.startswith(no_effect)
-        if flag.name != "replication.max-send-bytes-per-second"
-    ]
+    # The other flags take effect once a switchover makes the cluster follow.
+    following = ["replication.tables", "replication.delay"]
     for names, is_idle, reason in (
         (
             following,
             not values["replication.leader-address"],
             "without --replication.leader-address",
+        ),
+        (
+            ["replication.undelayed-tables"],
+            not values["replication.delay"],
+            "without --replication.delay",
         ),
         (etcd, not values["etcd.address"], "without --etcd.address"),
         (kafka, not values["kafka.topics"], "without --kafka.topics"),
@@ -80,11 +86,22 @@ def never_true(values: Values) -> Iterator[str]:
         if "*" in values[name]:
             place = values.place(name)
             yield f"{place}: {quoted(values[name])} is matched literally, not as a wildcard"
-    for name in ("tables.names", "tables.delete"):
+    for name in ("tables.names", "tables.delete", "replication.tables"):
         for table in values[name]:
             place = values.place(name)
             if ";" in table or (" " in table and place == f"--{name}"):
                 yield f"{place}: {quoted(table)} is a single table name: separate names with commas"
+
+
+def delayed_locks(values: Values) -> Iterator[str]:
+    """Yield a warning if a delay applies to all tables."""
+    is_delayed = values["replication.leader-address"] and values["replication.delay"]
+    if is_delayed and not values["replication.undelayed-tables"]:
+        yield (
+            f"{values.place('replication.delay')} applies to all tables, so this cluster rejects "
+            "writes, locks do not work, and keys expire late: list tables with locks or TTLs in "
+            "--replication.undelayed-tables"
+        )
 
 
 def have(found: list[str]) -> str:

@@ -19,7 +19,7 @@ from regatta.etcd.validation import decoded
 from regatta.pb.following_pb2 import ForwardRequest, ForwardResponse
 from regatta.server.api.call_context import Context
 from regatta.server.api.responses import explain
-from regatta.tables.engine import Engine, RevisionMap, check_table_name
+from regatta.tables.engine import Engine, check_table_name, newest_revision
 
 if TYPE_CHECKING:
     from regatta.replication.follower_node import Follower
@@ -78,7 +78,7 @@ async def run(table: ServedTable, request: ForwardRequest, caller: Caller) -> Fo
     match request.operation:
         case "CatchUp":
             await space.catch_up()
-            return ForwardResponse(revision=RevisionMap(space.state()).newest)
+            return ForwardResponse(revision=newest_revision(space.state()))
         case "Renew":
             leases = decoded(Renewals, message).leases[: 2 * limits.slice_pairs_max]
             if not leases:
@@ -101,5 +101,5 @@ async def run(table: ServedTable, request: ForwardRequest, caller: Caller) -> Fo
             response = await table.lease.lease_revoke(decoded(LeaseRevokeRequest, message), caller)
         case _:
             raise InvalidArgument("operation is unknown to the leader cluster: upgrade it")
-    revision = RevisionMap(space.state()).newest
+    revision = newest_revision(space.state())
     return ForwardResponse(response=response.SerializeToString(), revision=revision)

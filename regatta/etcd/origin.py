@@ -19,7 +19,7 @@ from regatta.pb.following_pb2 import ForwardRequest, ForwardResponse
 from regatta.replication.forwarding import UpstreamWriter
 from regatta.tables.engine import Engine
 
-if TYPE_CHECKING:  # only follower clusters load the gRPC client
+if TYPE_CHECKING:
     from regatta.replication.follower_node import Follower
 
 PATH = "/regatta.following.v1.Etcd/Forward"

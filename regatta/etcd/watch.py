@@ -18,7 +18,7 @@ from regatta.etcd.key_space import KeySpace
 from regatta.etcd.pb.rpc_pb2 import WatchCreateRequest, WatchRequest, WatchResponse
 from regatta.etcd.validation import NO_END, decoded, make_storable
 from regatta.etcd.watch_hub import EventsLost, LaggingWatcher, WatchHub
-from regatta.tables.engine import RevisionMap
+from regatta.tables.engine import newest_revision
 
 NO_ID = -1  # of a refused watch, and of progress for the whole stream
 requests_together_max = 64  # of a stream, in one iteration of the event loop
@@ -127,7 +127,7 @@ class WatchStream:
 
     def _create(self, request: WatchCreateRequest) -> None:
         table = self._space.state()
-        (changed, compacted), newest = table.meta.key_space, RevisionMap(table).newest
+        (changed, compacted), newest = table.meta.key_space, newest_revision(table)
         header, request.key = self._space.header(changed), request.key or NO_END
         reason = self._refusal(request)
         if not reason and self._space.engine.history.is_off(table):

@@ -11,9 +11,9 @@ from regatta.etcd.key_space import KeySpace
 from regatta.etcd.validation import NO_END
 from regatta.pb.regatta_pb2 import WatchRequest
 from regatta.storage import TableState
-from regatta.tables.engine import RevisionMap, TableWatch, Timeline
+from regatta.tables.engine import TableWatch, Timeline, newest_revision
 from regatta.tables.history import wait_for_revision
-from regatta.tables.history.revisions import history_begin
+from regatta.tables.history.revisions import history_begin, segment_after
 
 log = logging.getLogger("regatta.etcd")
 
@@ -127,7 +127,7 @@ class WatchHub:
         """
         await self._space.open()
         table = self._space.state()
-        newest = RevisionMap(table).newest
+        newest = newest_revision(table)
         if watcher.start - 1 != watcher.revision > newest:  # the table has lost revisions
             raise EventsLost(table.meta.key_space.changed + 1)
         if watcher.revision >= table.meta.key_space.changed:
@@ -159,9 +159,10 @@ class WatchHub:
             assert space.replica is not None
             begin = history_begin(snapshot, space.replica)
             floor = Timeline(snapshot, space.name).oldest.floor
-        revisions, (changed, compacted) = RevisionMap(table), table.meta.key_space
+            segment = segment_after(snapshot, table, begin)
+        changed, compacted = table.meta.key_space
         # The indexes of a followed table are not its revisions.
-        logged = changed if revisions.upstream_until(begin) else begin + revisions.offset
+        logged = changed if segment.is_followed else begin + segment.offset
         return max(min(max(logged, floor), changed) + 1, compacted)
 
 

@@ -47,34 +47,50 @@ class TablePosition(_message.Message):
     def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ...) -> None: ...
 
 class FollowRequest(_message.Message):
-    __slots__ = ("cluster", "positions", "origin", "knows_added_ttls", "knows_key_spaces")
+    __slots__ = ("cluster", "positions", "origin", "knows_added_ttls", "knows_key_spaces", "tables", "delay_ms", "undelayed_tables", "successor", "addresses")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
     KNOWS_ADDED_TTLS_FIELD_NUMBER: _ClassVar[int]
     KNOWS_KEY_SPACES_FIELD_NUMBER: _ClassVar[int]
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    DELAY_MS_FIELD_NUMBER: _ClassVar[int]
+    UNDELAYED_TABLES_FIELD_NUMBER: _ClassVar[int]
+    SUCCESSOR_FIELD_NUMBER: _ClassVar[int]
+    ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     cluster: bytes
     positions: _containers.RepeatedCompositeFieldContainer[TablePosition]
     origin: bytes
     knows_added_ttls: bool
     knows_key_spaces: bool
-    def __init__(self, cluster: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., origin: _Optional[bytes] = ..., knows_added_ttls: _Optional[bool] = ..., knows_key_spaces: _Optional[bool] = ...) -> None: ...
+    tables: _containers.RepeatedScalarFieldContainer[bytes]
+    delay_ms: int
+    undelayed_tables: _containers.RepeatedScalarFieldContainer[bytes]
+    successor: bytes
+    addresses: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, cluster: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., origin: _Optional[bytes] = ..., knows_added_ttls: _Optional[bool] = ..., knows_key_spaces: _Optional[bool] = ..., tables: _Optional[_Iterable[bytes]] = ..., delay_ms: _Optional[int] = ..., undelayed_tables: _Optional[_Iterable[bytes]] = ..., successor: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class FollowResponse(_message.Message):
-    __slots__ = ("path", "tables", "as_of_ms", "batches", "ends")
+    __slots__ = ("path", "tables", "as_of_ms", "batches", "ends", "listed_ms", "origin_time_ms", "names")
     class Table(_message.Message):
-        __slots__ = ("name", "revision", "is_deleted", "promoted_revision", "history_retention_ms")
+        __slots__ = ("name", "revision", "is_deleted", "promoted_revision", "history_retention_ms", "as_of_ms", "problem", "delay_ms")
         NAME_FIELD_NUMBER: _ClassVar[int]
         REVISION_FIELD_NUMBER: _ClassVar[int]
         IS_DELETED_FIELD_NUMBER: _ClassVar[int]
         PROMOTED_REVISION_FIELD_NUMBER: _ClassVar[int]
         HISTORY_RETENTION_MS_FIELD_NUMBER: _ClassVar[int]
+        AS_OF_MS_FIELD_NUMBER: _ClassVar[int]
+        PROBLEM_FIELD_NUMBER: _ClassVar[int]
+        DELAY_MS_FIELD_NUMBER: _ClassVar[int]
         name: bytes
         revision: int
         is_deleted: bool
         promoted_revision: int
         history_retention_ms: int
-        def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., is_deleted: _Optional[bool] = ..., promoted_revision: _Optional[int] = ..., history_retention_ms: _Optional[int] = ...) -> None: ...
+        as_of_ms: int
+        problem: str
+        delay_ms: int
+        def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., is_deleted: _Optional[bool] = ..., promoted_revision: _Optional[int] = ..., history_retention_ms: _Optional[int] = ..., as_of_ms: _Optional[int] = ..., problem: _Optional[str] = ..., delay_ms: _Optional[int] = ...) -> None: ...
     class Batch(_message.Message):
         __slots__ = ("table", "previous", "revision", "checksum", "entries")
         TABLE_FIELD_NUMBER: _ClassVar[int]
@@ -102,12 +118,18 @@ class FollowResponse(_message.Message):
     AS_OF_MS_FIELD_NUMBER: _ClassVar[int]
     BATCHES_FIELD_NUMBER: _ClassVar[int]
     ENDS_FIELD_NUMBER: _ClassVar[int]
+    LISTED_MS_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    NAMES_FIELD_NUMBER: _ClassVar[int]
     path: _containers.RepeatedScalarFieldContainer[bytes]
     tables: _containers.RepeatedCompositeFieldContainer[FollowResponse.Table]
     as_of_ms: int
     batches: _containers.RepeatedCompositeFieldContainer[FollowResponse.Batch]
     ends: _containers.RepeatedCompositeFieldContainer[FollowResponse.End]
-    def __init__(self, path: _Optional[_Iterable[bytes]] = ..., tables: _Optional[_Iterable[_Union[FollowResponse.Table, _Mapping]]] = ..., as_of_ms: _Optional[int] = ..., batches: _Optional[_Iterable[_Union[FollowResponse.Batch, _Mapping]]] = ..., ends: _Optional[_Iterable[_Union[FollowResponse.End, _Mapping]]] = ...) -> None: ...
+    listed_ms: int
+    origin_time_ms: int
+    names: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, path: _Optional[_Iterable[bytes]] = ..., tables: _Optional[_Iterable[_Union[FollowResponse.Table, _Mapping]]] = ..., as_of_ms: _Optional[int] = ..., batches: _Optional[_Iterable[_Union[FollowResponse.Batch, _Mapping]]] = ..., ends: _Optional[_Iterable[_Union[FollowResponse.End, _Mapping]]] = ..., listed_ms: _Optional[int] = ..., origin_time_ms: _Optional[int] = ..., names: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class CopyRequest(_message.Message):
     __slots__ = ("position", "last_key", "origin", "known", "knows_added_ttls", "knows_key_spaces")
@@ -126,7 +148,7 @@ class CopyRequest(_message.Message):
     def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., last_key: _Optional[bytes] = ..., origin: _Optional[bytes] = ..., known: _Optional[_Union[TablePosition, _Mapping]] = ..., knows_added_ttls: _Optional[bool] = ..., knows_key_spaces: _Optional[bool] = ...) -> None: ...
 
 class CopyResponse(_message.Message):
-    __slots__ = ("position", "entries", "pairs", "last_key", "is_last", "key_count", "known_revision", "known_checksum", "oldest_revision", "key_space")
+    __slots__ = ("position", "entries", "pairs", "last_key", "is_last", "key_count", "known_revision", "known_checksum", "oldest_revision", "key_space", "unchanged_ms")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     PAIRS_FIELD_NUMBER: _ClassVar[int]
@@ -137,6 +159,7 @@ class CopyResponse(_message.Message):
     KNOWN_CHECKSUM_FIELD_NUMBER: _ClassVar[int]
     OLDEST_REVISION_FIELD_NUMBER: _ClassVar[int]
     KEY_SPACE_FIELD_NUMBER: _ClassVar[int]
+    UNCHANGED_MS_FIELD_NUMBER: _ClassVar[int]
     position: TablePosition
     entries: bytes
     pairs: bytes
@@ -147,7 +170,8 @@ class CopyResponse(_message.Message):
     known_checksum: int
     oldest_revision: int
     key_space: _mvcc_pb2.TableMeta.KeySpace
-    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., entries: _Optional[bytes] = ..., pairs: _Optional[bytes] = ..., last_key: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., key_count: _Optional[int] = ..., known_revision: _Optional[int] = ..., known_checksum: _Optional[int] = ..., oldest_revision: _Optional[int] = ..., key_space: _Optional[_Union[_mvcc_pb2.TableMeta.KeySpace, _Mapping]] = ...) -> None: ...
+    unchanged_ms: int
+    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., entries: _Optional[bytes] = ..., pairs: _Optional[bytes] = ..., last_key: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., key_count: _Optional[int] = ..., known_revision: _Optional[int] = ..., known_checksum: _Optional[int] = ..., oldest_revision: _Optional[int] = ..., key_space: _Optional[_Union[_mvcc_pb2.TableMeta.KeySpace, _Mapping]] = ..., unchanged_ms: _Optional[int] = ...) -> None: ...
 
 class DigestsRequest(_message.Message):
     __slots__ = ("position", "last_key")
@@ -168,15 +192,69 @@ class DigestsResponse(_message.Message):
     def __init__(self, revision: _Optional[int] = ..., digests: _Optional[_Iterable[int]] = ..., last_key: _Optional[bytes] = ...) -> None: ...
 
 class ReportRequest(_message.Message):
-    __slots__ = ("node", "own", "below")
+    __slots__ = ("node", "own", "below", "has_left", "successor")
     NODE_FIELD_NUMBER: _ClassVar[int]
     OWN_FIELD_NUMBER: _ClassVar[int]
     BELOW_FIELD_NUMBER: _ClassVar[int]
+    HAS_LEFT_FIELD_NUMBER: _ClassVar[int]
+    SUCCESSOR_FIELD_NUMBER: _ClassVar[int]
     node: int
     own: _regatta_pb2.ReplicationStatusResponse.Follower
     below: _containers.RepeatedCompositeFieldContainer[_regatta_pb2.ReplicationStatusResponse.Follower]
-    def __init__(self, node: _Optional[int] = ..., own: _Optional[_Union[_regatta_pb2.ReplicationStatusResponse.Follower, _Mapping]] = ..., below: _Optional[_Iterable[_Union[_regatta_pb2.ReplicationStatusResponse.Follower, _Mapping]]] = ...) -> None: ...
+    has_left: bool
+    successor: Successor
+    def __init__(self, node: _Optional[int] = ..., own: _Optional[_Union[_regatta_pb2.ReplicationStatusResponse.Follower, _Mapping]] = ..., below: _Optional[_Iterable[_Union[_regatta_pb2.ReplicationStatusResponse.Follower, _Mapping]]] = ..., has_left: _Optional[bool] = ..., successor: _Optional[_Union[Successor, _Mapping]] = ...) -> None: ...
 
 class ReportResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
+
+class Successor(_message.Message):
+    __slots__ = ("cluster", "addresses", "is_trusted")
+    CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    IS_TRUSTED_FIELD_NUMBER: _ClassVar[int]
+    cluster: bytes
+    addresses: _containers.RepeatedScalarFieldContainer[str]
+    is_trusted: bool
+    def __init__(self, cluster: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ..., is_trusted: _Optional[bool] = ...) -> None: ...
+
+class IdentifyRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class IdentifyResponse(_message.Message):
+    __slots__ = ("cluster", "may_read", "may_write")
+    CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    MAY_READ_FIELD_NUMBER: _ClassVar[int]
+    MAY_WRITE_FIELD_NUMBER: _ClassVar[int]
+    cluster: bytes
+    may_read: bool
+    may_write: bool
+    def __init__(self, cluster: _Optional[bytes] = ..., may_read: _Optional[bool] = ..., may_write: _Optional[bool] = ...) -> None: ...
+
+class HandOverRequest(_message.Message):
+    __slots__ = ("cluster", "addresses", "tables", "resumes")
+    CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    RESUMES_FIELD_NUMBER: _ClassVar[int]
+    cluster: bytes
+    addresses: _containers.RepeatedScalarFieldContainer[str]
+    tables: _containers.RepeatedScalarFieldContainer[bytes]
+    resumes: bool
+    def __init__(self, cluster: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ..., tables: _Optional[_Iterable[bytes]] = ..., resumes: _Optional[bool] = ...) -> None: ...
+
+class HandOverResponse(_message.Message):
+    __slots__ = ("origin", "positions", "revision_floor", "name", "paused_ms")
+    ORIGIN_FIELD_NUMBER: _ClassVar[int]
+    POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FLOOR_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_MS_FIELD_NUMBER: _ClassVar[int]
+    origin: bytes
+    positions: _containers.RepeatedCompositeFieldContainer[TablePosition]
+    revision_floor: int
+    name: str
+    paused_ms: int
+    def __init__(self, origin: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., revision_floor: _Optional[int] = ..., name: _Optional[str] = ..., paused_ms: _Optional[int] = ...) -> None: ...

@@ -20,6 +20,7 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     REVISION_FLOORS: _ClassVar[Feature]
     HISTORY: _ClassVar[Feature]
     KEY_SPACES: _ClassVar[Feature]
+    SWITCHOVERS: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -31,6 +32,7 @@ ADDED_TTLS: Feature
 REVISION_FLOORS: Feature
 HISTORY: Feature
 KEY_SPACES: Feature
+SWITCHOVERS: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained", "etcd_url", "etcd_table")
@@ -77,3 +79,31 @@ class Members(_message.Message):
     removed: _containers.RepeatedScalarFieldContainer[int]
     features: int
     def __init__(self, members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., removed: _Optional[_Iterable[int]] = ..., features: _Optional[int] = ...) -> None: ...
+
+class ClusterRole(_message.Message):
+    __slots__ = ("kind", "cluster", "identity", "origin", "successor", "addresses", "local_tables", "is_settled")
+    class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        LEADER: _ClassVar[ClusterRole.Kind]
+        FOLLOWER: _ClassVar[ClusterRole.Kind]
+        REPLACED: _ClassVar[ClusterRole.Kind]
+    LEADER: ClusterRole.Kind
+    FOLLOWER: ClusterRole.Kind
+    REPLACED: ClusterRole.Kind
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    IDENTITY_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_FIELD_NUMBER: _ClassVar[int]
+    SUCCESSOR_FIELD_NUMBER: _ClassVar[int]
+    ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    LOCAL_TABLES_FIELD_NUMBER: _ClassVar[int]
+    IS_SETTLED_FIELD_NUMBER: _ClassVar[int]
+    kind: ClusterRole.Kind
+    cluster: bytes
+    identity: bytes
+    origin: bytes
+    successor: bytes
+    addresses: _containers.RepeatedScalarFieldContainer[str]
+    local_tables: _containers.RepeatedScalarFieldContainer[bytes]
+    is_settled: bool
+    def __init__(self, kind: _Optional[_Union[ClusterRole.Kind, str]] = ..., cluster: _Optional[bytes] = ..., identity: _Optional[bytes] = ..., origin: _Optional[bytes] = ..., successor: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ..., local_tables: _Optional[_Iterable[bytes]] = ..., is_settled: _Optional[bool] = ...) -> None: ...

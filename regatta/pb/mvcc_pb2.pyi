@@ -50,20 +50,22 @@ class TableMeta(_message.Message):
     KAFKA: TableMeta.Role
     FOLLOWED: TableMeta.Role
     class Upstream(_message.Message):
-        __slots__ = ("cluster", "revision", "checksum", "has_diverged", "was_own", "is_held")
+        __slots__ = ("cluster", "revision", "checksum", "has_diverged", "was_own", "is_held", "needs_copy")
         CLUSTER_FIELD_NUMBER: _ClassVar[int]
         REVISION_FIELD_NUMBER: _ClassVar[int]
         CHECKSUM_FIELD_NUMBER: _ClassVar[int]
         HAS_DIVERGED_FIELD_NUMBER: _ClassVar[int]
         WAS_OWN_FIELD_NUMBER: _ClassVar[int]
         IS_HELD_FIELD_NUMBER: _ClassVar[int]
+        NEEDS_COPY_FIELD_NUMBER: _ClassVar[int]
         cluster: bytes
         revision: int
         checksum: int
         has_diverged: bool
         was_own: bool
         is_held: bool
-        def __init__(self, cluster: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., has_diverged: _Optional[bool] = ..., was_own: _Optional[bool] = ..., is_held: _Optional[bool] = ...) -> None: ...
+        needs_copy: bool
+        def __init__(self, cluster: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., has_diverged: _Optional[bool] = ..., was_own: _Optional[bool] = ..., is_held: _Optional[bool] = ..., needs_copy: _Optional[bool] = ...) -> None: ...
     class Promotion(_message.Message):
         __slots__ = ("revision", "last_index", "floor")
         REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -136,6 +138,10 @@ class Command(_message.Message):
         GRANT_LEASE: _ClassVar[Command.CommandType]
         REVOKE_LEASE: _ClassVar[Command.CommandType]
         COMPACT_KEY_SPACE: _ClassVar[Command.CommandType]
+        HAND_OVER: _ClassVar[Command.CommandType]
+        TAKE_OVER: _ClassVar[Command.CommandType]
+        REQUIRE_COPY: _ClassVar[Command.CommandType]
+        SET_ROLE: _ClassVar[Command.CommandType]
     PUT: Command.CommandType
     DELETE: Command.CommandType
     DUMMY: Command.CommandType
@@ -167,6 +173,10 @@ class Command(_message.Message):
     GRANT_LEASE: Command.CommandType
     REVOKE_LEASE: Command.CommandType
     COMPACT_KEY_SPACE: Command.CommandType
+    HAND_OVER: Command.CommandType
+    TAKE_OVER: Command.CommandType
+    REQUIRE_COPY: Command.CommandType
+    SET_ROLE: Command.CommandType
     class Source(_message.Message):
         __slots__ = ("topic", "partition", "previous", "next", "skipped", "topic_id", "leader_epoch", "complete_ms", "ttl_ms", "applied")
         TOPIC_FIELD_NUMBER: _ClassVar[int]

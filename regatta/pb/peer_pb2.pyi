@@ -88,7 +88,7 @@ class Condition(_message.Message):
     def __init__(self, trouble: _Optional[str] = ..., unheard: _Optional[_Iterable[int]] = ..., behind: _Optional[_Iterable[int]] = ..., serves: _Optional[bool] = ..., releases: _Optional[_Iterable[int]] = ..., time_ms: _Optional[int] = ..., made_up_ms: _Optional[int] = ...) -> None: ...
 
 class PieceRequest(_message.Message):
-    __slots__ = ("group", "table", "index", "last_key", "incarnation", "for_backup", "reads_table_meta")
+    __slots__ = ("group", "table", "index", "last_key", "incarnation", "for_backup", "reads_table_meta", "for_reports")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
@@ -96,6 +96,7 @@ class PieceRequest(_message.Message):
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     FOR_BACKUP_FIELD_NUMBER: _ClassVar[int]
     READS_TABLE_META_FIELD_NUMBER: _ClassVar[int]
+    FOR_REPORTS_FIELD_NUMBER: _ClassVar[int]
     group: int
     table: bytes
     index: int
@@ -103,10 +104,11 @@ class PieceRequest(_message.Message):
     incarnation: bytes
     for_backup: bool
     reads_table_meta: bool
-    def __init__(self, group: _Optional[int] = ..., table: _Optional[bytes] = ..., index: _Optional[int] = ..., last_key: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., for_backup: _Optional[bool] = ..., reads_table_meta: _Optional[bool] = ...) -> None: ...
+    for_reports: bool
+    def __init__(self, group: _Optional[int] = ..., table: _Optional[bytes] = ..., index: _Optional[int] = ..., last_key: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., for_backup: _Optional[bool] = ..., reads_table_meta: _Optional[bool] = ..., for_reports: _Optional[bool] = ...) -> None: ...
 
 class PieceAnswer(_message.Message):
-    __slots__ = ("problem", "is_too_old", "piece", "is_last", "index", "term", "membership", "sources")
+    __slots__ = ("problem", "is_too_old", "piece", "is_last", "index", "term", "membership", "sources", "reports")
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
     IS_TOO_OLD_FIELD_NUMBER: _ClassVar[int]
     PIECE_FIELD_NUMBER: _ClassVar[int]
@@ -115,6 +117,7 @@ class PieceAnswer(_message.Message):
     TERM_FIELD_NUMBER: _ClassVar[int]
     MEMBERSHIP_FIELD_NUMBER: _ClassVar[int]
     SOURCES_FIELD_NUMBER: _ClassVar[int]
+    REPORTS_FIELD_NUMBER: _ClassVar[int]
     problem: str
     is_too_old: bool
     piece: bytes
@@ -123,4 +126,5 @@ class PieceAnswer(_message.Message):
     term: int
     membership: bytes
     sources: bytes
-    def __init__(self, problem: _Optional[str] = ..., is_too_old: _Optional[bool] = ..., piece: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., index: _Optional[int] = ..., term: _Optional[int] = ..., membership: _Optional[bytes] = ..., sources: _Optional[bytes] = ...) -> None: ...
+    reports: bytes
+    def __init__(self, problem: _Optional[str] = ..., is_too_old: _Optional[bool] = ..., piece: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., index: _Optional[int] = ..., term: _Optional[int] = ..., membership: _Optional[bytes] = ..., sources: _Optional[bytes] = ..., reports: _Optional[bytes] = ...) -> None: ...

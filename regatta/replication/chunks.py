@@ -59,7 +59,8 @@ class TableSender:
         entries = bytearray()
         while cursor.index < table.applied_index and len(entries) < limits.follower_piece_bytes:
             index = cursor.index
-            entries += b"".join(one.entries for one in cursor.read(snapshot, table.applied_index))
+            batches = cursor.read(snapshot, table, table.applied_index)
+            entries += b"".join(one.entries for one in batches)
             await asyncio.sleep(log_wait_s if cursor.index == index else 0)
         position = TablePosition(incarnation=table.incarnation, revision=cursor.revision)
         chunk = CopyResponse(position=position, entries=bytes(entries), last_key=self._last_key)
@@ -73,6 +74,8 @@ class TableSender:
         if chunk.is_last:
             chunk.position.checksum = checksum_of(snapshot, offer.replica, table, cursor.revision)
             chunk.oldest_revision = Timeline(snapshot, table.name).oldest.floor
+            if changed_ms := max(table.era.changed_ms, table.era.floor_ms):
+                chunk.unchanged_ms = max(self._offers.origin_time_ms() - changed_ms, 0)
             if key_space.changed:
                 chunk.key_space.changed, chunk.key_space.compacted = key_space
         return chunk

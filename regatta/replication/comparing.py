@@ -19,7 +19,7 @@ from regatta.replication.known_values import pairs_between
 from regatta.replication.offers import Offers
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.engine import Engine
-from regatta.tables.history.revisions import RevisionMap
+from regatta.tables.history.revisions import newest_revision
 from regatta.tables.watch.watching import WAS_REPLACED
 
 HEAD = struct.Struct("<QQI")  # a record's two revisions, and the size of its key
@@ -75,7 +75,7 @@ async def compare(engine: Engine, ask: Ask, name: bytes, incarnation: bytes) -> 
         table = snapshot.find(name)
         if table is None or table.incarnation != incarnation:
             raise Aborted(WAS_REPLACED)
-        request.position.revision = RevisionMap(table).newest
+        request.position.revision = newest_revision(table)
         extra, missing = await asyncio.to_thread(
             differences, snapshot, table, request.last_key, theirs
         )

@@ -16,27 +16,25 @@ from regatta.cluster.replica.table_commands import retention_command, upstream_c
 from regatta.pb.following_pb2 import FollowResponse, TablePosition
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.initial_copy import HistoryMismatch
-from regatta.replication.lag import Lag
+from regatta.replication.lag import Lag, Shortfall
 from regatta.replication.proposals import Proposals, check_entries
 from regatta.replication.table_states import Availability, FollowState, can_change
 from regatta.storage.table_meta import Upstream
-from regatta.tables.engine import Engine, Replica
+from regatta.tables.engine import Engine, Replica, newest_revision
 
 log = logging.getLogger("regatta.following")
 
 Copy = Callable[[Replica, bytes], Awaitable[None]]
 GONE = "the leader no longer has it, or grants no permission to read it"
-DIVERGED = (
-    "has changes that the leader has lost: save the data that you need, and delete the table here "
-    "to copy it again"
-)
-WAS_OWN = (
-    "was written here until another cluster was promoted{}: save the data that you need, and "
-    "delete the table here to copy it again"
-)
+REWIND = "run `regatta replication rewind` to save those writes and follow it again"
+DIVERGED = f"has changes that the leader has lost: {REWIND}"
+WAS_OWN = f"was written here until another cluster was promoted{{}}: {REWIND}"
+REWINDING = "is being rewound"
+UNSELECTED = "--replication.tables does not select it"
 DIFFERS = "differs from the leader's ({}): delete it here to copy it again"
 HELD = "is held: run `regatta replication release` to resume"
 IS_LOCAL = "a local table has the same name: delete it, or list it in --replication.local-tables"
+COPY_STATES = FollowState.NEEDS_COPY, FollowState.COPYING
 INTERNAL_ERROR = "internal error: see this node's log"
 
 
@@ -44,6 +42,8 @@ def stop_reason(upstream: Upstream | None) -> str:
     """Return why a table's stored state prevents following it, or an empty string."""
     if upstream is None:
         return ""
+    if upstream.has_diverged and upstream.needs_copy:
+        return REWINDING
     if upstream.was_own:
         shared = f", which has it up to revision {upstream.revision}"
         return WAS_OWN.format(shared if upstream.revision > 1 else "")
@@ -53,16 +53,26 @@ def stop_reason(upstream: Upstream | None) -> str:
 class FollowedTable:
     """A table that the leader cluster has, or had. Use it only on the event loop's thread."""
 
-    def __init__(self, engine: Engine, name: bytes, wake: Callable[[], None]) -> None:
-        """*wake* schedules a call of `advance`."""
-        self._engine, self.name, self._wake = engine, name, wake
+    def __init__(
+        self, engine: Engine, name: bytes, wake: Callable[[], None], delay_s: float = 0.0
+    ) -> None:
+        """*wake* schedules a call of `advance`. The leader withholds changes for *delay_s*."""
+        self._engine, self.name, self._wake, self.delay_s = engine, name, wake, delay_s
         self.state = FollowState.IDLE
         self.position: TablePosition | None = None  # last proposed entry; set only in STREAMING
         self._job: asyncio.Task[None] | None = None  # set only in CREATING, COPYING and DELETING
         self._replica: Replica | None = None  # that the state refers to
 
         self.lag = Lag()
-        self.availability = Availability.AWAITED  # as of the last `measure`
+        self.above = Shortfall()  # of the table on the leader's node
+        # As of the last `measure`:
+        self.availability = Availability.AWAITED
+        self.upstream: Upstream | None = None
+        self.revision = self.applied_index = 0
+        self.changed_ms = 0  # when the origin made the last change that the table has, if known
+        self._progress = 0, 0  # the revision, and the position of a copy
+        self._progress_s = clock.monotonic()  # when that last changed, or the table began to lag
+
         self.gone_s: float | None = None  # when the leader cluster stopped listing the table
         self.difference = ""  # found by the last comparison with the leader cluster
 
@@ -84,9 +94,16 @@ class FollowedTable:
         except DataLoss:
             return None, b""
 
+    def hear(self, revision: int, before_s: float) -> None:
+        """Record a revision of the leader; its previous one was current at *before_s*."""
+        if self.lag.as_of_s is None:
+            self._progress_s = clock.monotonic()
+        self.lag.hear(revision, min(before_s, self.above.as_of_s))
+
     def measure(self, as_of_s: float) -> bool:
-        """Update the lag and the availability; return whether the table lags."""
-        upstream, _ = self.origin()
+        """Update the lag and the availability; return whether they need further updates."""
+        self._read_state()
+        upstream = self.upstream
         revision = upstream.revision if upstream else 0
         if self.needs_operator(upstream):
             self.availability = Availability.STOPPED
@@ -96,8 +113,40 @@ class FollowedTable:
             self.availability = Availability.OFFERED
         else:
             self.availability = Availability.UNLISTED
-        self.lag.have(revision, as_of_s, is_stopped=self.is_stopped or not self.lag.leader_revision)
-        return self.lag.as_of_s is not None
+        # The revision of a held table still shows which writes it lacks.
+        is_stopped = (self.is_stopped and not self.is_held) or not self.lag.leader_revision
+        self.lag.have(revision, min(as_of_s, self.above.as_of_s), is_stopped=is_stopped)
+        if self.is_stopped:
+            self._progress_s = clock.monotonic()
+        if upstream and upstream.needs_copy and self.state not in COPY_STATES:
+            self._wake()
+        is_behind_above = self.above._replace(delay_s=0.0) != Shortfall()
+        return self.lag.as_of_s is not None or self.is_stopped or is_behind_above
+
+    def _read_state(self) -> None:
+        table = staged = None
+        with suppress(DataLoss), self._engine.snapshot() as snapshot:
+            table = snapshot.find(self.name)
+            staged = snapshot.restoring(table.group) if table else None
+        self.upstream = upstream = table.meta.upstream if table else None
+        self.revision = newest_revision(table) if table and upstream else 0
+        self.applied_index = table.applied_index if table else 0
+        is_sound = upstream is not None and not upstream.has_diverged
+        self.changed_ms = table.era.changed_ms if table and is_sound else 0
+        if (progress := (self.revision, staged.position if staged else 0)) != self._progress:
+            self._progress, self._progress_s = progress, clock.monotonic()
+
+    @property
+    def is_held(self) -> bool:
+        """Whether only a hold stopped the table at the last `measure`."""
+        return stop_reason(self.upstream) == HELD
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether the table lacks changes that are due, and has not received any for a while."""
+        if self.lag.as_of_s is None or self.gone_s is not None or self.is_stopped:
+            return False
+        return clock.monotonic() - self._progress_s > self.delay_s + limits.follower_stall_s
 
     @property
     def is_stopped(self) -> bool:
@@ -110,18 +159,23 @@ class FollowedTable:
 
     @property
     def _is_marked(self) -> bool:
-        return bool(stop_reason(self.origin()[0]))
+        return stop_reason(self.origin()[0]) not in ("", REWINDING)
 
     @property
     def _is_local(self) -> bool:
-        return self.name in self._engine.tables and not self._engine.tables.is_followed(self.name)
+        tables = self._engine.tables
+        if self.name not in tables.followed:
+            tables.note_origin(self.name)  # it may have handed over or stepped down since
+        return self.name in tables and not tables.is_followed(self.name)
 
     def waits_for(self, upstream: Upstream | None, *, is_connected: bool) -> str:
         """Return why the table is not being followed, or an empty string."""
         if self._is_local:
             return IS_LOCAL
         if reason := stop_reason(upstream):
-            return f"it {reason}"
+            return f"it {reason}" + f": {self._problem}" * bool(
+                reason == REWINDING and self._problem
+            )
         if self.difference:
             return f"it {DIFFERS.format(self.difference)}"
         if not is_connected:
@@ -130,9 +184,18 @@ class FollowedTable:
             return f"{GONE}: it is kept for a day"
         if not self.lag.leader_revision:
             return "the leader's node has no complete copy of it"
-        lacks_copy = self.state in (FollowState.NEEDS_COPY, FollowState.COPYING)
-        lacks_copy |= upstream is None or not upstream.revision
-        return self._problem or ("it is being copied" if lacks_copy else "")
+        if self._problem:
+            return self._problem
+        if self.is_stalled:
+            return f"it has made no progress for {clock.monotonic() - self._progress_s:.0f} s"
+        if (
+            self.state in COPY_STATES
+            or not upstream
+            or not upstream.revision
+            or upstream.needs_copy
+        ):
+            return "it is being copied" + ", and the copy is delayed" * bool(self.delay_s)
+        return self.above.problem
 
     # Transitions.
 
@@ -150,7 +213,10 @@ class FollowedTable:
             self.stop()
         if replica is not None and leads and self._retention_set_in is not replica:
             self._copy_retention(replica)
-        if self.state is FollowState.STREAMING and not self.lag.leader_revision:
+        needs_copy = self.upstream is not None and self.upstream.needs_copy
+        if self.state is FollowState.STREAMING and (needs_copy or not self.lag.leader_revision):
+            self._enter(FollowState.IDLE)
+        if self.state is FollowState.HALTED and needs_copy:
             self._enter(FollowState.IDLE)
         can_start = self.state in (FollowState.IDLE, FollowState.NEEDS_COPY)
         if not can_start or clock.monotonic() < self._retry_s:
@@ -198,11 +264,12 @@ class FollowedTable:
 
     def _follow(self, replica: Replica, copy: Copy) -> None:
         upstream, incarnation = self.origin()
+        self.upstream = upstream
         if upstream is None or upstream.is_held:
             return
-        if upstream.has_diverged and not upstream.checksum:
+        if upstream.has_diverged and not (upstream.checksum or upstream.needs_copy):
             return  # without a checksum, nothing can prove that the leader has the changes
-        if upstream.revision and self.state is FollowState.IDLE:
+        if upstream.revision and self.state is FollowState.IDLE and not upstream.needs_copy:
             position = TablePosition(
                 table=self.name,
                 incarnation=incarnation,
@@ -310,6 +377,8 @@ class FollowedTable:
         """Restart the stream of *position* from the stored revision: a batch was not applied."""
         if self.position is position:
             self._enter(FollowState.IDLE)
-            if not isinstance(error, Aborted):  # the previous Raft leader had proposed it already
+            upstream = self.origin()[0]
+            # After Aborted, the previous Raft leader had proposed it already.
+            if not (isinstance(error, Aborted) or (upstream and upstream.needs_copy)):
                 self._fail(error)
             self._wake()

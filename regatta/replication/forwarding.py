@@ -2,33 +2,54 @@
 
 import asyncio
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from contextlib import suppress
 
 from regatta.base import limits
-from regatta.base.errors import DeadlineExceeded, FailedPrecondition, RegattaError, Unavailable
+from regatta.base.errors import (
+    HANDED_OVER,
+    DeadlineExceeded,
+    FailedPrecondition,
+    NotFound,
+    PermissionDenied,
+    RegattaError,
+    Unauthenticated,
+    Unavailable,
+)
+from regatta.pb.following_pb2 import TablePosition
 from regatta.pb.regatta_pb2 import PutRequest, ResetResponse
 from regatta.replication.followed_table import DIVERGED, stop_reason
+from regatta.replication.follower_node import Follower
 from regatta.replication.go_regatta.writes import check_known
 from regatta.replication.leader_connection import SILENT, NotSent
+from regatta.replication.table_states import FollowState
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine
 from regatta.tables.history.revisions import wait_for_origin
-
-if TYPE_CHECKING:  # only followers load gRPC's client
-    from regatta.replication.follower_node import Follower
 
 HeaderOnly = ResetResponse  # reads the header of any response
 table_poll_s = 0.005  # while waiting for a table that the write created
 RENEWAL = "/regatta.v1.KV/Touch"  # the only write that may be applied twice
 attempts_max = 3
 retry_pause_s = 0.05  # lets the follower notice that its own stream has failed, too
+DELAYED = (
+    "nothing was written: this cluster delays the table, so a client could not read its own write. "
+    "Write to the leader cluster, or list the table in --replication.undelayed-tables"
+)
 time_share = 0.9  # of the client's timeout; the rest is left for reporting the outcome
+
+
+def denied_at_leader(follower: Follower, reason: str) -> str:
+    """Return a refusal by the leader cluster, with whose permission is missing."""
+    return (
+        f"{reason}. It is the follower cluster {follower.name} that lacks this permission at its "
+        f"leader {follower.link.address}, not the client"
+    )
 
 
 class UpstreamWriter:
     """Forwards the writes of a follower's clients. Use it only on the event loop's thread."""
 
-    def __init__(self, engine: Engine, follower: "Follower") -> None:
+    def __init__(self, engine: Engine, follower: Follower) -> None:
         self._engine, self._follower = engine, follower
 
     async def check(self, name: bytes) -> None:
@@ -37,15 +58,25 @@ class UpstreamWriter:
         try:
             async with asyncio.timeout(limits.leader_wait_s):
                 while not (follower.link.responsive.is_set() and follower.connected.is_set()):
+                    if follower.accepts_writes:
+                        raise Unavailable(HANDED_OVER)
+                    self._check_table(name)
                     await follower.link.responsive.wait()
-                    await follower.connected.wait()
+                    await follower.wait_for_beat()
         except TimeoutError:
             problem = follower.problem or f"{follower.link.address}: {SILENT}"
             raise Unavailable(
                 f"not following the leader cluster, so nothing was written: {problem}"
             ) from None
+        self._check_table(name)
+
+    def _check_table(self, name: bytes) -> None:
+        """Raise FailedPrecondition if a write would not come back to this cluster soon."""
+        follower = self._follower
         if reason := stop_reason(self._origin(name)):
             raise FailedPrecondition(f"nothing was written: the table {reason}")
+        if follower.delay_of(name) and follower.options.selected.selects(name):
+            raise FailedPrecondition(DELAYED)
 
     def _origin(self, name: bytes) -> Upstream:
         table = self._follower.tables.get(name)
@@ -77,7 +108,11 @@ class UpstreamWriter:
             response = await self._send(path, name, request, end_s, metadata)
         except RegattaError as error:
             code = error.code.name.title().replace("_", "")
-            raise type(error)(f"leader error: rpc error: code = {code} desc = {error}") from None
+            text = f"leader error: rpc error: code = {code} desc = {error}"
+            is_denied = isinstance(error, PermissionDenied | Unauthenticated)
+            if is_denied and not str(error).startswith("leader error"):
+                text = denied_at_leader(self._follower, text)
+            raise type(error)(text) from None
         revision = HeaderOnly.FromString(response).header.revision
         if 0 < revision <= before:
             raise FailedPrecondition(
@@ -107,11 +142,13 @@ class UpstreamWriter:
         A retry waits until the follower has verified that the next node is of the same cluster.
         """
         link, loop = self._follower.link, asyncio.get_running_loop()
-        attempts = attempts_max if link.has_choice else 1
+        attempts, repeats = attempts_max if link.has_choice else 1, attempts_max
         while True:
             try:
                 return await link.call(path, request, end_s - loop.time(), metadata)
             except Unavailable as error:
+                if str(error) == HANDED_OVER and (repeats := repeats - 1):
+                    continue  # that node knows its new role by now
                 attempts -= 1
                 if not attempts or not (path == RENEWAL or isinstance(error, NotSent)):
                     raise
@@ -123,10 +160,29 @@ class UpstreamWriter:
                     raise error from None
 
     async def wait(self, name: bytes, revision: int) -> None:
-        """Wait until this node has a revision of a table."""
+        """Wait until this node has a revision of a table, unless it will never receive it."""
         engine = self._engine
+        if revision and not await self._will_receive(name):
+            return
         while revision:
             replica = engine.tables.intact.get(name)
             if replica and await wait_for_origin(engine.data, replica, name, revision) >= revision:
                 return
             await asyncio.sleep(table_poll_s)
+
+    async def _will_receive(self, name: bytes) -> bool:
+        """Return False if the changes to a table are known not to reach this cluster."""
+        follower = self._follower
+        table = follower.tables.get(name)
+        if table is not None and table.gone_s is None:
+            return table.state is not FollowState.HALTED
+        if follower.accepts_writes or follower.follows_original:
+            return True
+        if not follower.options.selected.selects(name):
+            return False
+        with suppress(RegattaError):  # the leader may be too old to tell
+            try:
+                await follower.link.locate(TablePosition(table=name))
+            except (NotFound, PermissionDenied):
+                return False
+        return True

@@ -1,40 +1,110 @@
 """Holds and releases followed tables, for all nodes of a follower cluster."""
 
+import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 
-from regatta.base.errors import TABLE_NOT_FOUND, Aborted, FailedPrecondition, NotFound
+from regatta.base import clock, limits
+from regatta.base.errors import (
+    NO_SWITCHOVERS,
+    TABLE_NOT_FOUND,
+    Aborted,
+    FailedPrecondition,
+    NotFound,
+    Unavailable,
+)
 from regatta.base.printable import table_name
+from regatta.cluster.replica.table_commands import upstream_command
+from regatta.pb.members_pb2 import SWITCHOVERS
 from regatta.pb.mvcc_pb2 import Command
-from regatta.tables.engine import Engine
+from regatta.replication.follower_node import Follower
+from regatta.storage._expiry_reader import first_deadlines
+from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.revisions import copied_revision
 
+ttl_tables_max = 100  # named in a response
 
-async def hold(engine: Engine, names: Sequence[bytes], *, releases: bool) -> int:
-    """Hold or release the named tables, or all; return their number. Raises RegattaError."""
+
+async def hold(engine: Engine, names: Sequence[bytes]) -> list[bytes]:
+    """Hold the named tables, or all; return their names. Raises RegattaError."""
+    chosen = await choose(engine, names)
+    for replica in chosen.values():
+        with suppress(Aborted):  # already held
+            await engine.change(replica, Command(type=Command.HOLD))
+    return list(chosen)
+
+
+async def release(engine: Engine, names: Sequence[bytes]) -> int:
+    """Release the named tables, or all; return how many were held. Raises RegattaError."""
+    count = 0
+    for replica in (await choose(engine, names)).values():
+        with suppress(Aborted):  # not held
+            await engine.change(replica, Command(type=Command.RELEASE))
+            count += 1
+    return count
+
+
+async def release_net(engine: Engine, follower: Follower, names: Sequence[bytes]) -> int:
+    """Like `release`, but replace each table that lags with a new copy, which skips the changes."""
+    if not engine.peers.all_have(SWITCHOVERS):
+        raise FailedPrecondition(NO_SWITCHOVERS)
+    held = {}
+    for name, replica in (await choose(engine, names)).items():
+        await engine.catch_up(name)
+        with engine.snapshot() as snapshot:
+            upstream = snapshot.table_meta(replica.id).upstream
+        if upstream is not None and upstream.is_held:
+            held[name] = replica, upstream
+    revisions = await leader_revisions(follower, list(held))
+    for name, (replica, upstream) in held.items():
+        # A table that has missed nothing keeps its watchers. A rewind needs the operator's consent.
+        if revisions[name] == upstream.revision or upstream.has_diverged:
+            command = Command(type=Command.RELEASE)
+        else:
+            command = upstream_command(Command.REQUIRE_COPY, upstream, upstream.revision)
+        await engine.change(replica, command)
+    return len(held)
+
+
+async def leader_revisions(follower: Follower, names: Sequence[bytes]) -> dict[bytes, int]:
+    """Return the leader's revisions of tables, once they include all writes acknowledged so far.
+
+    A copy from a leader that lags could have the very value that the hold has kept out.
+    """
+    asked_s = clock.monotonic()
+    revisions = {}
+    for name in names:
+        while (table := follower.tables.get(name)) is None or (
+            min(follower.heard_s, table.above.as_of_s) < asked_s
+        ):
+            if clock.monotonic() > asked_s + limits.revision_wait_s_max:
+                cause = follower.problem or (table and table.above.problem) or "it lags there"
+                raise Unavailable(
+                    f"nothing was released, because the leader's table {table_name(name)} may "
+                    f"lack the latest writes: {cause}. Release it there first, or retry later"
+                )
+            await follower.wait_for_beat()
+        revisions[name] = table.lag.leader_revision
+        await asyncio.sleep(0)
+    return revisions
+
+
+async def choose(engine: Engine, names: Sequence[bytes]) -> dict[bytes, Replica]:
+    """Return the named tables, or all followed ones. Raises NotFound or FailedPrecondition."""
     await engine.tables.refresh()
     for name in names:
         await engine.catch_up(name)
-        check(engine, name)
-    chosen = sorted(set(names) or (one for one in engine.tables.intact if has_copy(engine, one)))
+        if name not in engine.tables:
+            raise NotFound(f"{TABLE_NOT_FOUND}: {table_name(name)}")
+        if not has_copy(engine, name):
+            raise FailedPrecondition(
+                f"table {table_name(name)} is not a complete copy of a leader's table"
+            )
+    intact = engine.tables.intact
+    chosen = sorted(set(names) or (one for one in intact if has_copy(engine, one)))
     if not chosen:
         raise FailedPrecondition("this cluster has no followed table: connect to a follower")
-    command = Command(type=Command.RELEASE if releases else Command.HOLD)
-    for name in chosen:
-        with suppress(Aborted):  # already held or released
-            if replica := engine.tables.intact.get(name):
-                await engine.change(replica, command)
-    return len(chosen)
-
-
-def check(engine: Engine, name: bytes) -> None:
-    """Raise NotFound or FailedPrecondition unless a table can be held."""
-    if name not in engine.tables:
-        raise NotFound(f"{TABLE_NOT_FOUND}: {table_name(name)}")
-    if not has_copy(engine, name):
-        raise FailedPrecondition(
-            f"table {table_name(name)} is not a complete copy of a leader's table"
-        )
+    return {name: intact[name] for name in chosen if name in intact}
 
 
 def has_copy(engine: Engine, name: bytes) -> bool:
@@ -43,3 +113,11 @@ def has_copy(engine: Engine, name: bytes) -> bool:
         return False
     with engine.snapshot() as snapshot:
         return copied_revision(snapshot, name) > 0
+
+
+def with_ttls(engine: Engine, names: Sequence[bytes]) -> list[bytes]:
+    """Return some of the tables that have keys with a TTL, or may have leases."""
+    with engine.snapshot() as snapshot:
+        groups, tables = first_deadlines(snapshot), filter(None, map(snapshot.find, names))
+        found = [one.name for one in tables if one.group in groups or one.meta.key_space.changed]
+    return found[:ttl_tables_max]

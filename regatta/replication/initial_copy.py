@@ -41,8 +41,8 @@ class TableCopy:
         self._id, self._position, self._last_key = b"", 0, b""  # after the last proposal
         self.byte_count = 0  # received from the leader
 
-    async def run(self, source: Source, throttle: Throttle) -> None:
-        """Return once the copy has replaced the table. Raises RegattaError."""
+    async def stage(self, source: Source, throttle: Throttle) -> CopyResponse:
+        """Store the copy beside the table, and return its last chunk. Raises RegattaError."""
         await self._engine.catch_up(self._name)
         request = self._request()
         try:
@@ -55,14 +55,19 @@ class TableCopy:
                     await self._complete(chunk)
                     self._add(chunk)
                     if chunk.is_last:
-                        return await self._finish(chunk)
+                        await self._check_count(chunk)
+                        return chunk
                     await self._proposals.wait()
                     self._check()
                     await throttle.wait_for_copy()
         except (OutOfRange, DataLoss):
-            await self._engine.change(self._replica, Command(type=Command.CANCEL_RESTORE))
+            await self.cancel()
             raise
         raise DataLoss("the leader ended the copy before its last chunk")
+
+    async def cancel(self) -> None:
+        """Discard the stored part of any copy."""
+        await self._engine.change(self._replica, Command(type=Command.CANCEL_RESTORE))
 
     def _request(self) -> CopyRequest:
         """Return the request for the rest of the copy."""
@@ -76,7 +81,7 @@ class TableCopy:
         request = CopyRequest(position=position, last_key=self._last_key, origin=self._cluster)
         request.knows_added_ttls = self._engine.peers.all_have(ADDED_TTLS)
         request.knows_key_spaces = self._engine.peers.all_have(KEY_SPACES)
-        if table:
+        if table and table.meta.upstream and not table.meta.upstream.has_diverged:
             request.known.incarnation, request.known.revision = table.incarnation, known
         return request
 
@@ -107,14 +112,17 @@ class TableCopy:
         head.restore.CopyFrom(Command.Restore(id=self._id, previous=previous, next=self._position))
         self._proposals.add(self._replica, head, rest, self._errors.append)
 
-    async def _finish(self, last: CopyResponse) -> None:
-        """Replace the table with the copy, if the copy has the expected number of keys."""
+    async def _check_count(self, last: CopyResponse) -> None:
+        """Raise DataLoss unless the copy has the expected number of keys."""
         await self._proposals.wait(0)
         self._check()
         with self._engine.snapshot() as snapshot:
             copied = snapshot.restoring(self._replica.id)
         if copied and copied.position == self._position and copied.key_count != last.key_count:
             raise DataLoss(f"the copy has {copied.key_count} keys instead of {last.key_count}")
+
+    async def finish(self, last: CopyResponse) -> None:
+        """Replace the table with the copy that `stage` has stored. Raises RegattaError."""
         upstream = Upstream(self._cluster, last.position.revision, last.position.checksum)
         end, at = upstream_command(Command.FINISH_RESTORE, upstream), self._position
         end.restore.CopyFrom(

@@ -6,14 +6,22 @@ If that node falls silent while another responds, all RPCs end, and the follower
 import asyncio
 import os
 from collections.abc import AsyncGenerator, Sequence
-from dataclasses import dataclass, field
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
 from google.protobuf.message import Message
 
 from regatta.base import clock, limits
-from regatta.base.errors import Code, RegattaError, StartError, Unavailable, error_of
+from regatta.base.errors import (
+    Code,
+    FailedPrecondition,
+    RegattaError,
+    StartError,
+    Unavailable,
+    error_of,
+)
 from regatta.base.printable import printable
 from regatta.pb.following_pb2 import (
     CopyRequest,
@@ -22,7 +30,11 @@ from regatta.pb.following_pb2 import (
     DigestsResponse,
     FollowRequest,
     FollowResponse,
+    HandOverRequest,
+    HandOverResponse,
+    IdentifyResponse,
     ReportRequest,
+    TablePosition,
 )
 from regatta.replication.go_regatta import OWN_FOLLOWER
 from regatta_client import credentials, errors as client_errors
@@ -39,6 +51,7 @@ Answer = TypeVar("Answer", bound=Message)
 SERVICE = "/regatta.following.v1.Leader"
 HEALTH = "/grpc.health.v1.Health/Check"
 SILENT = "the node has stopped responding"
+NO_ADDRESS = "the leader's address is not known: set --replication.leader-address"
 reason_characters_max = 500
 
 
@@ -66,6 +79,9 @@ class LeaderConnection:
         """Raise StartError for unusable certificate files. The first RPC connects."""
         self._settings = settings
         self._addresses = [parse_address(address) for address in settings.addresses]
+        self.is_configured = bool(self._addresses)
+        self._calls: set[asyncio.Future[None]] = set()  # unary RPCs on the current channel
+        self._retiring: set[asyncio.Task[None]] = set()
         self._metadata = [("authorization", f"Bearer {settings.token}")] if settings.token else []
         self._metadata.append((OWN_FOLLOWER, "1"))
         self._channel: grpc.aio.Channel | None = None
@@ -79,26 +95,72 @@ class LeaderConnection:
 
     @property
     def address(self) -> str:
-        """The address of the current node."""
-        return self._addresses[0].url
+        """The address of the current node; empty if there is none."""
+        return self._addresses[0].url if self._addresses else ""
 
     @property
     def has_choice(self) -> bool:
         """Whether other nodes are configured."""
         return len(self._addresses) > 1
 
-    async def move_on(self) -> None:
-        """End all RPCs. The next RPC goes to the next node, and reloads the certificates."""
+    def to(self, address: str) -> "LeaderConnection":
+        """Return a connection with the same credentials to another address. Raises RegattaError."""
+        try:
+            return LeaderConnection(
+                replace(self._settings, addresses=(self._checked(address).url,))
+            )
+        except StartError as error:
+            raise NotSent(str(error)) from None
+
+    def _checked(self, text: str) -> Address:
+        """Return an address that another cluster has sent. Raises FailedPrecondition."""
+        try:
+            address = parse_address(text)
+        except ValueError as error:
+            raise FailedPrecondition(printable(str(error)[:reason_characters_max])) from None
+        if self._settings.token and not (address.encrypted or address.is_socket):
+            raise FailedPrecondition(f"cannot send the token to {address.url} without encryption")
+        return address
+
+    def prefer(self, addresses: Sequence[str]) -> None:
+        """Use the valid ones of *addresses* from now on, and the configured ones after them."""
+        found: dict[Address, None] = {}
+        for text in (*addresses, *self._settings.addresses):
+            with suppress(FailedPrecondition):
+                found[self._checked(text)] = None
+        self._addresses = list(found)
+        self._retire()
+
+    async def move_on(self, *, ends_calls: bool = True) -> None:
+        """Make the next RPC go to the next node, and reload the certificates."""
         self._addresses.append(self._addresses.pop(0))
-        await self.close()
+        if ends_calls:
+            self._stop_monitor()
+            await self._close_channel()
+        else:
+            self._retire()
 
     async def close(self) -> None:
         """End all RPCs."""
+        self._stop_monitor()
+        for task in self._retiring:
+            task.cancel()
+        await asyncio.gather(self._close_channel(), *self._retiring, return_exceptions=True)
+
+    def _stop_monitor(self) -> None:
         monitor, self._monitor, self._is_silent = self._monitor, None, False
         if monitor is not None:
             monitor.cancel()
         self.responsive.set()
-        await self._close_channel()
+
+    def _retire(self) -> None:
+        """Close the channel once its unary RPCs have ended, since they may be writes."""
+        self._stop_monitor()
+        channel, self._channel, calls, self._calls = self._channel, None, self._calls, set()
+        if channel is not None:
+            task = asyncio.create_task(close_after(channel, calls))
+            self._retiring.add(task)
+            task.add_done_callback(self._retiring.discard)
 
     async def _close_channel(self) -> None:
         channel, self._channel = self._channel, None
@@ -121,6 +183,23 @@ class LeaderConnection:
     async def report(self, request: ReportRequest) -> None:
         """Report the status of this node and of its followers. Raises RegattaError."""
         await self.call(f"{SERVICE}/Report", request.SerializeToString(), limits.follower_report_s)
+
+    async def locate(
+        self, position: TablePosition, timeout_s: float = limits.leader_silence_s_max
+    ) -> TablePosition:
+        """Return the leader's last position up to the given one. Raises RegattaError."""
+        encoded = position.SerializeToString()
+        return TablePosition.FromString(await self.call(f"{SERVICE}/Locate", encoded, timeout_s))
+
+    async def identify(self) -> IdentifyResponse:
+        """Return the cluster's id, and this cluster's permissions there. Raises RegattaError."""
+        encoded = await self.call(f"{SERVICE}/Identify", b"", limits.leader_silence_s_max)
+        return IdentifyResponse.FromString(encoded)
+
+    async def hand_over(self, request: HandOverRequest, timeout_s: float) -> HandOverResponse:
+        """Ask the cluster that accepts writes to hand them over. Raises RegattaError."""
+        encoded = await self.call(f"{SERVICE}/HandOver", request.SerializeToString(), timeout_s)
+        return HandOverResponse.FromString(encoded)
 
     async def stream(
         self, path: str, request: Message, answer: type[Answer], timeout_s: float | None = None
@@ -150,12 +229,17 @@ class LeaderConnection:
     ) -> bytes:
         """Return the encoded response of a unary RPC. Raises RegattaError."""
         begin: Any = (await self._open()).unary_unary(path)
+        calls, ended = self._calls, asyncio.get_running_loop().create_future()
+        calls.add(ended)
         try:
             response: bytes = await begin(
                 request, timeout=timeout_s, metadata=[*self._metadata, *metadata]
             )
         except (grpc.RpcError, asyncio.CancelledError) as failure:
             raise self._error_of(failure, is_write=True) from None
+        finally:
+            calls.discard(ended)
+            ended.set_result(None)
         self._note_response()
         return response
 
@@ -233,6 +317,8 @@ class LeaderConnection:
         async with self._opening:
             if self._is_silent:
                 raise NotSent(SILENT)
+            if not self._addresses:
+                raise NotSent(NO_ADDRESS)
             while self._channel is None:
                 address = self._addresses[0]
                 channel = await self._connect(address)
@@ -275,3 +361,12 @@ class LeaderConnection:
         except ValueError as error:
             raise StartError(str(error), "Create these files with `regatta cert client`.") from None
         return Settings(tuple(self._addresses), ca, cert, key)
+
+
+async def close_after(channel: grpc.aio.Channel, calls: set[asyncio.Future[None]]) -> None:
+    """Close a channel once *calls* have ended, or this task is cancelled."""
+    try:
+        if calls:
+            await asyncio.wait(calls.copy())
+    finally:
+        await channel.close()

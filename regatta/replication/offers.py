@@ -1,48 +1,54 @@
 """Decides which tables a node offers to follower clusters: its own, or those that it follows."""
 
-import logging
+import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import NamedTuple, Protocol
 
 from regatta.base import clock, limits
 from regatta.base.errors import DataLoss, FailedPrecondition, ResourceExhausted, Unavailable
+from regatta.pb.members_pb2 import HISTORY
 from regatta.replication.go_regatta import PATH
+from regatta.replication.lag import Shortfall
+from regatta.replication.roles import identity_of
 from regatta.replication.throttle import Throttle
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.epochs import epoch_of, replaces
-from regatta.tables.history.revisions import RevisionMap
+from regatta.tables.history.revisions import newest_revision
 
-log = logging.getLogger("regatta.following")
-
-HAS_SUCCESSOR = (
-    "a follower was promoted to replace this cluster, and writes made here do not reach it: "
-    "start all nodes here with its address as --replication.leader-address"
-)
-UNTRUSTED_SUCCESSOR = (
-    "ignoring the claim of %s that another cluster has replaced this one: only a subject with "
-    "read or admin permission on all tables can announce that. Check `regatta replication status` "
-    "at the caller"
-)
 IS_OUTDATED = "its tables come from a cluster that was replaced by a promotion"
-claim_warning_interval_s = 600.0  # a rejected follower retries every second
 
 
 class Ancestry(Protocol):
     """What a follower's node knows about its upstream clusters."""
 
     path: Sequence[bytes]  # their IDs, starting with the one that accepts writes; empty if unknown
+    names: Sequence[str]  # their names, as far as they are known
+    name: str  # that of this cluster
     version: int  # increases when the path or the set of tables changes
+    heard_s: float  # when the tables without a shortfall were last up to date
+    origin_offset_s: float | None  # the time of the first cluster minus the monotonic clock
+
+    @property
+    def accepts_writes(self) -> bool:
+        """Whether there are none, or this cluster has replaced them."""
 
     @property
     def is_promoted(self) -> bool:
-        """Whether this cluster has replaced them and accepts writes."""
+        """Whether this cluster has replaced them."""
 
     @property
     def as_of_s(self) -> float:
-        """The last time at which this node was up to date, on the monotonic clock."""
+        """The last time at which all tables that should not lag were up to date."""
+
+    @property
+    def lagging_names(self) -> set[bytes]:
+        """The tables that may have a shortfall, other than their delay."""
+
+    def shortfall(self, name: bytes) -> Shortfall:
+        """Return how a table differs from one that is up to date."""
 
     @property
     def lack(self) -> str:
@@ -69,23 +75,10 @@ class Offers:
         self.throttle = Throttle(bytes_per_s)
         self._renewed_count = 0
         self._copies: Counter[str] = Counter()  # in progress, by subject
-        self._next_warning_s = 0.0  # about an untrusted claim, on the monotonic clock
-        self._successor = b""  # the cluster that has replaced this one, according to a follower
 
     @property
     def _upstream(self) -> Ancestry | None:
-        return None if self._follower is None or self._follower.is_promoted else self._follower
-
-    @property
-    def was_promoted(self) -> bool:
-        """Whether this cluster has ever replaced another one."""
-        return epoch_of(self._engine.tables.cluster_id) > 0
-
-    @property
-    def notice(self) -> str:
-        """A warning if this cluster accepts writes although another was promoted. Thread-safe."""
-        is_replaced = replaces(self._successor, self._engine.tables.cluster_id)
-        return HAS_SUCCESSOR if is_replaced and self._upstream is None else ""
+        return None if self._follower is None or self._follower.accepts_writes else self._follower
 
     def is_origin(self, name: bytes) -> bool:
         """Return whether a table is written here, or comes directly from Go Regatta."""
@@ -124,11 +117,35 @@ class Offers:
         return count, self._engine.tables.cluster_id
 
     @property
-    def as_of_s(self) -> float:
-        """The last time at which this node was up to date, on the monotonic clock."""
+    def as_of_s(self) -> tuple[float, float]:
+        """When the tables that should not lag were up to date, and those without a shortfall."""
         if self._upstream is not None:
-            return self._upstream.as_of_s
-        return clock.monotonic() - self._engine.status.age_s
+            return self._upstream.as_of_s, self._upstream.heard_s
+        return (as_of_s := self._engine.status.as_of_s), as_of_s
+
+    @property
+    def lagging_names(self) -> set[bytes]:
+        """The tables that may have a shortfall, other than their delay."""
+        return self._upstream.lagging_names if self._upstream else set()
+
+    def shortfall(self, name: bytes) -> Shortfall:
+        """Return how a listed table differs from one that is up to date."""
+        return self._upstream.shortfall(name) if self._upstream else Shortfall()
+
+    def origin_time_ms(self) -> int:
+        """Return the time by which the origin stamps its writes; 0 if it does not, or unknown."""
+        if self._upstream is not None:
+            offset_s = self._upstream.origin_offset_s
+            return 0 if offset_s is None else math.floor((clock.monotonic() + offset_s) * 1000)
+        with suppress(FailedPrecondition, Unavailable):
+            return self._engine.time_ms() if self._engine.peers.all_have(HISTORY) else 0
+        return 0
+
+    @property
+    def names(self) -> list[str]:
+        """The names of the clusters from the origin to this one, as far as they are known."""
+        own = [self._follower.name] if self._follower else []
+        return [*(self._upstream.names if self._upstream else ()), *own]
 
     async def path(self, follower: bytes = b"", origin: bytes = b"") -> list[bytes]:
         """Return the IDs of the clusters from the origin to this one.
@@ -137,44 +154,35 @@ class Offers:
         """
         if self._upstream is not None and not self._upstream.path:
             raise Unavailable("it is a follower itself, and has not reached its leader yet")
-        own = await self._engine.cluster_id()
-        path = [*(self._upstream.path if self._upstream else ()), own]
+        await self._engine.cluster_id()
+        path = [*(self._upstream.path if self._upstream else ()), identity_of(self._engine)]
         if follower in path:
             raise FailedPrecondition("replication loop: it follows the requesting cluster")
         if replaces(origin, path[0]):
             raise FailedPrecondition(IS_OUTDATED)
         return path
 
-    def note_origin(self, origin: bytes, caller: str, *, is_trusted: bool) -> None:
-        """Record the origin of a follower's tables if that cluster has replaced this one.
-
-        The claim cannot be verified, so it is only logged unless *is_trusted* is set.
-        """
-        if not replaces(origin, self._engine.tables.cluster_id) or self.notice:
-            return
-        if is_trusted:
-            self._successor = origin
-            if self.notice:
-                log.error("%s (reported by %s)", self.notice, caller)
-        elif self._upstream is None and clock.monotonic() >= self._next_warning_s:
-            self._next_warning_s = clock.monotonic() + claim_warning_interval_s
-            log.warning(UNTRUSTED_SUCCESSOR, caller)
-
     def is_listed(self, name: bytes) -> bool:
         """Return whether a table is listed to followers, even if it cannot be sent yet."""
         tables = self._engine.tables
-        if self._upstream is None:  # a promotion may not have reached all tables yet
-            return not tables.is_followed(name) or self.was_promoted
+        if self._upstream is None:
+            if tables.role is not None and name in tables.role.local_tables:
+                return False
+            # A promotion may not have reached all tables yet.
+            return not tables.is_followed(name) or bool(
+                self._follower and self._follower.is_promoted
+            )
         return name in tables.followed and not self._upstream.is_gone(name)
 
     def promoted_revision(self, offer: Offer) -> int:
         """Return the last revision that a table received from the replaced cluster, or 0."""
         promotion = offer.table.meta.promotion
-        if self._upstream is not None or not self.was_promoted:
+        tables = self._engine.tables
+        if self._upstream is not None or tables.role is not None or not epoch_of(tables.cluster_id):
             return 0
-        if promotion is not None and promotion.is_recovery:
-            return 0
-        return RevisionMap(offer.table).upstream_revision
+        if offer.table.meta.upstream is not None:  # the promotion has not reached the table yet
+            return offer.revision
+        return promotion.revision if promotion and not promotion.is_recovery else 0
 
     def require(self, snapshot: ReadSnapshot, name: bytes) -> Offer:
         """Return the result of `find`. Raises Unavailable instead of returning None."""
@@ -194,6 +202,6 @@ class Offers:
             return None
         if table is None or table.group != replica.id:
             return None
-        revision, upstream = RevisionMap(table).newest, table.meta.upstream
+        revision, upstream = newest_revision(table), table.meta.upstream
         is_sound = revision and not (upstream and upstream.has_diverged)
         return Offer(replica, table, revision) if is_sound else None

@@ -5,15 +5,17 @@ import logging
 import random
 from contextlib import suppress
 
-from regatta.base import clock, limits
+from regatta.base import limits
 from regatta.base.errors import RegattaError
 from regatta.base.printable import table_name
 from regatta.pb.following_pb2 import ReportRequest
 from regatta.replication.comparing import compare
 from regatta.replication.followed_table import DIFFERS, FollowedTable
 from regatta.replication.follower_node import Follower
+from regatta.replication.health import health_of
 from regatta.replication.reports import FollowerReports, Line, label_of
-from regatta.tables.engine import Engine
+from regatta.replication.successors import Successors
+from regatta.tables.engine import Engine, lag_ms_since
 
 log = logging.getLogger("regatta.following")
 
@@ -22,10 +24,16 @@ class Checks:
     """Runs both tasks on the event loop."""
 
     def __init__(
-        self, engine: Engine, follower: Follower, reports: FollowerReports, interval_s: float
+        self,
+        engine: Engine,
+        follower: Follower,
+        reports: FollowerReports,
+        successors: Successors,
+        interval_s: float,
     ) -> None:
         """*reports* come from downstream nodes. An *interval_s* of 0 disables comparisons."""
         self._engine, self._follower, self._reports = engine, follower, reports
+        self._successors = successors
         self._tasks = [asyncio.create_task(self._report())]
         if interval_s:
             self._tasks.append(asyncio.create_task(self._compare_all(interval_s)))
@@ -37,19 +45,39 @@ class Checks:
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
     async def _report(self) -> None:
-        follower = self._follower
-        while await follower.connected.wait():
-            if not follower.follows_original:
-                own = Line(
-                    cluster=label_of(self._engine.tables.cluster_id),
-                    table_count=sum(one.position is not None for one in follower.tables.values()),
-                    lag_ms=max(int((clock.monotonic() - follower.as_of_s) * 1000), 0),
-                    stopped_count=follower.stopped_count,
-                )
-                report = ReportRequest(node=self._engine.node, own=own, below=self._reports.lines())
-                with suppress(RegattaError):
-                    await follower.link.report(report)
+        """Report to the leader while this cluster follows it, and once more afterwards."""
+        follower, last = self._follower, None
+        while True:
+            if last is None:
+                await follower.connected.wait()
+            with suppress(RegattaError):
+                if follower.accepts_writes and last is not None:
+                    farewell, last = (
+                        ReportRequest(node=last.node, own=last.own, has_left=True),
+                        None,
+                    )
+                    await follower.link.report(farewell)
+                elif follower.connected.is_set() and not follower.follows_original:
+                    last = self._own_report()
+                    await follower.link.report(last)
             await asyncio.sleep(limits.follower_report_s)
+
+    def _own_report(self) -> ReportRequest:
+        follower, health = self._follower, health_of(self._follower)
+        own = Line(
+            cluster=label_of(self._engine.tables.cluster_id),
+            name=follower.name,
+            node=self._engine.node,
+            table_count=sum(one.position is not None for one in follower.tables.values()),
+            lag_ms=lag_ms_since(health.as_of_s),
+            delay_ms=round(health.delay_s * 1000),
+            stopped_count=health.stopped_count,
+            held_count=health.held_count,
+            stalled_count=health.stalled_count,
+            is_partial=bool(follower.options.selected.patterns),
+        )
+        below, successor = self._reports.lines(), self._successors.claim
+        return ReportRequest(node=self._engine.node, own=own, below=below, successor=successor)
 
     async def _compare_all(self, interval_s: float) -> None:
         """Compare the tables that this node streams, unless the leader is Go Regatta."""

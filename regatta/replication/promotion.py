@@ -15,7 +15,7 @@ from regatta.pb.mvcc_pb2 import Command
 from regatta.storage import TableState
 from regatta.storage.table_meta import Upstream
 from regatta.tables.backups.restored_revisions import raise_new_tables
-from regatta.tables.engine import Engine
+from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.epochs import block_of, epoch_of, log_base, next_id, replaces
 
 log = logging.getLogger("regatta.following")
@@ -24,6 +24,7 @@ LEADER_IS_THERE = (
     "the leader cluster has responded within the last 10 s, and may still accept writes: stop it, "
     "or stop its writers and promote with --force"
 )
+UNKNOWN_REVISION = 1  # as the last revision that a replaced table shares with its successor
 IS_INCOMPLETE = "has no complete copy here: delete it, and promote again"
 LOG_IS_LOW = (
     "was copied before an earlier promotion, and some nodes here run a version in which its "
@@ -31,17 +32,19 @@ LOG_IS_LOW = (
 )
 
 
-async def promote(engine: Engine, *, has_leader: bool) -> dict[bytes, int]:
+async def promote(engine: Engine, origin: bytes, *, has_leader: bool) -> dict[bytes, int]:
     """Make this cluster accept writes; return each table's last revision from the leader.
 
-    Raises FailedPrecondition if *has_leader* is set. After any other RegattaError, a second call
-    completes the promotion.
+    *origin* is the ID of the cluster that accepts them now, if this node knows of one. Raises
+    FailedPrecondition if *has_leader* is set. After any other RegattaError, a second call completes
+    the promotion.
     """
     await engine.tables.refresh()
     own, names = await engine.cluster_id(), followed_names(engine)
-    if not names and not epoch_of(own):
+    if not names and not epoch_of(own) and not (origin and engine.tables.role):
         raise FailedPrecondition("this cluster has no followed table: connect to a follower")
-    replaced = max([await check(engine, name) for name in names], key=epoch_of, default=b"")
+    origins = [await check(engine, name) for name in names]
+    replaced = max(filter(None, [*origins, origin]), key=epoch_of, default=b"")
     if has_leader:
         raise FailedPrecondition(LEADER_IS_THERE)
     if replaced and not replaces(own, replaced):
@@ -122,12 +125,33 @@ async def step_down(
     """
     tables = engine.tables
     for name, replica in list(tables.intact.items()):
-        if name not in local and name not in tables.followed and replica.has_members:
-            upstream = Upstream(successor, parted.get(name) or 1, has_diverged=True, was_own=True)
-            with suppress(Aborted):  # another node was faster
-                await engine.change(replica, upstream_command(Command.SET_UPSTREAM, upstream))
-                log.error(
-                    "table %s no longer accepts writes: another cluster was promoted",
-                    table_name(name),
-                )
+        if name not in local and replica.has_members:
+            with engine.snapshot() as snapshot:
+                upstream = snapshot.table_meta(replica.id).upstream
+            shared = parted.get(name) or UNKNOWN_REVISION
+            if upstream is None:
+                await step_down_table(engine, replica, successor, shared)
+            elif is_unknown(upstream) and shared > UNKNOWN_REVISION:
+                await step_down_table(engine, replica, successor, shared, upstream.revision)
             tables.note_origin(name)
+
+
+def is_unknown(upstream: Upstream) -> bool:
+    """Return whether a table has stepped down without learning its last shared revision."""
+    return upstream.was_own and upstream.revision == UNKNOWN_REVISION and not upstream.needs_copy
+
+
+async def step_down_table(
+    engine: Engine,
+    replica: Replica,
+    successor: bytes,
+    shared: int = UNKNOWN_REVISION,
+    previous: int = 0,
+) -> None:
+    """Make a table reject writes, or with *previous* correct its last shared revision."""
+    upstream = Upstream(successor, shared, has_diverged=True, was_own=True)
+    with suppress(Aborted):  # another node was faster, or the table follows
+        await engine.change(replica, upstream_command(Command.SET_UPSTREAM, upstream, previous))
+        if not previous:
+            name = table_name(engine.tables.name_of(replica.id))
+            log.error("table %s no longer accepts writes: another cluster was promoted", name)

@@ -2,7 +2,7 @@
 
 import zlib
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from regatta.base import clock, limits
 from regatta.base.printable import printable
@@ -11,6 +11,7 @@ from regatta.pb.regatta_pb2 import ReplicationStatusResponse
 
 Line = ReplicationStatusResponse.Follower
 client_characters_max = 100
+name_characters_max = 64
 
 
 def label_of(cluster: bytes) -> str:
@@ -41,6 +42,8 @@ class FollowerReports:
         """Store a report, replacing the node's previous one."""
         key = report.own.cluster[:8], report.node, subject
         self._newest.pop(key, None)
+        if report.has_left:
+            return
         self._newest[key] = clock.monotonic(), client, report.SerializeToString()
         if len(self._newest) > limits.followers_max:
             [(busiest, _)] = Counter(one[2] for one in self._newest).most_common(1)
@@ -60,6 +63,8 @@ class FollowerReports:
         for line in lines:
             line.client = printable(line.client[:client_characters_max])[:client_characters_max]
             line.cluster = printable(line.cluster[:8])[:8]
+            line.name = printable(line.name[:name_characters_max])[:name_characters_max]
+            line.role = ""  # only the whole tree shows it
             line.depth = min(line.depth + 1, limits.follower_lines_max)
         return lines
 
@@ -71,5 +76,51 @@ class FollowerReports:
             if age_s > 3 * limits.follower_report_s:  # the node is down, or follows another node
                 report.own.silent_ms = int(age_s * 1000)
                 del report.below[:]
+            for line in report.own, *report.below:  # all that they report is that much older
+                line.lag_ms = min(line.lag_ms + int(age_s * 1000), limits.unknown_lag_ms)
             report.own.client, report.own.depth = client, 0
             yield subject, report
+
+
+def merged(lists: Iterable[Sequence[Line]], own: str) -> list[Line]:
+    """Return one tree for the lines of several nodes of the cluster with the label *own*.
+
+    A node that has moved in the tree keeps only its latest line. The nodes of a cluster are listed
+    together, and then the clusters that follow any of them.
+    """
+    newest: dict[tuple[str, int | str], tuple[Line, str]] = {}  # with the cluster that each follows
+    for lines in lists:
+        chain = [own]
+        for line in lines:
+            del chain[max(line.depth, 1) :]
+            key = line.cluster, line.node or line.client
+            if line.cluster != own and (
+                key not in newest or line.silent_ms < newest[key][0].silent_ms
+            ):
+                newest[key] = line, chain[-1]
+            chain.append(line.cluster)
+    nodes: dict[str, list[Line]] = {}
+    children: dict[str, list[str]] = {}
+    for line, parent in sorted(newest.values(), key=lambda one: one[0].silent_ms):
+        if line.cluster not in nodes:
+            children.setdefault(parent, []).append(line.cluster)
+        nodes.setdefault(line.cluster, []).append(line)
+
+    def order(cluster: str) -> tuple[str, str]:
+        return nodes[cluster][0].name, cluster
+
+    tree: list[Line] = []
+    # Outdated reports can form a cycle, whose clusters no parent leads to.
+    pending = [(one, 1) for one in sorted(nodes, key=order, reverse=True)]
+    pending += [(one, 1) for one in sorted(children.get(own, ()), key=order, reverse=True)]
+    listed = set()
+    while pending:
+        cluster, depth = pending.pop()
+        if cluster not in listed:
+            listed.add(cluster)
+            below = sorted(children.get(cluster, ()), key=order, reverse=True)
+            for line in sorted(nodes[cluster], key=lambda one: (one.node, one.client)):
+                line.depth, line.role = depth, "relay" if below else "edge"
+                tree.append(line)
+            pending += [(one, depth + 1) for one in below]
+    return tree[: limits.follower_lines_max]

@@ -4,6 +4,7 @@ The node keeps only a position for each table, so a slow follower uses no extra 
 """
 
 import asyncio
+import math
 from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
 from functools import partial
@@ -13,10 +14,13 @@ from regatta.base import clock, limits
 from regatta.base.errors import OutOfRange, RegattaError
 from regatta.pb.following_pb2 import FollowRequest, FollowResponse, TablePosition
 from regatta.replication.downgrade import CannotAddTtl, CannotHaveKeySpace, without_added_ttls
+from regatta.replication.lag import Shortfall, relative_ms
 from regatta.replication.offers import Offer, Offers
+from regatta.replication.selection import TablePatterns
 from regatta.storage import ReadSnapshot
 from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.entry_batches import (
+    ENDLESS,
     BatchCursor,
     PromotionGap,
     check_no_promotion_gap,
@@ -56,6 +60,10 @@ class ChangeStream:
         self._cluster, self._origin = request.cluster, request.origin
         self._knows_added_ttls = request.knows_added_ttls
         self._knows_key_spaces = request.knows_key_spaces
+        self._selected, self._delay_ms = TablePatterns(request.tables), request.delay_ms
+        self._undelayed = TablePatterns(request.undelayed_tables)
+        self._withheld: dict[bytes, int] = {}  # delayed tables, with the time of their next write
+        self._shortfalls: dict[bytes, Shortfall] = {}  # as last sent, of the tables that lagged
         self.wanted = {one.table: Subscription(one) for one in request.positions}
         self._begun_s = clock.monotonic()
         self._listed: dict[bytes, tuple[Replica, Listener]] = {}
@@ -69,6 +77,7 @@ class ChangeStream:
     async def responses(self) -> AsyncGenerator[FollowResponse]:
         """Yield responses until the follower must reconnect."""
         response = FollowResponse(path=await self._offers.path(self._cluster, self._origin))
+        response.names.extend(self._offers.names)
         version, catalogue = self._offers.version, self._engine.tables.catalogue
         catalogue.listeners.append(self._note_catalogue)
         try:
@@ -112,14 +121,19 @@ class ChangeStream:
         self._changed.add(name)
         if name in self._unready:
             self._beat_s = 0.0
-        if name in self.wanted:
+        if name in self.wanted and name not in self._withheld:
             self._due[name] = None
         if self._due or not self._beat_s:
             self._wake.set()
 
     async def _add_beat(self, response: FollowResponse) -> None:
         """Add a heartbeat: the changed tables, and the time at which that list was complete."""
-        as_of_s, self._beat_s = self._offers.as_of_s, clock.monotonic() + limits.follower_beat_s
+        offers, now_s = self._offers, clock.monotonic()
+        (as_of_s, listed_s), self._beat_s = offers.as_of_s, now_s + limits.follower_beat_s
+        if time_ms := offers.origin_time_ms():
+            response.origin_time_ms = time_ms - math.floor((now_s - self._begun_s) * 1000)
+        self._note_shortfalls()
+        self._end_delays(time_ms)
         if self._table_count != len(self._engine.tables):
             await self._list(response)
         names, self._changed = iter(self._changed), set()
@@ -130,11 +144,35 @@ class ChangeStream:
                     told = response.tables.add(name=name, revision=offer.revision if offer else 0)
                     if offer:
                         told.history_retention_ms = offer.table.meta.options.history_retention_ms
+                    self._add_shortfall(told)
                     if response.path and offer:
                         told.promoted_revision = self._offers.promoted_revision(offer)
                     (self._unready.discard if offer else self._unready.add)(name)
             await asyncio.sleep(0)
-        response.as_of_ms = int((as_of_s - self._begun_s) * 1000)
+        response.as_of_ms = relative_ms(as_of_s, self._begun_s)
+        response.listed_ms = relative_ms(listed_s, self._begun_s)
+
+    def _note_shortfalls(self) -> None:
+        """Count the tables whose lag has changed as changed."""
+        for name in (self._offers.lagging_names & self._listed.keys()) | self._shortfalls.keys():
+            if self._offers.shortfall(name) != self._shortfalls.get(name):
+                self._changed.add(name)
+
+    def _add_shortfall(self, told: FollowResponse.Table) -> None:
+        shortfall = self._offers.shortfall(told.name)
+        told.problem, told.delay_ms = shortfall.problem, round(shortfall.delay_s * 1000)
+        if shortfall.as_of_s < math.inf:
+            told.as_of_ms = relative_ms(shortfall.as_of_s, self._begun_s)
+        if shortfall.as_of_s < math.inf or shortfall.problem:
+            self._shortfalls[told.name] = shortfall
+        else:
+            self._shortfalls.pop(told.name, None)
+
+    def _end_delays(self, time_ms: int) -> None:
+        """Make the delayed tables due whose next write is old enough at the origin's *time_ms*."""
+        for name in [one for one, ms in self._withheld.items() if ms + self._delay_ms <= time_ms]:
+            del self._withheld[name]
+            self._due[name] = None
 
     async def _list(self, response: FollowResponse) -> None:
         """Subscribe to new tables, and add the deleted ones to the response."""
@@ -149,7 +187,11 @@ class ChangeStream:
                 response.tables.add(name=name, is_deleted=True)
             self._forget(name)
         for count, name in enumerate(tables.keys() - self._listed.keys(), 1):
-            if self._offers.is_listed(name) and self._may_read(name):
+            if (
+                self._selected.selects(name)
+                and self._offers.is_listed(name)
+                and self._may_read(name)
+            ):
                 self._listed[name] = tables[name], partial(self._note_change, name)
                 tables[name].listeners.append(self._listed[name][1])
                 self._note_change(name)
@@ -160,10 +202,12 @@ class ChangeStream:
         if listed := self._listed.pop(name, None):
             listed[0].listeners.remove(listed[1])
         self._unready.discard(name)
+        self._shortfalls.pop(name, None)
         self._end(name)
 
     def _end(self, name: bytes) -> None:
         self._due.pop(name, None)
+        self._withheld.pop(name, None)
         wanted = self.wanted.pop(name, None)
         if wanted is not None and wanted.confirming is not None:
             wanted.confirming.cancel()
@@ -204,12 +248,17 @@ class ChangeStream:
             raise OutOfRange
         if offer.table.meta.key_space.changed and not self._knows_key_spaces:
             raise CannotHaveKeySpace
-        batches = wanted.cursor.read(snapshot, offer.replica.done)
+        until_ms = ENDLESS
+        if self._delay_ms and name not in self._undelayed:
+            until_ms = max(self._offers.origin_time_ms() - self._delay_ms, 0)
+        batches = wanted.cursor.read(snapshot, offer.table, offer.replica.done, until_ms=until_ms)
         if not self._knows_added_ttls:
             batches = [one._replace(entries=without_added_ttls(one.entries)) for one in batches]
         for batch in batches:
             response.batches.add(table=name, **batch._asdict())
-        if wanted.cursor.index < offer.replica.done:
+        if wanted.cursor.withheld_ms:
+            self._withheld[name] = wanted.cursor.withheld_ms
+        elif wanted.cursor.index < offer.replica.done:
             self._due[name] = None
         return sum(len(batch.entries) for batch in batches)
 

@@ -118,6 +118,10 @@ class ReadSnapshot:
         """Return the id of the next table's group, and the last index of all deleted tables."""
     def members(self) -> bytes:
         """Return the record of the cluster's members, empty if there is none."""
+    def cluster_role(self) -> bytes:
+        """Return the record of the cluster's role, empty if there is none."""
+    def marks(self, group_id: int, index: int) -> bytes:
+        """Return the marks of an applied log entry, empty if all are MARK_DONE."""
     def restoring(self, group_id: int) -> RestoreState | None:
         """Return the progress of the restore of a group's table, None if there is none."""
     def last_restored_key(self, group_id: int) -> bytes:

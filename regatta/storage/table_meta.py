@@ -21,14 +21,15 @@ class Upstream(NamedTuple):
     has_diverged: bool = False  # the table has changes that the upstream cluster has lost
     was_own: bool = False  # this cluster accepted the writes until the upstream was promoted
     is_held: bool = False  # the table accepts no changes until an operator releases it
+    needs_copy: bool = False  # it accepts no log entries until a full copy has replaced it
 
 
 class Promotion(NamedTuple):
-    """Where a promoted table stopped following, or a recovered one lost its cluster."""
+    """Where a table last stopped or began to follow, or a recovered one lost its cluster."""
 
-    revision: int  # the last upstream revision
-    last_index: int  # index of the last log entry from the upstream cluster
-    floor: int = 0  # the table's own revisions are above it; 0 stands for `last_index`
+    revision: int  # the last revision before that
+    last_index: int  # index of the last log entry before that
+    floor: int = 0  # later revisions are above it; 0 stands for `last_index`
 
     @property
     def is_recovery(self) -> bool:
@@ -55,7 +56,7 @@ class TableMeta(NamedTuple):
 
     role: int = TableRole.ORDINARY
     upstream: Upstream | None = None  # if the table is followed
-    promotion: Promotion | None = None  # if it was promoted
+    promotion: Promotion | None = None  # if it was promoted, or has handed over
     revision_offset: int = 0  # the revision of a write is its log index plus this offset
     options: TableOptions = TableOptions()
     key_space: KeySpaceState = KeySpaceState()

@@ -55,7 +55,7 @@ class Replicas:
         table = self.first.state()
         revision, entries = table.local_revision, [Entry(1, table.applied_index, data=payload)]
         with ReadSnapshot(self.first.environment) as snapshot:
-            ((sent, _, _),) = encode_batches(
+            ((sent, _, _),), _, _ = encode_batches(
                 *(snapshot, table.group, entries, revision - 1),
                 is_followed=False,
                 revision_offset=table.meta.revision_offset,

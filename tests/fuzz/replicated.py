@@ -53,7 +53,9 @@ def commands(directory: Path) -> Iterator[Callable[[Random], None]]:
             assert code == 0 or applier.key_values() == before
             table, applied = applier.state(), [Entry(1, applier.next_index - 1, data=payload)]
             with ReadSnapshot(machine.environment) as snapshot, suppress(DataLoss):
-                found = encode_batches(snapshot, table.group, applied, revision, is_followed=True)
+                found, _, _ = encode_batches(
+                    snapshot, table.group, applied, revision, is_followed=True
+                )
                 assert not (code and found)
                 encode_changes(snapshot, table, applied, b"\0", b"\0", leader_revision=revision)
 

@@ -25,12 +25,15 @@ if TYPE_CHECKING:
     from regatta_client.blocking.watch import Watch as Watch
     from regatta_client.changes import Change as Change, Position as Position, Update as Update
     from regatta_client.cluster import (
+        DivergedTable as DivergedTable,
         FollowedTable as FollowedTable,
         Follower as Follower,
+        HeldCount as HeldCount,
         Member as Member,
         MemberStatus as MemberStatus,
         ReplicationStatus as ReplicationStatus,
         Status as Status,
+        Switchover as Switchover,
         TableInfo as TableInfo,
         TableStatus as TableStatus,
     )
@@ -106,12 +109,15 @@ _PLACES = {
     "Change": "changes",
     "Position": "changes",
     "Update": "changes",
+    "DivergedTable": "cluster",
     "FollowedTable": "cluster",
     "Follower": "cluster",
+    "HeldCount": "cluster",
     "Member": "cluster",
     "MemberStatus": "cluster",
     "ReplicationStatus": "cluster",
     "Status": "cluster",
+    "Switchover": "cluster",
     "TableInfo": "cluster",
     "TableStatus": "cluster",
     "Aborted": "errors",

@@ -1,6 +1,9 @@
 """Status information about nodes, tables and replication."""
 
+import math
 from typing import Any, NamedTuple
+
+UNKNOWN_LAG_MS = 10**12
 
 
 class TableInfo(NamedTuple):
@@ -66,54 +69,141 @@ class MemberStatus(NamedTuple):
     is_drained: bool  # it leads no table until the drain is undone
 
 
-class FollowedTable(NamedTuple):
-    """A table that is replicated from the leader cluster."""
+class FollowedTableFields(NamedTuple):
+    """The tuple fields of a FollowedTable."""
 
     name: str
     revision: int
     leader_revision: int  # 0 if unknown
-    lag_s: float  # it has every write that the leader cluster acknowledged this long ago
+    lag_s: float  # it has every write that was acknowledged this long ago; inf if unknown
     waits_for: str  # why replication has stopped; empty while it runs
 
 
-class Follower(NamedTuple):
-    """A node of another cluster that follows this cluster, directly or indirectly."""
+class FollowedTable(FollowedTableFields):
+    """A table that is replicated from the leader cluster."""
+
+    is_held: bool = False
+    has_diverged: bool = False  # it has writes that the leader cluster lacks
+    delay_s: float = 0.0  # the intended part of its lag
+
+
+class FollowerFields(NamedTuple):
+    """The tuple fields of a Follower."""
 
     client: str  # its remote address, and the name in its certificate
     table_count: int  # tables that it replicates
     cluster: str  # the same for all nodes of one cluster
     depth: int  # 1 for a direct follower, 2 for a follower of the preceding entry with 1, and so on
-    lag_s: float  # of the table that is furthest behind
+    lag_s: float  # of the table that is furthest behind; inf if unknown
     stopped_count: int  # tables that need operator intervention
     silent_s: float  # time since its last report; 0 while it reports
 
 
-class ReplicationStatus(NamedTuple):
-    """A node's leader cluster, and its followers."""
+class Follower(FollowerFields):
+    """A node of another cluster that follows this cluster, directly or indirectly."""
+
+    name: str = ""  # of its cluster; nodes of earlier versions report none of these attributes
+    node: int = 0
+    role: str = ""  # "relay" if other clusters follow its cluster, otherwise "edge"
+    delay_s: float = 0.0  # the longest delay of its tables
+    held_count: int = 0  # the stopped tables that are held
+    stalled_count: int = 0  # other tables that make no progress
+    is_partial: bool = False  # it selects tables by name or pattern
+
+
+class ReplicationStatusFields(NamedTuple):
+    """The tuple fields of a ReplicationStatus."""
 
     leader: str  # empty unless the node is in a follower cluster
     problem: str  # why it is disconnected from the leader, or that it was replaced; else empty
-    lag_s: float  # of tables that have all changes that the node knows of
+    lag_s: float  # of tables that have all changes that the node knows of; inf if unknown
     tables: list[FollowedTable]
     followers: list[Follower]
     is_promoted: bool  # it accepts writes in place of the cluster that it used to follow
 
 
+class ReplicationStatus(ReplicationStatusFields):
+    """A node's leader cluster, and the followers of its cluster."""
+
+    name: str = ""  # of the node's cluster
+    ancestors: tuple[
+        str, ...
+    ] = ()  # the clusters that it follows, from the one that accepts writes
+    is_replaced: bool = False  # another cluster was promoted in its place, and it is not rewound
+    unreachable_nodes: tuple[int, ...] = ()  # of this cluster; their followers may be missing
+    delay_s: float = 0.0  # the node's --replication.delay
+
+
+class HeldCount(int):
+    """The number of tables that are held."""
+
+    # The first 100 of them that have keys with a TTL. Those keys neither expire nor can be renewed.
+    ttl_tables: tuple[str, ...] = ()
+
+
+class Switchover(NamedTuple):
+    """The result of a switchover."""
+
+    former_leader: str  # its cluster name; empty if this cluster had already taken over
+    table_count: int
+    paused_s: float  # how long no cluster accepted writes
+
+
+class DivergedTable(NamedTuple):
+    """A table that has writes which the leader cluster lacks."""
+
+    name: str
+    revision: int
+    shared_revision: int  # the last revision that the leader cluster has too; 0 if unknown
+    is_missing: bool  # the leader cluster does not have the table, so a rewind deletes it
+
+
+def to_lag_s(lag_ms: int) -> float:
+    """Convert a lag to seconds. An unknown lag is infinite."""
+    return lag_ms / 1000 if lag_ms < UNKNOWN_LAG_MS else math.inf
+
+
 def to_replication(message: Any) -> ReplicationStatus:
     """Convert a ReplicationStatusResponse message."""
-    tables = [
-        FollowedTable(one.name, one.revision, one.leader_revision, one.lag_ms / 1000, one.waits_for)
-        for one in message.tables
-    ]
-    followers = [
-        Follower(
-            *(one.client, one.table_count, one.cluster, one.depth),
-            *(one.lag_ms / 1000, one.stopped_count, one.silent_ms / 1000),
-        )
-        for one in message.followers
-    ]
-    head = message.leader, message.problem, message.lag_ms / 1000
-    return ReplicationStatus(*head, tables, followers, message.is_promoted)
+    status = ReplicationStatus(
+        *(message.leader, message.problem, to_lag_s(message.lag_ms)),
+        list(map(to_followed_table, message.tables)),
+        list(map(to_follower, message.followers)),
+        message.is_promoted,
+    )
+    status.name, status.ancestors = message.name, tuple(message.ancestors)
+    status.is_replaced, status.delay_s = message.is_replaced, message.delay_ms / 1000
+    status.unreachable_nodes = tuple(message.unreachable_nodes)
+    return status
+
+
+def to_followed_table(message: Any) -> FollowedTable:
+    """Convert a ReplicationStatusResponse.Table message."""
+    table = FollowedTable(
+        *(message.name, message.revision, message.leader_revision),
+        *(to_lag_s(message.lag_ms), message.waits_for),
+    )
+    table.is_held, table.has_diverged = message.is_held, message.has_diverged
+    table.delay_s = message.delay_ms / 1000
+    return table
+
+
+def to_follower(message: Any) -> Follower:
+    """Convert a ReplicationStatusResponse.Follower message."""
+    follower = Follower(
+        *(message.client, message.table_count, message.cluster, message.depth),
+        *(to_lag_s(message.lag_ms), message.stopped_count, message.silent_ms / 1000),
+    )
+    for name in ("name", "node", "role", "held_count", "stalled_count", "is_partial"):
+        setattr(follower, name, getattr(message, name))
+    follower.delay_s = message.delay_ms / 1000
+    return follower
+
+
+def to_diverged_table(message: Any) -> DivergedTable:
+    """Convert a DivergedTable message."""
+    name = message.name.decode(errors="surrogateescape")
+    return DivergedTable(name, message.revision, message.shared_revision, message.is_missing)
 
 
 def to_status(message: Any) -> Status:

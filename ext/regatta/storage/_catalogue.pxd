@@ -81,6 +81,10 @@ cdef inline uint64_t group_revision(const Group *group) noexcept nogil:
 cdef inline void members_key(MDB_val *key) noexcept nogil:
     key.mv_data, key.mv_size = <char *>b"members", 7
 
+# Set *key* to the key of the record of the cluster's role.
+cdef inline void role_key(MDB_val *key) noexcept nogil:
+    key.mv_data, key.mv_size = <char *>b"leadership", 10
+
 # MDB_NOTFOUND if there is no such group.
 cdef int group_load(MDB_txn *txn, MDB_dbi meta, uint64_t id, Group *group) noexcept nogil
 cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept nogil

@@ -9,7 +9,7 @@ from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._table_meta cimport ROLE_FOLLOWED
 from regatta.storage._catalogue cimport (
     INCARNATION_SIZE, META_GROUP, NAME_SIZE_MAX, REVISION_FLOOR_MAX, counters_load, garbage_add,
-    group_revision, has_upstream_revisions, incarnation_derive, members_key, name_first,
+    group_revision, has_upstream_revisions, incarnation_derive, members_key, name_first, role_key,
     name_lookup, name_next, name_remove, name_store, table_add, table_remove,
 )
 from regatta.storage._env cimport cursor_close, cursor_open, get, put
@@ -25,8 +25,8 @@ from regatta.storage._restoring cimport (
     RESTORE_ID_SIZE, restoring_drop, restoring_load, restoring_remove,
 )
 from regatta.storage._snapshot_transfer cimport (
-    COPY_INSTALLED, TABLE_IS_AWAITED, CatalogueHead, MEMBERS_RECORD, Copy, TableHead, catalogue_has,
-    copy_store, table_next_in,
+    COPY_INSTALLED, MEMBERS_RECORD, ROLE_RECORD, TABLE_IS_AWAITED, CatalogueHead, Copy, TableHead,
+    catalogue_has, copy_store, table_next_in,
 )
 from regatta.storage._staging cimport staging_end
 
@@ -38,21 +38,21 @@ cdef uint8_t[2] NOBODY = [0x28, 0x01]   # an encoded ConfState with nothing but 
 OUTCOMES_OF = <uint64_t>1 << 63
 
 
-cdef int members_replace(Tables *tables, MDB_txn *txn, Slice wanted, uint64_t index,
-                         CommandStatus *status) noexcept nogil:
-    """Replace the members record. *wanted* is the old record's index, then the new record.
+cdef int record_index(Tables *tables, MDB_txn *txn, MDB_val *key, uint64_t *index) noexcept nogil:
+    """Set *index* to that of the entry that wrote a record, or to 0 if there is no record."""
+    cdef MDB_val value
+    cdef int code = get(txn, tables.meta, key, &value)
+    index[0] = number_read(<const uint8_t *>value.mv_data) if code == 0 and value.mv_size >= 8 else 0
+    return 0 if code == MDB_NOTFOUND else code
 
-    The command is rejected if the stored record has another index.
-    """
+
+cdef int record_replace(Tables *tables, MDB_txn *txn, MDB_val *key, Slice wanted, uint64_t index,
+                        CommandStatus *status) noexcept nogil:
     cdef uint8_t[8] number
-    cdef MDB_val key, value
     cdef Buffer record
     cdef uint64_t before = 0
-    members_key(&key)
-    cdef int code = get(txn, tables.meta, &key, &value)
-    if code == 0 and value.mv_size >= sizeof(number):
-        before = number_read(<const uint8_t *>value.mv_data)
-    elif code != 0 and code != MDB_NOTFOUND:
+    cdef int code = record_index(tables, txn, key, &before)
+    if code != 0:
         return code
     if wanted.size < sizeof(number):
         status.code, status.text = INTERNAL, b"malformed members in the log"
@@ -66,16 +66,15 @@ cdef int members_replace(Tables *tables, MDB_txn *txn, Slice wanted, uint64_t in
             or buffer_append(&record, wanted.data + sizeof(number), wanted.size - sizeof(number)) < 0):
         code = ENOMEM
     else:
-        code = members_store(tables, txn, record.data, record.size)
+        code = record_store(tables, txn, key, record.data, record.size)
     buffer_free(&record)
     return code
 
 
-cdef int members_store(Tables *tables, MDB_txn *txn, const uint8_t *data, size_t size) noexcept nogil:
-    cdef MDB_val key, value
-    members_key(&key)
-    value.mv_data, value.mv_size = <void *>data, size
-    return put(txn, tables.meta, &key, &value, 0)
+cdef int record_store(Tables *tables, MDB_txn *txn, MDB_val *key, const uint8_t *data,
+                      size_t size) noexcept nogil:
+    cdef MDB_val value = MDB_val(size, <void *>data)
+    return put(txn, tables.meta, key, &value, 0)
 
 
 cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, const Command *command,
@@ -88,7 +87,8 @@ cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, cons
     cdef Slice name = command.kv.key, incarnation = command.kv.value
     cdef Group group
     cdef CachedGroup *slot
-    cdef uint64_t existing, base = min(command.revision_floor, REVISION_FLOOR_MAX)
+    cdef uint64_t existing, role_index = 0, base = min(command.revision_floor, REVISION_FLOOR_MAX)
+    cdef MDB_val key
     cdef int code
     if not 1 <= name.size <= NAME_SIZE_MAX:
         status.code, status.text = INTERNAL, b"malformed table name in the log"
@@ -96,9 +96,13 @@ cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, cons
     code = name_lookup(txn, tables.meta, name, &existing)
     if code != MDB_NOTFOUND:
         return code
-    code = counters_need(tables, txn)
+    role_key(&key)
+    code = record_index(tables, txn, &key, &role_index) or counters_need(tables, txn)
     if code != 0:
         return code
+    if role_index != command.previous_revision:     # a switchover would miss the table
+        status.code, status.text = ABORTED, b"the cluster's role has changed: nothing was written"
+        return 0
     memset(&group, 0, sizeof(group))
     group.id, tables.counters.next_group = tables.counters.next_group, tables.counters.next_group + 1
     code = table_id_assign(tables, txn, &group)
@@ -369,12 +373,27 @@ cdef int add_tables(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size
                 return ENOMEM
             group_changed(&tables.groups, slot)
             code = name_store(txn, tables.meta, name, group.id)
-    if code == 0 and size > sizeof(head):
+    return code or add_records(tables, txn, at, size)
+
+
+cdef int add_records(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size) noexcept nogil:
+    """Store the records of the members and of the role, which follow the tables of a catalogue."""
+    cdef TableHead head
+    cdef CachedGroup *slot = NULL
+    cdef MDB_val key
+    cdef int code = 0
+    while code == 0 and size > sizeof(head):
         memcpy(&head, at, sizeof(head))
-        if head.group == MEMBERS_RECORD and head.name_size == size - sizeof(head):
-            code = members_store(tables, txn, at + sizeof(head), head.name_size)
-            if code == 0:
-                code = group_find(&tables.groups, txn, tables.meta, META_GROUP, &slot)
-            if code == 0:
-                memcpy(slot.group.incarnation, head.incarnation, INCARNATION_SIZE)
+        at, size = at + sizeof(head), size - sizeof(head)
+        if head.name_size > size or head.group not in (MEMBERS_RECORD, ROLE_RECORD):
+            break
+        if head.group == MEMBERS_RECORD:
+            members_key(&key)
+        else:
+            role_key(&key)
+        code = (record_store(tables, txn, &key, at, head.name_size)
+                or group_find(&tables.groups, txn, tables.meta, META_GROUP, &slot))
+        if code == 0:
+            memcpy(slot.group.incarnation, head.incarnation, INCARNATION_SIZE)
+        at, size = at + head.name_size, size - head.name_size
     return code

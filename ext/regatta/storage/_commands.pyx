@@ -7,23 +7,25 @@ from regatta.base.wire._buffer cimport buffer_append
 from regatta.base.wire._command cimport (
     COMMAND_ADD_TTL, COMMAND_BATCH_FIELD, COMMAND_CANCEL_RESTORE, COMMAND_CLOSE_TABLE,
     COMMAND_COMPACT_HISTORY, COMMAND_COMPARE, COMMAND_CREATE_TABLE, COMMAND_DELETE,
-    COMMAND_DELETE_BATCH, COMMAND_EXPIRE, COMMAND_FINISH_RESTORE, COMMAND_INCREMENT,
-    COMMAND_INCREMENT_WITH_TTL, COMMAND_PROMOTE, COMMAND_PUT, COMMAND_PUT_BATCH,
+    COMMAND_DELETE_BATCH, COMMAND_EXPIRE, COMMAND_FINISH_RESTORE, COMMAND_HAND_OVER, COMMAND_INCREMENT,
+    COMMAND_INCREMENT_WITH_TTL, COMMAND_PUT, COMMAND_PUT_BATCH,
     COMMAND_RAISE_REVISION, COMMAND_REPLICATED, COMMAND_SEQUENCE, COMMAND_SEQUENCE_FIELD,
-    COMMAND_STAGE_KEYS, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT,
+    COMMAND_SET_ROLE, COMMAND_STAGE_KEYS, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT,
     RESULT_MORE_FIELD, RESULT_NUMBER_FIELD, RESULT_REST_FIELD, Command, Pair, Restore,
-    changes_pairs, command_decode, count_version, empties_table, is_known, is_of_key_space,
+    changes_origin, changes_pairs, command_decode, count_version, empties_table, is_known, is_of_key_space,
     next_message, pair_decode,
 )
 from regatta.base.wire._format6 cimport creation_upgrade
-from regatta.base.wire._table_meta cimport ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, KeySpace, Promotion
+from regatta.base.wire._table_meta cimport (
+    ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, KeySpace, Promotion, has_handed_over,
+)
 from regatta.base.wire._writer cimport message_begin, message_end, write_varint
 from regatta.storage._catalogue cimport (
     INCARNATION_SIZE, META_GROUP, NAME_SIZE_MAX, REVISION_FLOOR_MAX, group_revision,
-    has_upstream_revisions,
+    has_upstream_revisions, members_key, role_key,
 )
 from regatta.storage._catalogue_commands cimport (
-    counters_need, members_replace, restore_claim, restore_end, table_create, table_delete,
+    counters_need, record_replace, restore_claim, restore_end, table_create, table_delete,
     table_empty,
 )
 from regatta.storage._deletions cimport (
@@ -39,7 +41,7 @@ from regatta.storage._increments cimport (
 )
 from regatta.storage._key_space_commands cimport key_space_run
 from regatta.storage._leases cimport lease_find, lease_of, lease_release
-from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor
+from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
 from regatta.storage._meta_commands cimport (
     meta_change, revision_raise, role_update, upstream_advance,
 )
@@ -66,6 +68,7 @@ from regatta.storage._staging cimport staging_copy
 from regatta.storage._txn cimport transact
 from regatta.storage._writer_thread cimport ITEM_UNDONE
 
+from regatta.base import errors
 from regatta.base.errors import Code
 
 cdef enum:
@@ -82,6 +85,8 @@ cdef int ABORTED = Code.ABORTED
 cdef int FAILED_PRECONDITION = Code.FAILED_PRECONDITION
 cdef int INTERNAL = Code.INTERNAL
 cdef int UNAVAILABLE = Code.UNAVAILABLE
+cdef bytes handed_over = errors.HANDED_OVER.encode()
+cdef const char *HANDED_OVER = handed_over
 
 
 cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, uint64_t revision,
@@ -137,8 +142,13 @@ cdef int count_versions(Execution *run, Command *command) noexcept nogil:
 cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Command *command,
                           uint64_t revision, CommandStatus *status) noexcept nogil:
     cdef int first = command.kv.key.data[0] if command.kv.key.size else 0
+    cdef MDB_val key
+    if command.type == COMMAND_SET_ROLE:
+        role_key(&key)
+        return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
     if first == MEMBERS_KEY:
-        return members_replace(run.tables, txn, command.kv.value, revision, status)
+        members_key(&key)
+        return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
     if first == CLUSTER_ID_KEY:     # the value is the old id and the new one
         if (command.kv.value.size == 2 * INCARNATION_SIZE
                 and memcmp(catalogue.incarnation, command.kv.value.data, INCARNATION_SIZE) == 0):
@@ -180,9 +190,14 @@ cdef inline bint is_allowed(const Execution *run, const Group *group, const Comm
         return False
     if command.type == COMMAND_REPLICATED or (
             command.type == COMMAND_FINISH_RESTORE and command.meta.role == ROLE_FOLLOWED):
-        if is_followed and run.depth == 0 and not group.meta.upstream.is_held:
+        if (is_followed and run.depth == 0 and not group.meta.upstream.is_held
+                and (command.has_restore or not group.meta.upstream.needs_copy)):
             return True
         status.text = b"the table is held, or does not follow a cluster"
+    elif has_handed_over(&group.meta) and (
+            command.type == COMMAND_FINISH_RESTORE or changes_pairs(command.type)):
+        status.code, status.text = UNAVAILABLE, HANDED_OVER
+        return False
     elif not is_followed or command.has_restore or not (
             changes_pairs(command.type) or command.type == COMMAND_RAISE_REVISION):
         return True
@@ -225,6 +240,8 @@ cdef int execute(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
     cdef uint64_t count_before = run.record_count
     cdef DeletionMark before = deletions_mark(&run.deletions)
     cdef int code
+    if changes_origin(command.type):
+        return change_origin(run, txn, group, command, status)
     if is_atomic(command.type):
         code = execute_one(run, txn, group, command, revision, status)
         if status.code != 0:
@@ -253,10 +270,24 @@ cdef int execute(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
         code = meta_change(txn, run.tables.meta, group, command, status)
     if status.code != 0:
         marks_set(&run.marks, MARK_NOTHING)
-    elif code == 0 and (command.type == COMMAND_PROMOTE
-                        or group.applied_index + group.meta.revision_offset != revision):
+    elif code == 0 and group.applied_index + group.meta.revision_offset != revision:
         return cancel_restore(run, txn, group)      # its staged keys have outdated revisions
     return code
+
+
+cdef int change_origin(Execution *run, MDB_txn *txn, Group *group, const Command *command,
+                       CommandStatus *status) noexcept nogil:
+    """Change where a table's writes come from. The outcome links to the previous such change."""
+    cdef Promotion previous = group.meta.promotion
+    cdef bint is_linked = command.type == COMMAND_HAND_OVER and previous.revision or has_handed_over(&group.meta)
+    cdef int code = meta_change(txn, run.tables.meta, group, command, status)
+    if status.code != 0:
+        marks_set(&run.marks, MARK_NOTHING)
+    if code != 0 or status.code != 0:
+        return code
+    if is_linked and marks_set_part(&run.marks, Slice(<const uint8_t *>&previous, sizeof(previous))) < 0:
+        return ENOMEM
+    return cancel_restore(run, txn, group)
 
 
 cdef int compact(Tables *tables, MDB_txn *txn, Group *group, uint64_t revision) noexcept nogil:
@@ -628,7 +659,8 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
     cdef uint64_t last = group_revision(group), end
     cdef int cause = end_cause(group, command)
     cdef int code = positions_compare(txn, run.tables.meta, group.id, message, status)
-    if 0 < command.meta.upstream.revision < group.meta.upstream.revision:
+    cdef bint is_rewind = group.meta.upstream.needs_copy and group.meta.upstream.has_diverged
+    if 0 < command.meta.upstream.revision < group.meta.upstream.revision and not is_rewind:
         status.code, status.text = ABORTED, b"the table's upstream revision is newer than the copy"
     if code != 0 or status.code != 0:
         return code

@@ -1,12 +1,13 @@
 from libc.stdint cimport uint64_t
-from libc.string cimport memset
+from libc.string cimport memcpy, memset
 
 from regatta.base.wire._command cimport (
-    COMMAND_END_FOLLOWING, COMMAND_HOLD, COMMAND_NOTE_PROMOTION, COMMAND_PROMOTE,
-    COMMAND_RAISE_REVISION, COMMAND_RELEASE, COMMAND_SET_OPTIONS, COMMAND_SET_UPSTREAM,
+    COMMAND_END_FOLLOWING, COMMAND_HAND_OVER, COMMAND_HOLD, COMMAND_NOTE_PROMOTION, COMMAND_PROMOTE,
+    COMMAND_RAISE_REVISION, COMMAND_RELEASE, COMMAND_REQUIRE_COPY, COMMAND_SET_OPTIONS,
+    COMMAND_SET_UPSTREAM, COMMAND_TAKE_OVER,
 )
 from regatta.base.wire._table_meta cimport (
-    ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, Promotion, Upstream, is_awaited,
+    CLUSTER_ID_SIZE, ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, Promotion, Upstream, is_awaited,
 )
 from regatta.storage._catalogue cimport REVISION_FLOOR_MAX
 from regatta.storage._outcomes cimport history_begin
@@ -23,8 +24,12 @@ cdef int meta_change(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *co
         upstream_advance(group, command, status)
     elif command.type == COMMAND_HOLD or command.type == COMMAND_RELEASE:
         _hold(&group.meta.upstream, command.type == COMMAND_HOLD, status)
-    elif command.type == COMMAND_PROMOTE or command.type == COMMAND_END_FOLLOWING:
+    elif command.type in (COMMAND_PROMOTE, COMMAND_TAKE_OVER, COMMAND_END_FOLLOWING):
         return _promote(txn, meta, group, command, status)
+    elif command.type == COMMAND_HAND_OVER:
+        _hand_over(group, command, status)
+    elif command.type == COMMAND_REQUIRE_COPY:
+        _require_copy(&group.meta.upstream, command, status)
     elif command.type == COMMAND_NOTE_PROMOTION:
         if _is_at(group.meta.promotion.revision, command, status):
             group.meta.promotion = command.meta.promotion
@@ -60,6 +65,23 @@ cdef void _hold(Upstream *upstream, bint holds, CommandStatus *status) noexcept 
         upstream.is_held = holds
 
 
+cdef void _require_copy(Upstream *upstream, const Command *command, CommandStatus *status) noexcept nogil:
+    if upstream.revision == 0 or upstream.has_diverged != command.meta.upstream.has_diverged:
+        status.code, status.text = ABORTED, b"the table's replication state has changed"
+    elif _is_at(upstream.revision, command, status):
+        upstream.is_held, upstream.needs_copy = False, True
+
+
+cdef void _hand_over(Group *group, const Command *command, CommandStatus *status) noexcept nogil:
+    cdef uint64_t last = group.applied_index - 1, revision = last + group.meta.revision_offset
+    if group.meta.role == ROLE_FOLLOWED:
+        status.code, status.text = ABORTED, b"the table already follows a leader cluster"
+        return
+    group.meta.role, group.meta.upstream.revision = ROLE_FOLLOWED, revision
+    memcpy(group.meta.upstream.cluster, command.meta.upstream.cluster, CLUSTER_ID_SIZE)
+    group.meta.promotion = Promotion(revision, last, revision)
+
+
 cdef int _promote(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *command,
                   CommandStatus *status) noexcept nogil:
     cdef uint64_t last = group.applied_index - 1
@@ -68,8 +90,9 @@ cdef int _promote(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *comma
     if status.code != 0 or not _is_at(group.meta.upstream.revision, command, status):
         return 0
     # The log of a table that has stepped down already uses its own revisions.
-    if command.type == COMMAND_PROMOTE and not group.meta.upstream.was_own:
-        _raise_offset(group, last, command.revision_floor)
+    if command.type != COMMAND_END_FOLLOWING and not group.meta.upstream.was_own:
+        _raise_offset(group, last, command.revision_floor if command.type == COMMAND_PROMOTE
+                      else group.meta.upstream.revision)
         group.meta.promotion = Promotion(group.meta.upstream.revision, last,
                                          last + group.meta.revision_offset)
     group.meta.role = ROLE_ORDINARY

@@ -10,7 +10,7 @@ from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._table_meta cimport CLUSTER_ID_SIZE, ROLE_FOLLOWED, TableMeta
 from regatta.storage._catalogue cimport (
     CATALOGUE_DAMAGED, FIRST_TABLE_GROUP, INCARNATION_SIZE, NAME_SIZE_MAX, TABLE_DAMAGED, Counters,
-    Group, counters_load, group_load, group_parse, members_key, table_load,
+    Group, counters_load, group_load, group_parse, members_key, role_key, table_load,
 )
 from regatta.storage._damage cimport damage_covers
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, error_text, get
@@ -19,7 +19,7 @@ from regatta.storage._lmdb_h cimport (
     MDB_LAST, MDB_NEXT, MDB_NOTFOUND, MDB_PAGE_NOTFOUND, MDB_PREV, MDB_READERS_FULL, MDB_SET_RANGE,
     MDB_cursor, MDB_val,
 )
-from regatta.storage._outcomes cimport DELETED_KEYS, History, history_load, outcomes_between
+from regatta.storage._outcomes cimport DELETED_KEYS, MARKS, History, history_load, outcomes_between
 from regatta.storage._positions cimport SourcePosition, position_parse, positions_first
 from regatta.storage._record cimport TABLE_ID_SIZE, number_write
 from regatta.storage._restoring cimport RESTORE_ID_SIZE, Restoring, restoring_load
@@ -231,14 +231,18 @@ cdef class ReadSnapshot:
         return counters.next_group, counters.deleted_index
 
     def members(self):
-        cdef MDB_val key, value
-        self.check_open()
+        cdef MDB_val key
         members_key(&key)
-        cdef int code = get(self.txn, self.environment.meta, &key, &value)
-        if code == MDB_NOTFOUND:
-            return b""
-        check(code)
-        return PyBytes_FromStringAndSize(<char *>value.mv_data, <Py_ssize_t>value.mv_size)
+        return _record(self, &key)
+
+    def cluster_role(self):
+        cdef MDB_val key
+        role_key(&key)
+        return _record(self, &key)
+
+    def marks(self, uint64_t group_id, uint64_t index):
+        self.check_open()
+        return outcomes_between(self.txn, self.environment.meta, MARKS, group_id, index, index).get(index, b"")
 
     def restoring(self, uint64_t group_id):
         cdef Restoring found
@@ -324,6 +328,16 @@ cdef object _table_state(const Group *group):
                       bool(group.local.is_staging))
 
 
+cdef bytes _record(ReadSnapshot snapshot, MDB_val *key):
+    cdef MDB_val value
+    snapshot.check_open()
+    cdef int code = get(snapshot.txn, snapshot.environment.meta, key, &value)
+    if code == MDB_NOTFOUND:
+        return b""
+    check(code)
+    return PyBytes_FromStringAndSize(<char *>value.mv_data, <Py_ssize_t>value.mv_size)
+
+
 cdef object era_state(const Era *era):
     return eras.Era(era.floor, era.floor_ms, era.changed, era.changed_ms, era.byte_count)
 
@@ -337,7 +351,7 @@ cdef object _table_meta(const TableMeta *meta):
         upstream = table_meta.Upstream(
             meta.upstream.cluster[:CLUSTER_ID_SIZE] if meta.upstream.revision else b"",
             meta.upstream.revision, meta.upstream.checksum, <bint>meta.upstream.has_diverged,
-            <bint>meta.upstream.was_own, <bint>meta.upstream.is_held)
+            <bint>meta.upstream.was_own, <bint>meta.upstream.is_held, <bint>meta.upstream.needs_copy)
     if meta.promotion.revision:
         promotion = table_meta.Promotion(meta.promotion.revision, meta.promotion.last_index,
                                          meta.promotion.floor)

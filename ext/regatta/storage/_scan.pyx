@@ -92,7 +92,7 @@ cdef int work_count_freed(Work *work, size_t freed_bytes) noexcept nogil:
 
 
 cdef int compare_bytes(const uint8_t *a, size_t a_size, const uint8_t *b, size_t b_size) noexcept nogil:
-    cdef int order = memcmp(a, b, min(a_size, b_size))
+    cdef int order = memcmp(a, b, min(a_size, b_size)) if a_size and b_size else 0  # may be NULL
     if order != 0:
         return order
     return (a_size > b_size) - (a_size < b_size)

@@ -29,6 +29,7 @@ cdef enum:
     PIECE_LAST = 1              # a flag: no keys follow
 
     MEMBERS_RECORD = 1          # in place of a group id: the members record follows
+    ROLE_RECORD = 2             # likewise: the record of the cluster's role follows
     TABLE_IS_AWAITED = 1        # a TableHead flag: the table is followed and lacks its initial copy
 
 cdef struct PieceHead:          # little-endian; followed by the entries, then the KeyValues

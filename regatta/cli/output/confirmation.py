@@ -7,12 +7,17 @@ from regatta.base.printable import printable
 from regatta.cli.output.text import print_notice
 
 
+def check_can_confirm() -> None:
+    """Raise StartError if there is no terminal."""
+    if not (sys.stdin.isatty() and sys.stderr.isatty()):
+        raise StartError("cannot ask for confirmation without a terminal", "Add --yes.", usage=True)
+
+
 def is_confirmed(text: str) -> bool:
     """Ask on the terminal, and return whether the answer is yes.
 
     Raises StartError if there is no terminal.
     """
-    if not (sys.stdin.isatty() and sys.stderr.isatty()):
-        raise StartError("cannot ask for confirmation without a terminal", "Add --yes.", usage=True)
+    check_can_confirm()
     print_notice(f"{printable(text)} [y/N] ", end="")
     return sys.stdin.readline().strip().lower() in ("y", "yes")

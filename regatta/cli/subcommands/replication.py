@@ -1,22 +1,26 @@
-"""`regatta replication`: shows replication status, holds tables, and promotes follower clusters."""
+"""`regatta replication`: shows and controls replication between clusters."""
 
+import argparse
 import os
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from regatta.base.printable import printable
 from regatta.cli.arguments.parser import Parser
-from regatta.cli.client import target
+from regatta.cli.client import rewinding, target
 from regatta.cli.client.connection import connected, one_node
 from regatta.cli.exits import FAILED, SUCCESS
 from regatta.cli.output.columns import print_rows
 from regatta.cli.output.confirmation import is_confirmed
-from regatta.cli.output.text import counted, print_text
+from regatta.cli.output.replication_status import print_status
+from regatta.cli.output.text import counted, print_notice, print_text
 
 if TYPE_CHECKING:
-    from regatta_client import Client, Follower, ReplicationStatus
+    from regatta_client import Client
 
-DESCRIPTION = "Show a follower cluster's status, hold or release its tables, or promote it."
+DESCRIPTION = """\
+Show the lag of follower clusters, hold or release their tables, or change which cluster accepts
+the writes."""
 HOLD = """\
 Pause the replication of tables to this cluster and its follower clusters until they are released.
 Held tables can be read, but this cluster rejects writes to them."""
@@ -24,98 +28,123 @@ PROMOTE = """\
 Make this cluster accept writes in place of a leader cluster that is permanently lost. Writes that
 it never received are lost. Its own follower clusters stay attached; point all others at it."""
 QUESTION = "Promote this cluster, losing any writes not yet received from the leader cluster?"
-RELEASE = "Resume the replication of held tables. They receive all changes made while held."
+RELEASE = """\
+Resume the replication of held tables. They receive all changes made while held, or with --net only
+the difference to the leader's current contents, in one step."""
 STATUS = """\
-Show the node's leader cluster, the lag of each table, and the downstream follower nodes. The exit
-code is 1 if replication from the leader cluster, or of any table, is currently not running."""
+Show the node's leader cluster, the lag of each table, and all follower nodes below its cluster. The
+exit code is 1 if replication from the leader cluster, or of any table, is currently not running."""
+SWITCHOVER = """\
+Move the writes from the leader cluster to this follower cluster, and make the leader follow it.
+Writes pause briefly, and none is lost. If the command is interrupted, run it again."""
+TTL_WARNING = (
+    "regatta: warning: table {} has keys with a TTL. While it is held, they do not expire here, "
+    "and its locks can be neither acquired nor renewed through this cluster"
+)
 
 
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
-    given = parser().parse_args(arguments)
-    found = target.find(given)
-    with connected(given, one_node(found) if given.action == "status" else found) as client:
-        if given.action == "status":
-            return show(client.replication())
-        if given.action == "promote":
-            if given.yes or is_confirmed(QUESTION):
-                promote(client, force=given.force)
-            return SUCCESS
-        is_hold = given.action == "hold"
-        count = (client.hold if is_hold else client.release)(*map(os.fsencode, given.tables))
-    print_text(f"{counted(count, 'table')} {'held' if is_hold else 'released'}")
+    options = parser().parse_args(arguments)
+    found = target.find(options)
+    is_local = options.action in ("status", "rewind")  # they compare several responses of a node
+    with connected(options, one_node(found) if is_local else found) as client:
+        return ACTIONS[options.action](client, options)
+
+
+def status(client: "Client", _: argparse.Namespace) -> int:
+    """Print the node's status."""
+    found = client.replication()
+    print_status(found)
+    return FAILED if found.problem or any(table.waits_for for table in found.tables) else SUCCESS
+
+
+def hold(client: "Client", options: argparse.Namespace) -> int:
+    """Hold tables, and warn about those with TTLs."""
+    count = client.hold(*map(os.fsencode, options.tables))
+    print_text(f"{counted(count, 'table')} held")
+    for name in count.ttl_tables:
+        print_notice(TTL_WARNING.format(printable(name)))
     return SUCCESS
 
 
-def promote(client: "Client", *, force: bool) -> None:
+def release(client: "Client", options: argparse.Namespace) -> int:
+    """Release tables."""
+    count = client.release(*map(os.fsencode, options.tables), net=options.net)
+    print_text(f"{counted(count, 'table')} released")
+    return SUCCESS
+
+
+def switchover(client: "Client", options: argparse.Namespace) -> int:
+    """Move the writes to the cluster."""
+    done = client.switchover(*options.advertise)
+    if not done.former_leader:
+        print_text("this cluster already accepts writes")
+        return SUCCESS
+    print_text(printable(f"this cluster now accepts writes, and {done.former_leader} follows it"))
+    print_text(
+        f"{counted(done.table_count, 'table')} moved; writes paused for {done.paused_s:.2f} s"
+    )
+    return SUCCESS
+
+
+def promote(client: "Client", options: argparse.Namespace) -> int:
     """Promote the cluster, and print the last replicated revision of each table."""
-    rows = [(name, f"{revision:,}") for name, revision in client.promote(force=force).items()]
-    print_text("this cluster now accepts writes")
-    if rows:
-        print_rows([("TABLE", "LAST REVISION OF THE LEADER"), *rows])
+    if options.yes or is_confirmed(QUESTION):
+        revisions = client.promote(force=options.force)
+        print_text("this cluster now accepts writes")
+        if rows := [(name, f"{revision:,}") for name, revision in revisions.items()]:
+            print_rows([("TABLE", "LAST REVISION OF THE LEADER"), *rows])
+    return SUCCESS
 
 
-def show(status: "ReplicationStatus") -> int:
-    """Print the status, and return the exit code."""
-    print_leader(status)
-    if status.followers:
-        print_text("")
-        head = "FOLLOWER", "CLUSTER", "TABLES", "LAG", "STATE"
-        print_rows([head, *map(row_of, status.followers)])
-    is_healthy = not (status.problem or any(table.waits_for for table in status.tables))
-    return SUCCESS if is_healthy else FAILED
-
-
-def row_of(follower: "Follower") -> Sequence[str]:
-    """Return the row for a downstream node, indented by its depth."""
-    state = "following"
-    if follower.silent_s:
-        state = f"silent for {follower.silent_s:.0f} s"
-    elif follower.stopped_count:
-        state = f"{counted(follower.stopped_count, 'table')} not followed"
-    name = "  " * (follower.depth - 1) + follower.client
-    return name, follower.cluster, f"{follower.table_count:,}", f"{follower.lag_s:.1f} s", state
-
-
-def print_leader(status: "ReplicationStatus") -> None:
-    """Print the node's leader cluster, and a row for each table."""
-    if not status.leader:
-        promoted = "this cluster was promoted and accepts writes" * status.is_promoted
-        print_text(printable(status.problem or promoted or "this node follows no other cluster"))
-    elif status.problem:
-        print_text(printable(f"not connected to the leader cluster: {status.problem}"))
-    else:
-        print_text(printable(f"following {status.leader}, as of {status.lag_s:.1f} s ago"))
-    rows = [
-        (
-            *(table.name, f"{table.revision:,}"),
-            f"{table.leader_revision:,}" if table.leader_revision else "?",
-            *(f"{table.lag_s:.1f} s", table.waits_for or "followed"),
-        )
-        for table in status.tables
-    ]
-    if rows:
-        print_rows([("TABLE", "REVISION", "LEADER", "LAG", "STATE"), *rows])
+ACTIONS = {
+    "status": status,
+    "hold": hold,
+    "release": release,
+    "switchover": switchover,
+    "promote": promote,
+    "rewind": rewinding.rewind,
+}
 
 
 def parser() -> Parser:
     """Build the argument parser."""
     root = Parser("regatta replication", description=DESCRIPTION)
     actions = root.add_subparsers(dest="action", required=True, metavar="ACTION")
-    text = "show the leader cluster, the lag of each table, and the follower nodes"
-    target.add_flags(actions.add_parser("status", help=text, description=STATUS))
-    for name, text, description in (
-        ("hold", "pause the replication of tables to a follower cluster", HOLD),
-        ("release", "resume the replication of held tables", RELEASE),
-    ):
-        action = actions.add_parser(name, help=text, description=description)
-        action.add_argument("tables", nargs="*", metavar="TABLE", help="tables (default: all)")
-        target.add_flags(action)
-    text = "accept writes in place of the leader cluster"
-    action = actions.add_parser("promote", help=text, description=PROMOTE)
-    action.add_argument(
+    parsers = {
+        name: actions.add_parser(name, help=text, description=description)
+        for name, text, description in (
+            ("status", "show the leader cluster, the lag of each table, and the followers", STATUS),
+            ("hold", "pause the replication of tables to a follower cluster", HOLD),
+            ("release", "resume the replication of held tables", RELEASE),
+            ("switchover", "move the writes to a follower cluster, losing none", SWITCHOVER),
+            ("promote", "accept writes in place of a leader cluster that is lost", PROMOTE),
+            ("rewind", "save and discard writes that the leader lacks", rewinding.DESCRIPTION),
+        )
+    }
+    for name in ("hold", "release"):
+        parsers[name].add_argument(
+            "tables", nargs="*", metavar="TABLE", help="tables (default: all)"
+        )
+    parsers["release"].add_argument(
+        "--net", action="store_true", help="skip values that were overwritten during the hold"
+    )
+    parsers["switchover"].add_argument(
+        "--advertise",
+        action="append",
+        default=[],
+        metavar="URL",
+        help="address at which the leader cluster reaches this one; may be repeated "
+        "(default: each node's --api.advertise-address)",
+    )
+    parsers["promote"].add_argument(
         "--force", action="store_true", help="promote even if the leader cluster responds"
     )
-    action.add_argument("--yes", "-y", action="store_true", help="do not ask for confirmation")
-    target.add_flags(action)
+    parsers["promote"].add_argument(
+        "--yes", "-y", action="store_true", help="do not ask for confirmation"
+    )
+    rewinding.add_arguments(parsers["rewind"])
+    for one in parsers.values():
+        target.add_flags(one)
     return root

@@ -64,7 +64,7 @@ def run(arguments: Sequence[str]) -> int:
         shown = words[0].partition("=")[0]
         raise Misread(f'unexpected argument: "{shown}"', remedy_for(words[0]))
     settings, path = gather(given, os.environ, *([LEADER_DEFAULTS] if role else []))
-    if role == "follower" and settings.replication is None:
+    if role == "follower" and not settings.replication.leaders:
         remedy = "Add --replication.leader-address=https://HOST:8443, using a node's API port."
         raise StartError(
             "a follower requires the address of its leader cluster", remedy, usage=True
@@ -93,7 +93,7 @@ def start(settings: Settings, config_path: Path | None) -> int:
             warn_if_exposed(config_path, "the configuration file, which may hold a password,")
     if settings.kafka.tls is not None:
         warn_if_exposed(settings.kafka.tls.key, "the private key for the brokers")
-    if settings.replication is not None and settings.replication.key_filename is not None:
+    if settings.replication.key_filename is not None:
         warn_if_exposed(settings.replication.key_filename, "the private key for the leader cluster")
     if settings.raft.tls is not None:
         warn_if_exposed(settings.raft.tls.key_filename, "the private key for other nodes")

@@ -21,6 +21,7 @@ from regatta.pb.members_pb2 import (
     KEY_SPACES,
     MEMBERS,
     REVISION_FLOORS,
+    SWITCHOVERS,
     TABLE_META,
     TOPIC_ENDS,
     Members,
@@ -30,7 +31,7 @@ from regatta.pb.peer_pb2 import HAS_FORGOTTEN, NO_MEMBER, NOT_TALKED_TO, Handsha
 protocol_version = 1
 # The features that this version supports.
 features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING | TABLE_META
-features |= ADDED_TTLS | REVISION_FLOORS | HISTORY | KEY_SPACES
+features |= ADDED_TTLS | REVISION_FLOORS | HISTORY | KEY_SPACES | SWITCHOVERS
 id_bytes = 16  # length of directory ids and run ids
 # Version 0.6 sends no rejection kind, so its rejections are recognized by these phrases.
 old_refusals = {

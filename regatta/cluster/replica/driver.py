@@ -297,6 +297,12 @@ class Driver:
         """The maximum data age of this node's most stale table. Thread-safe."""
         return self._ticker.age_s if self._ticker is not None else 0.0
 
+    @property
+    def as_of_s(self) -> float:
+        """A time, on the monotonic clock, up to which this node has all acknowledged writes."""
+        silence_s = self._ticker.silence_s if self._ticker and self._ticker.others else 0.0
+        return clock.monotonic() - max(self.age_s, silence_s)
+
     def transfer(self, replica: Replica, node: int = 0, avoid: Collection[int] = ()) -> bool:
         """Transfer a group's leadership to *node*, or to any node not in *avoid* if *node* is 0.
 

@@ -190,6 +190,12 @@ class Ticker:
         return self._staleness.oldest(self._now) * self._cluster.tick_s
 
     @property
+    def silence_s(self) -> float:
+        """How long any node that still counts as up may have been writing unnoticed."""
+        heard = (tick for node, tick in self._last_heard.items() if node not in self._down)
+        return (self._tick - min(heard, default=self._tick) + 1) * self._cluster.tick_s
+
+    @property
     def is_idle(self) -> bool:
         """Whether no group needs a tick."""
         return not (self._awake or self.elections or self._handler.woken)

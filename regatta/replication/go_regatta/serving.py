@@ -29,7 +29,7 @@ from regatta.tables.engine import Engine
 from regatta.tables.history._changes import encode_changes
 from regatta.tables.history.epochs import block_of
 from regatta.tables.history.reading import check_known
-from regatta.tables.history.revisions import RevisionMap, history_begin
+from regatta.tables.history.revisions import history_begin, index_of, segment_after
 
 ALL_KEYS = b"\0", b"\0"
 
@@ -108,7 +108,7 @@ class TableServer:
         """Seek to a revision, and return the table's last revision. Raises OutOfRange."""
         with self._engine.snapshot() as snapshot:
             offer = self._find(snapshot)
-            self._index = RevisionMap(offer.table).index_of(snapshot, offer.replica, after)
+            self._index = index_of(snapshot, offer.replica, offer.table, after)
         if self._index < offer.table.first_index and after:
             raise OutOfRange  # the follower is at the last entry of a deleted table
         self._revision = after
@@ -119,17 +119,15 @@ class TableServer:
         with self._engine.snapshot() as snapshot:
             replica, table, _ = self._find(snapshot)
             check_known(self._index, history_begin(snapshot, replica))
-            foreign = RevisionMap(table).upstream_until(self._index)
-            last = min(
-                table.applied_index, replica.log.last_index(), foreign or table.applied_index
-            )
+            segment = segment_after(snapshot, table, self._index)
+            last = min(segment.last_index, replica.log.last_index())
             end = min(last, self._index + limits.original_slice_entries) + 1
             entries = replica.log.entries(self._index + 1, end, limits.follower_batch_bytes)
             if not entries:
                 return []
             changes, self._index, self._revision = encode_changes(
-                *(snapshot, table, entries, *ALL_KEYS),
-                leader_revision=self._revision if foreign else 0,
+                *(snapshot, segment.limit(table), entries, *ALL_KEYS),
+                leader_revision=self._revision if segment.is_followed else 0,
             )
             return changes
 

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from regatta.base import clock
+from regatta.replication.health import health_of
 from regatta.server.api.replication import Replication
 
 
@@ -15,17 +16,30 @@ def replication_metrics(replication: Replication) -> Iterator[Metric]:
             "Nodes of follower clusters connected to this node.",
             replication.leader.stream_count,
         ),
+        "replaced": (
+            "1 if another cluster was promoted in place of this one, until this one is rewound.",
+            bool(replication.replacement),
+        ),
     }
     if (follower := replication.following) is not None:
+        health = health_of(follower)
         gauges |= {
             "connected": ("1 while connected to the leader cluster.", not follower.problem),
             "lag_seconds": (
                 "Replication lag: all writes acknowledged this long ago have been applied.",
-                clock.monotonic() - follower.as_of_s,
+                clock.monotonic() - health.as_of_s,
+            ),
+            "overdue_seconds": (
+                "Replication lag beyond the configured delay of a table.",
+                health.overdue_s,
+            ),
+            "stalled_tables": (
+                "Tables that make no progress, although the leader cluster is connected.",
+                health.stalled_count,
             ),
             "stopped_tables": (
                 "Tables whose replication is stopped until an operator intervenes.",
-                follower.stopped_count,
+                health.stopped_count,
             ),
         }
     for name, (text, value) in gauges.items():

@@ -28,7 +28,7 @@ from regatta.tables.backups.restoring import restore
 from regatta.tables.backups.taking import take
 from regatta.tables.engine import Engine
 
-if TYPE_CHECKING:  # only follower clusters load the gRPC client
+if TYPE_CHECKING:
     from regatta.replication.follower_node import Follower
 
 

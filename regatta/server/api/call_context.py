@@ -81,6 +81,16 @@ class Context:
         return self.rights is None or self.rights.allows_all(RIGHTS["read"])
 
     @property
+    def writes_everything(self) -> bool:
+        """Whether the caller may write all keys of all tables."""
+        return self.rights is None or self.rights.allows_all(RIGHTS["write"])
+
+    @property
+    def may_fail_over(self) -> bool:
+        """Whether the caller may make the cluster stop accepting writes, for another cluster."""
+        return self.rights is None or self.rights.allows_all(RIGHTS["failover"] | RIGHTS["admin"])
+
+    @property
     def subject(self) -> str:
         """The caller's name in the ACL file; empty if the node has none."""
         return "" if self.rights is None else self.rights.subject

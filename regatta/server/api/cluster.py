@@ -1,7 +1,7 @@
 """The service regatta.v1.Cluster: members, and the state of each table on this node."""
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import ClassVar
 
 from regatta import __version__
@@ -43,9 +43,13 @@ class ClusterService:
         own: members_pb2.Member,
         settings: Mapping[str, str],
         cluster_name: str = "default",
+        problem: Callable[[], str] = str,
     ) -> None:
-        """*own* describes this node; *settings* holds its flags as text, without secrets."""
-        self._engine = engine
+        """*own* describes this node; *settings* holds its flags as text, without secrets.
+
+        *problem* returns why the whole cluster is unhealthy, or an empty string.
+        """
+        self._engine, self._problem = engine, problem
         self._own = own
         self._settings = settings
         self._cluster_name = cluster_name
@@ -70,6 +74,8 @@ class ClusterService:
         except DataLoss as error:
             raise FailedPrecondition(str(error)) from None
         answer.id, answer.version = str(self._engine.node), __version__
+        if problem := self._problem():
+            answer.errors.append(problem)
         if request.config and context.is_administrator:
             answer.config.update(self._settings)
         return answer

@@ -1,9 +1,16 @@
-"""regatta.v1.KV on a follower cluster: forwards writes to the leader cluster, reads locally."""
+"""regatta.v1.KV for a cluster that may follow: forwards writes to the leader, reads locally."""
 
-from typing import TYPE_CHECKING
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
 
 from regatta.base import limits
-from regatta.base.errors import FailedPrecondition, InvalidArgument, Unimplemented
+from regatta.base.errors import (
+    HANDED_OVER,
+    FailedPrecondition,
+    InvalidArgument,
+    Unavailable,
+    Unimplemented,
+)
 from regatta.pb.regatta_pb2 import (
     DeleteRangeRequest,
     IncrementRequest,
@@ -13,42 +20,78 @@ from regatta.pb.regatta_pb2 import (
     TouchRequest,
     TouchResponse,
 )
+from regatta.replication.follower_node import Follower
 from regatta.replication.forwarding import UpstreamWriter
 from regatta.server.api import response_sizes
 from regatta.server.api.call_context import Context
 from regatta.server.api.kv import KV, SingleRequest, ttl_field
 from regatta.tables.engine import Engine, TxnBytes
 
-if TYPE_CHECKING:  # only follower clusters load the gRPC client
-    from regatta.replication.follower_node import Follower
+Request = TypeVar("Request", bound=SingleRequest | TxnBytes)
+Response = TypeVar("Response")
+Handler = Callable[[Request, Context], Awaitable[Response]]
 
 
 class FollowerKV(KV):
     """Handlers of regatta.v1.KV that forward writes, except those to local tables."""
 
     def __init__(
-        self, engine: Engine, follower: "Follower", read_only: frozenset[bytes], age_s_max: float
+        self, engine: Engine, follower: Follower, read_only: frozenset[bytes], age_s_max: float
     ) -> None:
-        super().__init__(engine, read_only, age_s_max)
+        super().__init__(engine, read_only, age_s_max, follower)
         self._follower, self._forwarder = follower, UpstreamWriter(engine, follower)
 
     async def put(self, request: PutRequest, context: Context) -> PutResponse:
         """Store a key and its value."""
-        if self._is_local(request.table):
-            return await super().put(request, context)
-        self._check_new_name(request.table, context)
-        return PutResponse.FromString(await self._forward("Put", request, context))
+        return await self._route(super().put, self._forward_put, request, context)
 
     async def delete_range(self, request: DeleteRangeRequest, context: Context) -> bytes:
         """Delete a key or a range of keys."""
-        if self._is_local(request.table):
-            return await super().delete_range(request, context)
-        return await self._forward("DeleteRange", request, context)
+        return await self._route(super().delete_range, self._forward_delete, request, context)
 
     async def touch(self, request: TouchRequest, context: Context) -> TouchResponse:
         """Extend or add the TTL of a key or a range of keys."""
-        if self._is_local(request.table):
-            return await super().touch(request, context)
+        return await self._route(super().touch, self._forward_touch, request, context)
+
+    async def increment(self, request: IncrementRequest, context: Context) -> IncrementResponse:
+        """Add to the integer stored in a key."""
+        return await self._route(super().increment, self._forward_increment, request, context)
+
+    async def txn(self, request: TxnBytes, context: Context) -> bytes:
+        """Run comparisons, and then one of two lists of operations, atomically."""
+        if request.reads_only:
+            return await super().txn(request, context)
+        return await self._route(super().txn, self._forward_txn, request, context)
+
+    async def _route(
+        self,
+        local: Handler[Request, Response],
+        forward: Handler[Request, Response],
+        request: Request,
+        context: Context,
+    ) -> Response:
+        """Run a write here or at the leader, and again if a switchover has just changed which."""
+        try:
+            return await (local if self._is_local(request.table) else forward)(request, context)
+        except Unavailable as error:
+            if str(error) != HANDED_OVER:
+                raise
+        await self._engine.tables.refresh()
+        self._engine.tables.note_origin(request.table)
+        return await (local if self._is_local(request.table) else forward)(request, context)
+
+    def _is_local(self, table: bytes) -> bool:
+        """Return whether to handle a write locally; one without a table is rejected locally."""
+        return not table or self._follower.is_local(table)
+
+    async def _forward_put(self, request: PutRequest, context: Context) -> PutResponse:
+        self._check_new_name(request.table, context)
+        return PutResponse.FromString(await self._forward("Put", request, context))
+
+    async def _forward_delete(self, request: DeleteRangeRequest, context: Context) -> bytes:
+        return await self._forward("DeleteRange", request, context)
+
+    async def _forward_touch(self, request: TouchRequest, context: Context) -> TouchResponse:
         try:
             return TouchResponse.FromString(await self._forward("Touch", request, context))
         except InvalidArgument as error:
@@ -56,10 +99,9 @@ class FollowerKV(KV):
                 raise leader_too_old(request) from None
             raise
 
-    async def increment(self, request: IncrementRequest, context: Context) -> IncrementResponse:
-        """Add to the integer stored in a key."""
-        if self._is_local(request.table):
-            return await super().increment(request, context)
+    async def _forward_increment(
+        self, request: IncrementRequest, context: Context
+    ) -> IncrementResponse:
         method = "IncrementWithTtl" if request.ttl_ms else "Increment"
         try:
             return IncrementResponse.FromString(await self._forward(method, request, context))
@@ -68,17 +110,10 @@ class FollowerKV(KV):
                 raise leader_too_old(request) from None
             raise
 
-    async def txn(self, request: TxnBytes, context: Context) -> bytes:
-        """Run comparisons, and then one of two lists of operations, atomically."""
-        if request.reads_only or self._is_local(request.table):
-            return await super().txn(request, context)
+    async def _forward_txn(self, request: TxnBytes, context: Context) -> bytes:
         if request.adds_data:
             self._check_new_name(request.table, context)
         return await self._forward("Txn", request, context)
-
-    def _is_local(self, table: bytes) -> bool:
-        """Return whether to handle a write locally; one without a table is rejected locally."""
-        return not table or self._follower.is_local(table)
 
     async def _forward(
         self, method: str, request: SingleRequest | TxnBytes, context: Context

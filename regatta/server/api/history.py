@@ -49,7 +49,7 @@ from regatta.tables.engine import (
 )
 from regatta.tables.rollback.rolling_back import Requester, roll_back
 
-if TYPE_CHECKING:  # only follower clusters load the gRPC client
+if TYPE_CHECKING:
     from regatta.replication.follower_node import Follower
 
 ROLLBACK = "/regatta.v1.History/Rollback"
@@ -81,7 +81,7 @@ class HistoryService:
     ) -> None:
         """*read_only* names the tables that only Kafka writes to; for *age_s_max* see Recency."""
         self._engine, self._read_only, self._follower = engine, read_only, follower
-        self._recency = Recency(engine, age_s_max)
+        self._recency = Recency(engine, age_s_max, follower)
 
     async def changes(self, request: ChangesRequest, context: Context) -> ChangesResponse:
         """Return one page of changes, newest first."""

@@ -38,7 +38,7 @@ from regatta.pb.regatta_pb2 import (
 from regatta.server.api import response_sizes
 from regatta.server.api.call_context import Context
 from regatta.server.api.missing_tables import delete_nothing, txn_on_nothing
-from regatta.server.api.read_freshness import Recency
+from regatta.server.api.read_freshness import OriginLag, Recency
 from regatta.server.api.scans import RangePage, RangeReader
 from regatta.server.api.service import Policy
 from regatta.tables.engine import (
@@ -84,11 +84,15 @@ class KV:
     }
 
     def __init__(
-        self, engine: Engine, read_only: frozenset[bytes] = frozenset(), age_s_max: float = 0.0
+        self,
+        engine: Engine,
+        read_only: frozenset[bytes] = frozenset(),
+        age_s_max: float = 0.0,
+        follower: OriginLag | None = None,
     ) -> None:
-        """*read_only* names the tables that only Kafka writes to; for *age_s_max* see Recency."""
+        """*read_only* names the tables that only Kafka writes to; for the rest, see Recency."""
         self._engine = engine
-        self._recency = Recency(engine, age_s_max)
+        self._recency = Recency(engine, age_s_max, follower)
         decode = partial(TxnBytes, operations_max=engine.txn_operations_max)
         txn = replace(KV.policies["Txn"], decode=decode)
         self.policies: Mapping[str, Policy] = {**KV.policies, "Txn": txn}

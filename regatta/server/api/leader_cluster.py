@@ -1,11 +1,20 @@
 """The service regatta.following.v1.Leader, which sends tables to follower clusters."""
 
+import hmac
 from collections.abc import AsyncGenerator, Mapping
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from typing import ClassVar
 
 from regatta.base import limits
-from regatta.base.errors import InvalidArgument, ResourceExhausted, too_long
+from regatta.base.errors import (
+    TABLE_NOT_FOUND,
+    InvalidArgument,
+    NotFound,
+    OutOfRange,
+    PermissionDenied,
+    ResourceExhausted,
+    too_long,
+)
 from regatta.base.printable import client_name
 from regatta.pb.following_pb2 import (
     DESCRIPTOR,
@@ -15,14 +24,24 @@ from regatta.pb.following_pb2 import (
     DigestsResponse,
     FollowRequest,
     FollowResponse,
+    HandOverRequest,
+    HandOverResponse,
+    IdentifyRequest,
+    IdentifyResponse,
     ReportRequest,
     ReportResponse,
+    Successor,
+    TablePosition,
 )
 from regatta.replication.chunks import TableSender
 from regatta.replication.comparing import digests
+from regatta.replication.follower_node import Follower
 from regatta.replication.offers import Offers
 from regatta.replication.reports import FollowerReports
+from regatta.replication.rewinding import position_up_to
 from regatta.replication.sending import ChangeStream
+from regatta.replication.successors import Successors
+from regatta.replication.switchover import Switchovers, check_addresses
 from regatta.server.api.call_context import Context
 from regatta.server.api.service import Policy
 from regatta.tables.engine import Engine, check_fields
@@ -34,6 +53,12 @@ def decode_follow(message: bytes) -> FollowRequest:
     return FollowRequest.FromString(message)
 
 
+def decode_hand_over(message: bytes) -> HandOverRequest:
+    """Decode a request, which has a field for each table. Raises ValueError."""
+    check_fields(message, more=limits.tables_max)
+    return HandOverRequest.FromString(message)
+
+
 class Leader:
     """Handlers of regatta.following.v1.Leader."""
 
@@ -43,10 +68,23 @@ class Leader:
         "Copy": Policy(None, request_bytes_max=limits.short_request_bytes_max),
         "Digests": Policy(limits.read_timeout_s, request_bytes_max=limits.short_request_bytes_max),
         "Report": Policy(limits.read_timeout_s, request_bytes_max=limits.follower_report_bytes_max),
+        "Locate": Policy(limits.read_timeout_s, request_bytes_max=limits.short_request_bytes_max),
+        "Identify": Policy(limits.read_timeout_s, request_bytes_max=limits.short_request_bytes_max),
+        "HandOver": Policy(limits.write_timeout_s, decode=decode_hand_over),
     }
 
-    def __init__(self, engine: Engine, offers: Offers) -> None:
-        self._engine, self.offers = engine, offers
+    def __init__(
+        self,
+        engine: Engine,
+        follower: Follower,
+        offers: Offers,
+        successors: Successors,
+        switchovers: Switchovers,
+        token: str,
+    ) -> None:
+        """If the maintenance *token* is set, only callers that have it can stop the writes."""
+        self._engine, self._follower, self.offers = engine, follower, offers
+        self._successors, self._switchovers, self._token = successors, switchovers, token
         self.stream_count = 0  # one stream per connected follower node
         self.reports = FollowerReports()
 
@@ -61,9 +99,11 @@ class Leader:
             )
         if not all(position.revision for position in request.positions):
             raise InvalidArgument("positions: each must have a revision")
-        # Only a cluster that can copy every table can be promoted to replace this one.
-        is_trusted = context.reads_everything or context.is_administrator
-        self.offers.note_origin(request.origin, context.caller_name, is_trusted=is_trusted)
+        check_options(request)
+        await self._note(
+            Successor(cluster=request.origin, addresses=request.addresses, is_trusted=True), context
+        )
+        await self._switchovers.wait_for_takeover(request.successor)
         stream = ChangeStream(self._engine, self.offers, request, context.may_read)
         self.stream_count += 1
         try:
@@ -90,7 +130,75 @@ class Leader:
     async def report(self, request: ReportRequest, context: Context) -> ReportResponse:
         """Record the status that a follower node reports."""
         self.reports.add(client_name(context.peer), request, context.subject)
+        if request.HasField("successor"):
+            await self._note(request.successor, context)
         return ReportResponse()
+
+    async def _note(self, claim: Successor, context: Context) -> None:
+        """Handle the caller's claim that its origin was promoted, which is true of few origins."""
+        check_addresses(claim.addresses)
+        claim.is_trusted &= self._may_fail_over(context)
+        # Only a cluster that can copy every table can be promoted to replace this one.
+        is_plausible = context.reads_everything or context.is_administrator or context.may_fail_over
+        await self._successors.note(claim, context.caller_name, is_plausible=is_plausible)
+
+    def _may_fail_over(self, context: Context) -> bool:
+        """Return whether the caller may make this cluster stop accepting writes."""
+        if context.rights is not None or not self._token:
+            return context.may_fail_over
+        sent = (context.metadata("authorization") or "").partition(" ")[2]
+        return hmac.compare_digest(sent.encode("latin-1"), self._token.encode())
+
+    async def locate(self, request: TablePosition, context: Context) -> TablePosition:
+        """Return the last position of a table's history up to a revision; 0 if that is unknown."""
+        engine, offers, name = self._engine, self.offers, request.table
+        await engine.tables.refresh()
+        is_expected = name in self._follower.tables and not self._follower.is_gone(name)
+        if not (is_expected or (name in engine.tables and offers.is_listed(name))):
+            raise NotFound(TABLE_NOT_FOUND)
+        if not request.revision:
+            return TablePosition()
+        if is_origin := offers.is_origin(name):
+            await engine.catch_up(name)
+        with suppress(OutOfRange), engine.snapshot() as snapshot:
+            offer = offers.find(snapshot, name)
+            is_same = offer is not None and offer.table.incarnation == request.incarnation
+            if offer and is_same and (is_origin or offer.revision >= request.revision):
+                return position_up_to(snapshot, offer.replica, offer.table, request.revision)
+        if is_origin or self._follower.accepts_writes:
+            return TablePosition()
+        return await self._follower.link.locate(
+            request, 0.9 * context.left_s(limits.read_timeout_s)
+        )
+
+    async def identify(self, request: IdentifyRequest, context: Context) -> IdentifyResponse:
+        """Return the ID of this cluster, and the caller's permissions."""
+        return IdentifyResponse(
+            cluster=self._follower.identity,
+            may_read=context.reads_everything,
+            may_write=context.writes_everything,
+        )
+
+    async def hand_over(self, request: HandOverRequest, context: Context) -> HandOverResponse:
+        """Make the cluster that accepts writes follow the caller's cluster."""
+        if not self._may_fail_over(context):
+            raise PermissionDenied("a switchover needs the leader's --maintenance.token")
+        if not request.cluster:
+            raise InvalidArgument("cluster must be set")
+        context.proposed = not request.resumes
+        return await self._switchovers.hand_over(request, context.left_s(limits.write_timeout_s))
+
+
+def check_options(request: FollowRequest) -> None:
+    """Raise InvalidArgument if the patterns or the delay of a request exceed their limits."""
+    for field in "tables", "undelayed_tables":
+        patterns = getattr(request, field)
+        if len(patterns) > limits.follower_patterns_max:
+            raise InvalidArgument(f"{field}: at most {limits.follower_patterns_max} are allowed")
+        if any(len(one) > limits.table_name_bytes_max for one in patterns):
+            raise InvalidArgument(f"{field}: each may have {limits.table_name_bytes_max} bytes")
+    if request.delay_ms > 1000 * limits.follower_delay_s_max:
+        raise InvalidArgument(f"delay_ms must be at most {1000 * limits.follower_delay_s_max:.0f}")
 
 
 def check(request: CopyRequest | DigestsRequest) -> None:

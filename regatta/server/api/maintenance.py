@@ -2,13 +2,15 @@
 
 import logging
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from regatta.base import limits
-from regatta.base.errors import TABLE_NOT_FOUND, InvalidArgument, NotFound
-from regatta.base.printable import client_name
+from regatta.base.errors import TABLE_NOT_FOUND, FailedPrecondition, InvalidArgument, NotFound
+from regatta.base.printable import client_name, table_name
 from regatta.pb.regatta_pb2 import (
     DESCRIPTOR,
+    DivergenceRequest,
+    DivergenceResponse,
     HashRequest,
     HashResponse,
     HoldRequest,
@@ -18,16 +20,19 @@ from regatta.pb.regatta_pb2 import (
     ResetRequest,
     ResetResponse,
     ResponseHeader,
+    RewindRequest,
+    RewindResponse,
+    SwitchoverRequest,
+    SwitchoverResponse,
 )
-from regatta.replication.holding import hold
+from regatta.replication import holding, rewinding
+from regatta.replication.follower_node import Follower
 from regatta.replication.promotion import promote
 from regatta.server.api import response_sizes
 from regatta.server.api.call_context import Context
+from regatta.server.api.replication import Replication
 from regatta.server.api.service import Policy
 from regatta.tables.engine import META_GROUP, Engine
-
-if TYPE_CHECKING:  # only follower clusters load the gRPC client
-    from regatta.replication.follower_node import Follower
 
 log = logging.getLogger("regatta.following")
 
@@ -39,7 +44,15 @@ class Maintenance:
     # A hash reads all data, so it has the long timeout of a write.
     policies: ClassVar[Mapping[str, Policy]] = {
         "Hash": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
-        "Hold": Policy(limits.write_timeout_s, request_bytes_max=limits.slice_bytes_max),
+        **dict.fromkeys(
+            ("Hold", "ReleaseNet", "Rewind", "Switchover"),
+            Policy(limits.write_timeout_s, request_bytes_max=limits.slice_bytes_max),
+        ),
+        "Divergence": Policy(
+            limits.write_timeout_s,
+            response_sizes.of_tables,
+            request_bytes_max=limits.slice_bytes_max,
+        ),
         "Promote": Policy(
             limits.write_timeout_s,
             response_sizes.of_tables,
@@ -48,8 +61,15 @@ class Maintenance:
         "Reset": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
     }
 
-    def __init__(self, engine: Engine, follower: "Follower | None" = None) -> None:
-        self._engine, self._follower = engine, follower
+    def __init__(self, engine: Engine, replication: Replication | None = None) -> None:
+        self._engine, self._replication = engine, replication
+
+    @property
+    def _follower(self) -> Follower:
+        """The node's follower. Raises FailedPrecondition if its cluster accepts writes."""
+        if self._replication is None or self._replication.following is None:
+            raise FailedPrecondition("this cluster follows no other: connect to a follower")
+        return self._replication.follower
 
     async def hash(self, request: HashRequest, context: Context) -> HashResponse:
         """Return a hash of all tables, keys and values, or of one table."""
@@ -83,16 +103,64 @@ class Maintenance:
     async def hold(self, request: HoldRequest, context: Context) -> HoldResponse:
         """Pause or resume the replication of tables on a follower cluster."""
         context.proposed = True
-        count = await hold(self._engine, request.tables, releases=request.release)
-        done = "released" if request.release else "held"
-        log.info("%s %s tables: %d", client_name(context.peer), done, count)
+        if request.release:
+            count = await holding.release(self._engine, request.tables)
+            log.info("%s released tables: %d", client_name(context.peer), count)
+            return HoldResponse(table_count=count)
+        names = await holding.hold(self._engine, request.tables)
+        log.info("%s held tables: %d", client_name(context.peer), len(names))
+        with_ttls = holding.with_ttls(self._engine, names)
+        texts = [name.decode(errors="backslashreplace") for name in with_ttls]
+        return HoldResponse(table_count=len(names), ttl_tables=texts)
+
+    async def release_net(self, request: HoldRequest, context: Context) -> HoldResponse:
+        """Release held tables, and replace each with the leader's current contents in one step."""
+        count = await holding.release_net(self._engine, self._follower, request.tables)
+        log.info("%s released tables by their net difference: %d", client_name(context.peer), count)
         return HoldResponse(table_count=count)
+
+    async def switchover(self, request: SwitchoverRequest, context: Context) -> SwitchoverResponse:
+        """Move the writes from the leader cluster to this one."""
+        assert self._replication is not None
+        context.proposed = True
+        log.info("%s requested a switchover to this cluster", client_name(context.peer))
+        return await self._replication.switchovers.take_over(request.addresses)
+
+    async def divergence(self, request: DivergenceRequest, context: Context) -> DivergenceResponse:
+        """Return the tables that have writes which the leader cluster lacks."""
+        link, response = self._connected_follower().link, DivergenceResponse()
+        for name in await rewinding.diverged_names(self._engine, request.tables):
+            response.tables.append(await rewinding.describe(self._engine, link, name))
+        return response
+
+    async def rewind(self, request: RewindRequest, context: Context) -> RewindResponse:
+        """Begin to discard the writes that the leader cluster lacks, in the named tables."""
+        if not request.tables:
+            raise InvalidArgument("tables must be set")
+        link = self._connected_follower().link
+        context.proposed = True
+        for name in await rewinding.diverged_names(self._engine, request.tables):
+            await rewinding.begin_rewind(self._engine, link, name, context.peer)
+            log.warning("%s is rewinding table %s", client_name(context.peer), table_name(name))
+        return RewindResponse()
+
+    def _connected_follower(self) -> Follower:
+        if (follower := self._follower).problem:
+            raise FailedPrecondition(f"not following the leader cluster: {follower.problem}")
+        return follower
 
     async def promote(self, request: PromoteRequest, context: Context) -> PromoteResponse:
         """Promote this follower cluster, so that it accepts writes instead of its leader."""
         context.proposed = True
-        has_leader = self._follower is not None and self._follower.reaches_origin
-        revisions = await promote(self._engine, has_leader=has_leader and not request.force)
+        origin, has_leader = b"", False
+        if self._replication is not None and (follower := self._replication.following) is not None:
+            origin, has_leader = follower.origin, follower.reaches_origin and not request.force
+            if follower.options.selected.patterns and not request.force:
+                raise FailedPrecondition(
+                    "this cluster selects its tables with --replication.tables, and its followers "
+                    "would lose all others: promote another cluster, or use --force"
+                )
+        revisions = await promote(self._engine, origin, has_leader=has_leader)
         log.warning("%s promoted this cluster: it now accepts writes", client_name(context.peer))
         response = PromoteResponse()
         for name, revision in revisions.items():

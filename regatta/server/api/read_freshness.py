@@ -1,9 +1,11 @@
 """Ensures that a read sees data as fresh as the client or the node's settings require."""
 
 import asyncio
+import math
 import re
+from typing import Protocol
 
-from regatta.base import limits
+from regatta.base import clock, limits
 from regatta.base.errors import Internal, InvalidArgument, Unavailable
 from regatta.server.api.call_context import Context
 from regatta.tables.engine import Engine, Moment, patience_s
@@ -11,20 +13,38 @@ from regatta.tables.engine import Engine, Moment, patience_s
 min_revision_header = "regatta-min-revision"
 max_age_header = "regatta-max-age"
 revision_digits_max = 19  # of a 64-bit number
-SECONDS = re.compile(r"[0-9]{1,9}(\.[0-9]{1,9})?")
+# Older nodes reject the parameter, so that it is never ignored.
+MAX_AGE = re.compile(r"([0-9]{1,9}(?:\.[0-9]{1,9})?)( *; *end-to-end)?")
+
+
+class OriginLag(Protocol):
+    """What a node knows about the cluster that accepts the writes."""
+
+    def is_local(self, name: bytes) -> bool:
+        """Return whether this cluster accepts the writes to a table."""
+
+    def measured_as_of(self, name: bytes) -> float:
+        """Return the time up to which this node has all writes to any other table."""
+
+    async def wait_for_beat(self) -> None:
+        """Wait until that time may have advanced."""
 
 
 class Recency:
     """Delays a read until the local replica of the table is fresh enough."""
 
-    def __init__(self, engine: Engine, age_s_max: float = 0.0) -> None:
+    def __init__(
+        self, engine: Engine, age_s_max: float = 0.0, follower: OriginLag | None = None
+    ) -> None:
         """*age_s_max* is the limit for all reads, 0 for none; a client may ask for a lower one."""
-        self._engine = engine
+        self._engine, self._follower = engine, follower
         self._age_s_max = age_s_max or None
 
     async def wait_for(self, table: bytes, context: Context, *, linearizable: bool) -> None:
         """Wait until this node has all writes that the response must include."""
-        revision, age_s = min_revision(context), max_age_s(context)
+        revision, (age_s, is_end_to_end) = min_revision(context), max_age(context)
+        if is_end_to_end and age_s is not None:
+            await self._wait_for_origin(table, age_s, context)
         if linearizable or age_s == 0:
             await self._engine.catch_up(table)
         elif bounds := [bound for bound in (age_s, self._age_s_max) if bound is not None]:
@@ -33,6 +53,25 @@ class Recency:
             await self._engine.tables.refresh(limits.learn_tables_s_max)
         if revision:
             await self._engine.wait_for_revision(table, revision, context.deadline_s)
+
+    async def _wait_for_origin(self, table: bytes, age_s: float, context: Context) -> None:
+        """Wait for all writes that any cluster acknowledged *age_s* ago. Raises Unavailable."""
+        follower, now_s = self._follower, clock.monotonic()
+        end_s = now_s + patience_s(context.deadline_s) - limits.follower_beat_s
+        while follower is not None and (
+            not follower.is_local(table) or self._engine.tables.is_followed(table)
+        ):
+            lag_s = now_s - follower.measured_as_of(table)
+            if lag_s <= age_s:
+                return
+            if lag_s - age_s > limits.revision_wait_s_max or clock.monotonic() > end_s:
+                lag = f"{lag_s:.1f} s" if lag_s < math.inf else "unknown"
+                raise Unavailable(
+                    f"this follower cluster may be missing writes to the table made more than "
+                    f"{age_s:g} s ago: its lag is {lag}; use another cluster, or raise "
+                    f"{max_age_header}"
+                )
+            await follower.wait_for_beat()
 
     async def wait_until(self, table: bytes, moment: Moment, context: Context) -> None:
         """Wait for a revision or a time that a request names, if this node may be lagging."""
@@ -79,16 +118,16 @@ def min_revision(context: Context) -> int:
     return int(text)
 
 
-def max_age_s(context: Context) -> float | None:
-    """Return the maximum age of the data that the client accepts, or None for any age.
+def max_age(context: Context) -> tuple[float | None, bool]:
+    """Return the maximum age that the client accepts, or None, and whether it spans clusters.
 
     Raises InvalidArgument.
     """
     text = context.metadata(max_age_header)
     if text is None:
-        return None
-    if not SECONDS.fullmatch(text):
+        return None, False
+    if not (match := MAX_AGE.fullmatch(text)):
         raise InvalidArgument(
             f"{max_age_header} must be a number of seconds, such as 5 or 0.5, got {text!r:.40}"
         )
-    return float(text)
+    return float(match[1]), bool(match[2])

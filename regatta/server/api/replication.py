@@ -2,23 +2,25 @@
 
 import asyncio
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
-from regatta.base import clock, limits
+from regatta.base import limits
 from regatta.pb.regatta_pb2 import DESCRIPTOR, ReplicationStatusRequest, ReplicationStatusResponse
+from regatta.replication.follower_node import Follower
+from regatta.replication.health import delay_of, health_of, state_of
 from regatta.replication.offers import Offers
+from regatta.replication.reports import label_of, merged
+from regatta.replication.successors import STEPPED_DOWN, Successors
+from regatta.replication.switchover import Switchovers
 from regatta.server.api import response_sizes
 from regatta.server.api.call_context import Context
 from regatta.server.api.leader_cluster import Leader
 from regatta.server.api.service import Policy
-from regatta.tables.engine import Engine
-
-if TYPE_CHECKING:  # only follower clusters load the gRPC client
-    from regatta.replication.follower_node import Follower
+from regatta.tables.engine import Engine, lag_ms_since
 
 
 class Replication:
-    """Handlers of regatta.v1.Replication."""
+    """Handlers of regatta.v1.Replication, and the parts of a node that replicate."""
 
     descriptor = DESCRIPTOR.services_by_name["Replication"]
     policies: ClassVar[Mapping[str, Policy]] = {
@@ -29,58 +31,88 @@ class Replication:
         ),
     }
 
-    def __init__(self, engine: Engine, follower: "Follower | None", bytes_per_s: int) -> None:
-        """*follower* is None unless a leader cluster is set; see Offers for *bytes_per_s*."""
-        self.follower = follower
-        self.leader = Leader(engine, Offers(engine, follower, bytes_per_s))
+    def __init__(self, engine: Engine, follower: Follower, bytes_per_s: int, token: str) -> None:
+        """See Offers for *bytes_per_s*, and Leader for *token*."""
+        self._engine, self.follower = engine, follower
+        self.successors = Successors(engine, follower)
+        self.switchovers = Switchovers(engine, follower)
+        offers = Offers(engine, follower, bytes_per_s)
+        self.leader = Leader(engine, follower, offers, self.successors, self.switchovers, token)
+        engine.peers.reports = self._encoded_reports
+
+    def _encoded_reports(self) -> bytes:
+        return ReplicationStatusResponse(followers=self.leader.reports.lines()).SerializeToString()
 
     @property
-    def following(self) -> "Follower | None":
-        """The follower, or None once this cluster is promoted. Safe to read from any thread."""
-        return None if self.follower is None or self.follower.is_promoted else self.follower
+    def following(self) -> Follower | None:
+        """The follower, or None while this cluster accepts writes. Thread-safe."""
+        return None if self.follower.accepts_writes else self.follower
+
+    @property
+    def replacement(self) -> str:
+        """What to do if another cluster was promoted in place of this one; else "". Thread-safe."""
+        if (follower := self.following) is None:
+            return self.successors.notice
+        return STEPPED_DOWN if health_of(follower).replaced_count else ""
 
     @property
     def notice(self) -> str:
-        """A warning about replication between clusters, or "". Safe to read from any thread."""
-        follower = self.following
-        return follower.notice if follower else self.leader.offers.notice
+        """A warning about replication between clusters, or "". Thread-safe."""
+        notices = [self.replacement]
+        if (follower := self.following) is not None and follower.problem:
+            notices.append(f"not following the leader cluster: {follower.problem}")
+        elif follower is not None and not notices[0]:
+            notices.append(health_of(follower).notice())
+        return "; ".join(filter(None, notices))
 
     async def status(
         self, request: ReplicationStatusRequest, context: Context
     ) -> ReplicationStatusResponse:
-        """Return this node's leader cluster, its lag, and the nodes that follow it."""
-        response = ReplicationStatusResponse()
+        """Return this node's leader cluster, its lag, and the nodes that follow its cluster."""
+        response = ReplicationStatusResponse(name=self.follower.name)
         if context.is_administrator:
-            response.followers.extend(self.leader.reports.lines())
+            await self._add_followers(response)
+        response.is_replaced = bool(self.replacement)
         if (follower := self.following) is not None:
             await add_tables(response, follower, context)
         else:
-            response.problem = self.leader.offers.notice
-            response.is_promoted = self.leader.offers.was_promoted
+            response.problem, response.is_promoted = self.replacement, self.follower.is_promoted
         return response
+
+    async def _add_followers(self, response: ReplicationStatusResponse) -> None:
+        lists = []
+        for node, encoded in sorted((await self._engine.peers.reports_of_others()).items()):
+            if encoded is None:
+                response.unreachable_nodes.append(node)
+            else:
+                lists.append(list(ReplicationStatusResponse.FromString(encoded).followers))
+        own = label_of(self._engine.tables.cluster_id)
+        response.followers.extend(merged([self.leader.reports.lines(), *lists], own))
 
 
 async def add_tables(
-    response: ReplicationStatusResponse, follower: "Follower", context: Context
+    response: ReplicationStatusResponse, follower: Follower, context: Context
 ) -> None:
     """Add the leader cluster, and the tables that the caller may see, to *response*."""
-    now_s = clock.monotonic()
-    response.leader, response.problem = follower.link.address, follower.problem
-    response.lag_ms = int((now_s - follower.heard_s) * 1000)
+    response.leader, response.problem = follower.link.address or "unknown", follower.problem
+    response.lag_ms = lag_ms_since(follower.heard_s)
+    response.delay_ms = round(follower.options.delay_s * 1000)
+    response.ancestors.extend(follower.names)
     for count, (name, table) in enumerate(sorted(follower.tables.items()), 1):
         if context.may_see(name):
-            origin, _ = table.origin()
-            waits_for = table.waits_for(origin, is_connected=not follower.problem)
-            if not (follower.problem or table.is_stopped):
-                waits_for = follower.poller.problem_of(name) or waits_for
+            lag_ms = lag_ms_since(follower.measured_as_of(name))
+            waits_for = state_of(follower, table)
             if table.difference and not context.may_read(name):  # the difference names a key
                 waits_for = waits_for.replace(table.difference, "see the node's log for details")
             response.tables.add(
                 name=name.decode(errors="backslashreplace"),
-                revision=origin.revision if origin else 0,
+                revision=table.revision,
                 leader_revision=table.lag.leader_revision,
-                lag_ms=max(int((now_s - follower.as_of(table)) * 1000), 0),
+                lag_ms=lag_ms,
                 waits_for=waits_for,
+                is_held=bool(table.upstream and table.upstream.is_held),
+                has_diverged=bool(table.upstream and table.upstream.has_diverged),
+                delay_ms=round(delay_of(table) * 1000),
             )
         if count % limits.follower_slice_tables == 0:
             await asyncio.sleep(0)

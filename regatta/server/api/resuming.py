@@ -9,7 +9,7 @@ from regatta.base.errors import Unavailable
 from regatta.pb.regatta_pb2 import WatchRequest
 from regatta.tables.engine import Engine, WatchPosition, patience_s
 
-if TYPE_CHECKING:  # only follower clusters load the gRPC client
+if TYPE_CHECKING:
     from regatta.replication.follower_node import Follower
 
 first_pause_s, pause_s_max = 0.005, 0.2  # between checks; the pause doubles each time
@@ -19,7 +19,6 @@ class Resuming:
     """Distinguishes a lagging node from a position that is not in the table's history."""
 
     def __init__(self, engine: Engine, follower: "Follower | None") -> None:
-        """*follower* is None unless a leader cluster is configured."""
         self._engine, self._follower = engine, follower
 
     async def wait_for(
@@ -76,7 +75,7 @@ class Resuming:
             table = follower.tables.get(name)
             if table is None:
                 return follower.heard_s >= asked_s
-            return not table.is_stopped and follower.as_of(table) >= asked_s
+            return not table.is_stopped and follower.measured_as_of(name) >= asked_s
         if engine.tables.is_followed(name):
             return False  # this node was started without the address of its leader cluster
         with suppress(Unavailable, TimeoutError):

@@ -39,7 +39,7 @@ from regatta.server.api.service import Policy
 from regatta.tables.engine import HISTORY_OFF, Engine, Moment, Timeline
 from regatta.tables.rollback.rolling_back import Requester, undelete
 
-if TYPE_CHECKING:  # only follower clusters load the gRPC client
+if TYPE_CHECKING:
     from regatta.replication.follower_node import Follower
 
 log = logging.getLogger("regatta.history")

@@ -14,14 +14,15 @@ from regatta.pb.regatta_pb2 import (
     DiffRequest,
     RollbackRequest,
     WatchRequest,
+    WatchResponse,
 )
 from regatta.server.api.call_context import Context
 from regatta.server.api.resuming import Resuming
 from regatta.server.api.router import CallDispatcher, GrpcExchange
 from regatta.server.api.service import Method, Policy
-from regatta.tables.engine import Engine, ProgressTimer, TableWatch, position_of
+from regatta.tables.engine import Engine, ProgressTimer, TableWatch, lag_ms_since, position_of
 
-if TYPE_CHECKING:  # only follower clusters load the gRPC client
+if TYPE_CHECKING:
     from regatta.replication.follower_node import Follower
 
 EVERY_KEY = (b"\0", b"\0")  # key and range_end that select all keys
@@ -43,7 +44,6 @@ class Watch:
     policies: Mapping[str, Policy] = {"Watch": Policy(timeout_s=None)}
 
     def __init__(self, engine: Engine, follower: "Follower | None" = None) -> None:
-        """*follower* is None unless a leader cluster is configured."""
         self._engine, self._resuming = engine, Resuming(engine, follower)
 
     async def watch(self, request: WatchRequest, context: Context) -> AsyncGenerator[bytes]:
@@ -59,7 +59,11 @@ class Watch:
         else:
             await self._catch_up(request, context)
             watch, told_s = await self._engine.watch(request), clock.monotonic()
-            for response in await watch.first():
+            origin = self._engine.watches.origin_of(watch.replica)
+            first, *rest = await watch.first()
+            if origin is not None:
+                first += WatchResponse(origin_lag_ms=lag_ms_since(origin[0])).SerializeToString()
+            for response in first, *rest:
                 yield response
         table = self._engine.watches.of(watch.replica)
         timer = ProgressTimer(watch, table.confirmer, request.progress_interval_ms, told_s)

@@ -22,6 +22,7 @@ from regatta.server.api.watch import selected
 from regatta.tables.kv._permissions import RIGHTS, Access, Rights
 
 READ, WRITE, ADMIN = RIGHTS["read"], RIGHTS["write"], RIGHTS["admin"]
+FAILOVER = RIGHTS["failover"]
 ALL_KEYS = (b"\0", b"\0")  # key and range_end that select all keys
 NO_TOKEN = "Request unauthenticated with bearer"  # clients compare these error texts
 open_services = ("grpc.health.v1.Health",)  # open to all, since orchestrators have no token
@@ -198,6 +199,12 @@ RULES = {
     "/replication.v1.Snapshot/Stream": WHOLE_TABLE,
     "/regatta.following.v1.Leader/Follow": FOLLOWER,
     "/regatta.following.v1.Leader/Report": FOLLOWER,
+    "/regatta.following.v1.Leader/Identify": KNOWN,
+    "/regatta.following.v1.Leader/Locate": WHOLE_TABLE,
+    "/regatta.following.v1.Leader/HandOver": Rule(
+        lambda rights, _: rights.allows_all(FAILOVER | ADMIN),
+        "take over from this cluster, which needs the failover permission",
+    ),
     "/regatta.following.v1.Leader/Copy": WHOLE_AT_POSITION,
     "/regatta.following.v1.Leader/Digests": WHOLE_AT_POSITION,
     "/regatta.following.v1.Etcd/Forward": WHOLE_TABLE,  # each request is checked as well

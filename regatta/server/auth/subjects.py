@@ -146,6 +146,8 @@ def grant_of(entry: Any, where: str) -> Grant:
     key_prefix = key_prefix_of(fields, where)
     if key_prefix and "admin" in names:
         raise FormatError(f"{where}: admin applies to whole tables, and cannot have a key prefix")
+    if "failover" in names and (key_prefix or "table" in fields or "table-prefix" in fields):
+        raise FormatError(f"{where}: failover applies to the whole cluster: give it its own grant")
     table = text_of(fields, "table", where) or text_of(fields, "table-prefix", where)
     return sum(RIGHTS[name] for name in set(names)), table, "table" not in fields, key_prefix
 

@@ -22,6 +22,10 @@ from regatta.cluster.replica.retention import LogBounds
 from regatta.config import KafkaSettings, RaftSettings, Settings
 from regatta.config.settings import ReplicationSettings
 from regatta.pb.members_pb2 import Member
+from regatta.replication.follower_node import Follower, FollowerOptions
+from regatta.replication.leader_connection import ConnectionOptions, LeaderConnection
+from regatta.replication.periodic import Checks
+from regatta.replication.selection import TablePatterns
 from regatta.server.admin import NodeParts, NodeStatus
 from regatta.server.api._native_rest import NativeRest
 from regatta.server.api.backups import Backups
@@ -30,7 +34,6 @@ from regatta.server.api.follower_kv import FollowerKV
 from regatta.server.api.go_replication import original_services
 from regatta.server.api.health import HealthService
 from regatta.server.api.history import HistoryService
-from regatta.server.api.kv import KV
 from regatta.server.api.maintenance import Maintenance
 from regatta.server.api.members import Members
 from regatta.server.api.replication import Replication
@@ -68,7 +71,6 @@ from regatta.tables.kv.table_limit import TableLimit
 from regatta.tables.rollback.abandoned import cancel_abandoned_rollbacks
 
 if TYPE_CHECKING:
-    from regatta.replication.leader_connection import LeaderConnection
     from regatta.server.auth.acl_file import AccessFile
     from regatta.server.node.topics import Topics
 
@@ -176,7 +178,7 @@ class Node:
         """Open the API port, and start the background services; *own* describes this node."""
         settings, rights = self._settings, self._rights
         access, token = (rights.access, rights.own_token) if rights else (None, "")
-        replication = self._replicate(engine)
+        replication = self._replicate(engine, own)
         if rights:
             rights.listeners += [engine.watches.release, replication.leader.offers.renew]
         router, health = build_router(
@@ -208,26 +210,18 @@ class Node:
         )
         return parts, health
 
-    def _replicate(self, engine: Engine) -> Replication:
-        """Start following the leader cluster, if one is configured; serve follower clusters."""
+    def _replicate(self, engine: Engine, own: Member) -> Replication:
+        """Start following the leader cluster, if there is one; serve follower clusters."""
         settings = self._settings
-        if self._link is None or (following := settings.replication) is None:
-            return Replication(engine, None, settings.followers_bytes_per_s)
-        from regatta.replication.follower_node import Follower
-        from regatta.replication.periodic import Checks
-
-        follower = Follower(
-            engine,
-            self._link,
-            local_tables=following.local_tables,
-            copies_max=following.copies_max,
-            copy_bytes_per_s=following.copy_bytes_per_s,
-            name=settings.memberlist.cluster_name,
-        )
+        follower = Follower(engine, self._link, follower_options(settings, engine, own))
         self._exit_stack.push_async_callback(follower.close)
-        replication = Replication(engine, follower, settings.followers_bytes_per_s)
+        replication = Replication(
+            engine, follower, settings.followers_bytes_per_s, settings.maintenance.token
+        )
+        self._exit_stack.push_async_callback(replication.switchovers.close)
         checks = Checks(
-            engine, follower, replication.leader.reports, settings.raft.compare_interval_s
+            *(engine, follower, replication.leader.reports, replication.successors),
+            settings.raft.compare_interval_s,
         )
         self._exit_stack.push_async_callback(checks.close)
         return replication
@@ -337,15 +331,31 @@ def topics_of(kafka: KafkaSettings) -> "Topics | None":
     return Topics(kafka)
 
 
-def link_of(replication: ReplicationSettings | None) -> "LeaderConnection | None":
-    """Return the connection to the leader cluster, if any. Raises StartError for invalid files.
+def follower_options(settings: Settings, engine: Engine, own: Member) -> FollowerOptions:
+    """Return what the cluster replicates; *own* describes this node."""
 
-    The gRPC client is slow to load, so it is only imported on follower clusters.
-    """
-    if replication is None:
-        return None
-    from regatta.replication.leader_connection import ConnectionOptions, LeaderConnection
+    def own_addresses() -> list[str]:
+        members = engine.peers.reconciler.members if engine.peers.reconciler else ()
+        others = [one.client_url for one in members if one.client_url and one.id != own.id]
+        return [own.client_url, *others]
 
+    following = settings.replication
+    return FollowerOptions(
+        name=settings.memberlist.cluster_name,
+        own_addresses=own_addresses,
+        local_tables=following.local_tables,
+        private_tables=following.private_tables,
+        topic_tables=read_only_tables(settings.kafka),
+        selected=TablePatterns(following.selected_tables),
+        delay_s=following.delay_s,
+        undelayed=TablePatterns(following.undelayed_tables),
+        copies_max=following.copies_max,
+        copy_bytes_per_s=following.copy_bytes_per_s,
+    )
+
+
+def link_of(replication: ReplicationSettings) -> LeaderConnection:
+    """Return the connection to a leader cluster. Raises StartError for invalid files."""
     options = ConnectionOptions(
         addresses=tuple(map(str, replication.leaders)),
         ca_filename=replication.ca_filename,
@@ -392,10 +402,8 @@ def build_router(
     cluster_name = settings.memberlist.cluster_name
     follower, age_s_max = replication.follower, settings.api.max_read_age_s
     own_services: list[Service] = [
-        FollowerKV(engine, follower, read_only, age_s_max)
-        if follower
-        else KV(engine, read_only, age_s_max),
-        ClusterService(engine, own, settings.shown, cluster_name),
+        FollowerKV(engine, follower, read_only, age_s_max),
+        ClusterService(engine, own, settings.shown, cluster_name, lambda: replication.replacement),
         Members(engine, own),
         Watch(engine, follower),
         replication,
@@ -407,7 +415,7 @@ def build_router(
     if settings.tables.enabled:
         own_services.append(TablesService(engine, read_only, follower))
     if settings.maintenance.enabled:
-        own_services += [Maintenance(engine, follower), Backups(engine, read_only, follower)]
+        own_services += [Maintenance(engine, replication), Backups(engine, read_only, follower)]
     services, health = with_standard_services(own_services, reflection=settings.api.reflection_api)
     methods = authorizer.guarded(methods_of(services))
     engine.watches.continuer = WatchContinuer(methods["/regatta.v1.Watch/Watch"])

@@ -14,7 +14,7 @@ from regatta.pb.members_pb2 import REVISION_FLOORS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage import TableState
 from regatta.storage.revision_floors import clock_revision
-from regatta.tables.engine import Engine
+from regatta.tables.engine import Engine, newest_revision
 
 versions_wait_s = 10.0  # time allowed for the members of a new cluster to record their versions
 poll_s = 0.05
@@ -22,10 +22,7 @@ poll_s = 0.05
 
 def revision_record(table: TableState) -> bytes:
     """Return the record that states a table's revision, or b"" if the backup needs none."""
-    revision, upstream = table.local_revision, table.meta.upstream
-    if upstream is not None and not upstream.was_own:
-        revision = upstream.revision
-    now_ms = clock_revision() // 1000
+    revision, now_ms = newest_revision(table), clock_revision() // 1000
     if revision <= now_ms * 1000 + 1000:
         return b""
     record = Command(type=Command.DUMMY, revision_floor=revision, time_ms=now_ms)

@@ -21,7 +21,7 @@ from regatta.storage import TableState
 from regatta.storage._backup import records_of
 from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.restored_revisions import revision_record
-from regatta.tables.engine import Engine, ReadSnapshot, RevisionMap, readable
+from regatta.tables.engine import Engine, ReadSnapshot, newest_revision, readable
 from regatta.tables.snapshots.chunks import HEAD
 
 retry_s = 0.1
@@ -48,11 +48,11 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
         for data in packed:
             yield chunk_of(data)
     yield SnapshotChunk(
-        index=piece_request.index + table.meta.revision_offset,
+        index=piece_request.index + end.meta.revision_offset,
         incarnation=await own_incarnation(engine, request.table, piece_request.incarnation),
         key_count=end.key_count,
         taken_ms=time_of(engine),
-        revision=RevisionMap(end).newest,
+        revision=newest_revision(end),
         is_followed=end.meta.upstream is not None,
     )
 
@@ -119,9 +119,10 @@ async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, T
         piece_request.index = max(request.since_index - table.meta.revision_offset, 0)
         piece_request.incarnation = await own_incarnation(engine, table.name, request.incarnation)
         piece_request.last_key = every_key
-        sender = engine.peers.sender
+        sender, promotion = engine.peers.sender, table.meta.promotion
         if (
             not piece_request.index
+            or (promotion and piece_request.index < promotion.last_index)  # it had another offset
             or (await sender.make(piece_request, engine.snapshot())).is_too_old
         ):
             raise FailedPrecondition(

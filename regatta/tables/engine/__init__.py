@@ -11,14 +11,14 @@ from regatta.tables.engine.engine import Engine, NativeParts, patience_s
 from regatta.tables.engine.local_tables import check_table_name, is_table_name
 from regatta.tables.engine.status import TableFigures
 from regatta.tables.history.change_pages import ChangeCursor, ChangePage, KeySelection
-from regatta.tables.history.revisions import RevisionMap, readable
+from regatta.tables.history.revisions import newest_revision, readable
 from regatta.tables.history.timeline import Moment, Timeline
 from regatta.tables.history.trimmer import HistoryBounds
 from regatta.tables.kv._node_handler import NodeHandler
 from regatta.tables.kv._txn_request import TxnBytes, check_fields, delete_answer, txn_answer
 from regatta.tables.kv._write_request import SingleWrite
 from regatta.tables.kv.read_snapshots import Reading
-from regatta.tables.watch.progress_check import ProgressTimer
+from regatta.tables.watch.progress_check import ProgressTimer, lag_ms_since
 from regatta.tables.watch.resume_tokens import WatchPosition, parse_token, position_of
 from regatta.tables.watch.watching import TableWatch
 
@@ -43,7 +43,6 @@ __all__ = [
     "ReadTxn",
     "Reading",
     "Replica",
-    "RevisionMap",
     "SingleWrite",
     "TableFigures",
     "TableWatch",
@@ -55,7 +54,9 @@ __all__ = [
     "delete_answer",
     "due_keys",
     "is_table_name",
+    "lag_ms_since",
     "names_with_ended_eras",
+    "newest_revision",
     "parse_token",
     "patience_s",
     "position_of",

@@ -12,6 +12,7 @@ from functools import partial
 
 from regatta.base import limits
 from regatta.base.errors import (
+    HANDED_OVER,
     TABLE_NOT_FOUND,
     Aborted,
     DataLoss,
@@ -24,10 +25,12 @@ from regatta.base.errors import (
 )
 from regatta.base.paced_log import PacedLog
 from regatta.base.printable import client_name, table_name
+from regatta.cluster.members import role_record
 from regatta.cluster.members.members_record import key as members_key
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.replica import Applied, Replica, Result
 from regatta.cluster.replica.table_commands import Encode, retention_command
+from regatta.pb.members_pb2 import ClusterRole
 from regatta.pb.mvcc_pb2 import Command, KeyValue, TableMeta
 from regatta.raft import Entry
 from regatta.storage import META_GROUP, ReadSnapshot, TableState
@@ -35,6 +38,7 @@ from regatta.storage._scrub import ScrubFinding
 from regatta.storage._snapshot_transfer import copies
 from regatta.storage.opening import Stores
 from regatta.tables.history.epochs import first_id
+from regatta.tables.history.waiting import wait_for_revision
 from regatta.tables.kv._work import command_work_us
 from regatta.tables.kv.table_limit import TableLimit
 
@@ -64,7 +68,10 @@ class Tables:
         self.intact: dict[bytes, Replica] = {}
         self.damaged: dict[bytes, Replica] = {}  # tables with damaged pages
         self.followed: set[bytes] = set()  # tables replicated from a leader cluster
-        self.is_follower = False  # if set, writes to unknown tables go to the leader cluster
+        # Returns whether this cluster accepts the writes to a table; it need not exist.
+        self.is_local: Callable[[bytes], bool] = lambda name: True
+        self.role_record = role_record.RoleRecord()
+        self.on_role: Callable[[], None] | None = None  # the role or the cluster id has changed
         self.cluster_id = b""  # identifies this cluster to others; empty until it is needed
         self._names: dict[int, bytes] = {}  # names of intact and damaged tables, by group
         self._unopened: dict[bytes, None] = {}  # created in the catalogue, but not opened yet
@@ -116,6 +123,19 @@ class Tables:
             self.note_origin(name)
         return name in self.followed
 
+    @property
+    def role(self) -> ClusterRole | None:
+        """The cluster's stored role, unless it has none or was promoted since. Thread-safe."""
+        record = self.role_record
+        return record.role if record.index and record.role.cluster == self.cluster_id else None
+
+    def is_surrendered(self, name: bytes) -> bool:
+        """Return whether a table is about to follow, if it does not yet."""
+        role = self.role
+        if role is None or role.is_settled or role.kind == ClusterRole.LEADER:
+            return False
+        return name not in role.local_tables
+
     def groups(self) -> dict[bytes, int]:
         """Return the group of every table by name, in no particular order."""
         return {name: group for group, name in self._names.items()}
@@ -144,6 +164,7 @@ class Tables:
         with ReadSnapshot(self._stores.data) as snapshot:
             stored = {table.group: table for table in snapshot.groups()}
             deleted = [group for group in log_states.keys() - stored if snapshot.was_created(group)]
+            self.role_record = role_record.read(snapshot.cluster_role())
         empty = TableState(b"", META_GROUP, 0, 0, 0, 0, 0)
         self._note_cluster_id(stored.get(META_GROUP, empty).incarnation)
         catalogue = self._open(stored.pop(META_GROUP, empty))
@@ -183,23 +204,28 @@ class Tables:
         """Update `followed` from the stored metadata of a table."""
         with suppress(DataLoss, ResourceExhausted), ReadSnapshot(self._stores.data) as snapshot:
             table = snapshot.find(name)
-            if table is not None and table.meta.upstream is not None:
+            if table is not None and (table.meta.upstream or self.is_surrendered(name)):
                 self.followed.add(name)
             elif table is not None:
                 self.followed.discard(name)
 
     def _follow(self, entries: list[Entry], results: list[Result]) -> None:
         """Open and close tables according to applied catalogue entries."""
-        are_members_new = not entries
+        are_members_new = is_role_new = not entries
         for entry, (code, _, _) in zip(entries, results, strict=True):
             if entry.data and not entry.kind and not code:
                 command = Command.FromString(entry.data)
                 if command.kv.key == members_key:
                     are_members_new = True
+                elif command.type == Command.SET_ROLE:
+                    role = command.kv.value[role_record.INDEX.size :]
+                    stored = role_record.INDEX.pack(entry.index) + role
+                    self.role_record, is_role_new = role_record.read(stored), True
                 elif command.type == Command.DELETE:
                     self._close(command.kv.key, Deletion.unpack(command.kv.value)[0])
                 elif command.kv.key == cluster_id_key:
                     self._note_cluster_id(command.kv.value[incarnation_bytes:])
+                    is_role_new = True
                 elif command.type != Command.COMPACT_HISTORY:
                     self._unopened[command.kv.key] = None
         if not entries:
@@ -207,11 +233,16 @@ class Tables:
         self._open_created()
         if are_members_new and self.on_members is not None:
             self.on_members()
+        if is_role_new:
+            self.followed.update(filter(self.is_surrendered, self._names.values()))
+            if self.on_role is not None:
+                self.on_role()
 
     def _match_catalogue(self) -> None:
         """Open and close tables after a snapshot has replaced the catalogue."""
         with ReadSnapshot(self._stores.data) as snapshot:
             groups = snapshot.groups()
+            self.role_record = role_record.read(snapshot.cluster_role())
         stored = {table.name: table.group for table in groups if table.name}
         self._note_cluster_id(b"".join(table.incarnation for table in groups if not table.name))
         for name, group in self.groups().items():
@@ -283,6 +314,8 @@ class Tables:
         if name in self.damaged and not empties:
             self._check_repaired(name)
         if group := self.intact.get(name) or self.damaged.get(name):
+            if name in self.followed:
+                await self._wait_for_takeover(name, group)
             return group
         creation = self._creating.get(name)
         if creation is None:
@@ -299,6 +332,15 @@ class Tables:
         # Shielded, since other requests may be waiting for the same table.
         return await asyncio.shield(creation)
 
+    async def _wait_for_takeover(self, name: bytes, replica: Replica) -> None:
+        """Wait briefly if a switchover is about to make a followed table accept writes."""
+        role = self.role
+        if role is not None and role.kind == ClusterRole.LEADER and not role.is_settled:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(limits.leader_wait_s):
+                    while self.is_followed(name) and not replica.failure:
+                        await wait_for_revision(replica, replica.done + 1)
+
     async def for_restore(self, name: bytes, client: str) -> Replica:
         """Return the replica of a table that is to be restored, even if it is damaged."""
         damaged = self.damaged.get(name)
@@ -310,7 +352,7 @@ class Tables:
 
     def refuse_new(self, name: bytes, adds_data: bool) -> RegattaError | None:
         """Return the error for a native write to a missing table, None if Python handles it."""
-        if self.has(name) or self.is_follower:
+        if self.has(name) or not self.is_local(name):
             return None
         if not adds_data and self.is_created_by_put(name):
             return None
@@ -342,16 +384,33 @@ class Tables:
         await self._propose(self.catalogue, Command(type=Command.PUT, kv=change))
         await self.refresh()
 
+    async def change_role(self, before: role_record.RoleRecord, role: ClusterRole) -> None:
+        """Store the cluster's role. Raises Aborted unless *before* is the stored record."""
+        await self._propose(self.catalogue, role_record.replace_command(before, role))
+
     async def _create(self, command: Command, creator: str) -> Replica:
         name = command.kv.key
         async with self._creations:
-            await self._propose(self.catalogue, command, adds_data=True)
+            while not await self._propose_creation(command):
+                await self.refresh()
         self._open_new()
         replica = self.intact.get(name)
         if replica is None:
             raise NotFound(TABLE_NOT_FOUND)
         log.info("created table %s as group %d for %s", table_name(name), replica.id, creator)
         return replica
+
+    async def _propose_creation(self, command: Command) -> bool:
+        """Create a table in the catalogue; return False if the cluster's role has just changed."""
+        is_own = command.meta.role != TableMeta.FOLLOWED
+        if is_own and self.role is not None and not self.is_local(command.kv.key):
+            raise Unavailable(HANDED_OVER)
+        command.previous_revision = self.role_record.index
+        try:
+            await self._propose(self.catalogue, command, adds_data=True)
+        except Aborted:
+            return False
+        return True
 
     async def delete(self, name: bytes, client: str = "", author: bytes = b"") -> None:
         """Delete a table and its keys. *client* is logged.

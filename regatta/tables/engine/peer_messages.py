@@ -15,7 +15,7 @@ from regatta.cluster.replica.opening import check_members
 from regatta.cluster.replica.replica import Replica
 from regatta.cluster.replica.table_commands import Encode
 from regatta.pb.members_pb2 import Member
-from regatta.pb.peer_pb2 import Handshake
+from regatta.pb.peer_pb2 import Handshake, PieceAnswer, PieceRequest
 from regatta.raft import Message
 from regatta.storage import META_GROUP, ReadSnapshot
 from regatta.storage._env import Environment
@@ -26,6 +26,7 @@ from regatta.tables.snapshots import Fetcher, Sender
 log = logging.getLogger("regatta.engine")
 
 copies_poll_s = 0.1
+FOR_REPORTS = PieceRequest(for_reports=True).SerializeToString()
 
 
 class Peers:
@@ -52,7 +53,8 @@ class Peers:
         self.on_message, self.on_lost_message, self.on_connected, self.on_down = (
             *(driver.on_message, driver.on_lost_message, driver.on_connected, driver.on_down),
         )
-        self.answer = self.sender.answer
+        self.reports: Callable[[], bytes] = bytes  # returns the reports of this node's followers
+        self._ask: Callable[[int, bytes], Awaitable[bytes]] | None = None
 
     def check(self, cluster: ClusterConfig) -> None:
         """Raise StartError if this node was removed, or *cluster* contradicts stored members."""
@@ -85,6 +87,7 @@ class Peers:
         *send* sends a Raft message, and *ask* sends a request to another node. For *connect*, *own*
         and *feature*, see Reconciler.
         """
+        self._ask = ask
         fetcher = self.fetcher = Fetcher(self._driver, self._data, ask, self._tables.name_of)
         self._driver.join(send, fetcher.start_copy, lambda: fetcher.copied_bytes)
         reconciler = self.reconciler = Reconciler(
@@ -107,6 +110,27 @@ class Peers:
             await self.fetcher.close()
 
     # Transport events.
+
+    async def answer(self, request: bytes) -> bytes:
+        """Return the response to another node's request."""
+        if request == FOR_REPORTS:
+            return PieceAnswer(reports=self.reports()).SerializeToString()
+        return await self.sender.answer(request)
+
+    async def reports_of_others(self) -> dict[int, bytes | None]:
+        """Return the `reports` of each other node; None if it did not respond, or is too old."""
+        nodes = list(self._driver.other_nodes)
+        return dict(zip(nodes, await asyncio.gather(*map(self._reports_of, nodes)), strict=True))
+
+    async def _reports_of(self, node: int) -> bytes | None:
+        if self._ask is None or not self._driver.is_reachable(node):
+            return None
+        try:
+            async with asyncio.timeout(limits.peer_reports_wait_s):
+                answer = PieceAnswer.FromString(await self._ask(node, FOR_REPORTS))
+        except (OSError, TimeoutError):
+            return None
+        return None if answer.problem else answer.reports
 
     def on_handshake(self, handshake: Handshake) -> None:
         """Record the address and version that another node announces."""

@@ -79,6 +79,11 @@ class EngineStatus:
         return self._driver.age_s
 
     @property
+    def as_of_s(self) -> float:
+        """A time, on the monotonic clock, up to which this node has all acknowledged writes."""
+        return self._driver.as_of_s
+
+    @property
     def lag(self) -> str:
         """Why clients should use another node, such as lagging tables; empty if they need not."""
         reconciler, leaders = self._peers.reconciler, self._driver.leaders

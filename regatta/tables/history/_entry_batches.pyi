@@ -10,12 +10,16 @@ def encode_batches(
     is_followed: bool,
     revision_offset: int = 0,
     last: int = ...,
-) -> list[tuple[bytes, int, int]]:
+    until_ms: int = ...,
+) -> tuple[list[tuple[bytes, int, int]], int, int]:
     """Return the revisions after *after* and up to *last*, encoded as `sequence` fields.
 
     Each batch comes with its last revision and that revision's checksum. A batch ends after a range
     write, which may be slow to apply. *snapshot* must have the outcomes of the *entries*. If
     *is_followed* is set, the entries contain the entries of the leader cluster.
+
+    The batches end before the first write that is later than *until_ms*. Also returns the index of
+    the last entry that was read completely, and the time of that write; each is 0 if there is none.
     """
 
 def first_batch(snapshot: ReadSnapshot, group: int, entries: list[Entry]) -> tuple[int, int] | None:

@@ -9,7 +9,15 @@ from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.history._entry_batches import encode_batches
 from regatta.tables.history.epochs import block_of
 from regatta.tables.history.reading import check_known
-from regatta.tables.history.revisions import RevisionMap, history_begin, next_batch
+from regatta.tables.history.revisions import (
+    history_begin,
+    index_of,
+    next_batch,
+    segment_after,
+    segments,
+)
+
+ENDLESS = 1 << 63  # above all revisions and times
 
 
 class PromotionGap(OutOfRange):
@@ -32,35 +40,69 @@ class BatchCursor:
         self, snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int
     ) -> None:
         """Start after *revision*, which the table must have. Raises OutOfRange if it is too old."""
-        self._replica, self._table, self.revision = replica, table, revision
-        self.index = RevisionMap(table).index_of(snapshot, replica, revision)
-        self._is_foreign = True  # until the next entries are known to be local writes
+        self._replica, self.revision = replica, revision
+        self.index = index_of(snapshot, replica, table, revision)
+        self.withheld_ms = 0  # the time of the write before which the last `read` stopped, if any
 
-    def read(self, snapshot: ReadSnapshot, last_index: int, last: int = 2**63) -> list[EntryBatch]:
-        """Return the next batches, up to *last_index* in *snapshot* and the revision *last*.
+    def read(
+        self,
+        snapshot: ReadSnapshot,
+        table: TableState,
+        last_index: int,
+        last: int = ENDLESS,
+        until_ms: int = ENDLESS,
+    ) -> list[EntryBatch]:
+        """Return the next batches, up to *last_index*, the revision *last* and the time *until_ms*.
 
-        Raises OutOfRange if the entries are no longer known.
+        *table* is the table's state in *snapshot*. Raises OutOfRange if the entries are no longer
+        known.
         """
         log = self._replica.log
         check_known(self.index, history_begin(snapshot, self._replica))
-        revisions = RevisionMap(self._table._replace(meta=snapshot.table_meta(self._replica.id)))
-        if self._is_foreign:
-            foreign = revisions.upstream_until(self.index)
-            self._is_foreign, last_index = foreign > 0, min(last_index, foreign or last_index)
+        segment = segment_after(snapshot, table, self.index)
         # An entry may be applied a moment before this thread knows that the log has it.
-        end = min(last_index, log.last_index()) + 1
+        end = min(last_index, segment.last_index, log.last_index()) + 1
         entries = log.entries(self.index + 1, end, limits.follower_batch_bytes)
-        batches = []
-        for encoded, revision, checksum in encode_batches(
+        found, index, self.withheld_ms = encode_batches(
             *(snapshot, self._replica.id, entries, self.revision),
-            is_followed=self._is_foreign,
-            revision_offset=revisions.offset,
+            is_followed=segment.is_followed,
+            revision_offset=segment.offset,
             last=last,
-        ):
+            until_ms=until_ms,
+        )
+        batches = []
+        for encoded, revision, checksum in found:
             batches.append(EntryBatch(encoded, self.revision, revision, checksum))
             self.revision = revision
-        self.index = entries[-1].index if entries else self.index
+        self.index = index or self.index
         return batches
+
+
+def last_revision_up_to(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int, *, is_exact: bool
+) -> int:
+    """Return *revision*, or the last one before it if a promotion or a recovery has skipped it.
+
+    Unless *is_exact* is set, upstream batches are only searched for a jump to another block of
+    revisions. Raises OutOfRange if the log no longer has the entries that are needed.
+    """
+    for segment in segments(snapshot, table):
+        if revision >= segment.floor:
+            break
+        if revision >= segment.start.revision:
+            return segment.start.revision
+    else:
+        return revision
+    if not segment.is_followed or revision >= segment.last_revision:
+        return revision
+    if is_exact or block_of(revision) < block_of(segment.last_revision):
+        index = index_of(snapshot, replica, table, revision)
+        if found := next_batch(snapshot, replica, index, index + 1):
+            cursor = BatchCursor(snapshot, replica, table, found[1])
+            cursor.index = found[0] - 1
+            cursor.read(snapshot, table, found[0], revision)
+            return cursor.revision
+    return revision
 
 
 def check_no_promotion_gap(
@@ -70,16 +112,7 @@ def check_no_promotion_gap(
 
     Raises OutOfRange if the log no longer has the entries that are needed to check this.
     """
-    revisions = RevisionMap(table)
-    if revision >= revisions.floor:
-        return
-    shared = min(revision, revisions.upstream_revision)  # the last revision that both sides have
-    if block_of(revision) < block_of(revisions.upstream_revision):  # upstream was promoted, too
-        index = revisions.index_of(snapshot, replica, revision)
-        if found := next_batch(snapshot, replica, index, index + 1):
-            cursor = BatchCursor(snapshot, replica, table, found[1])
-            cursor.read(snapshot, found[0], revision)
-            shared = cursor.revision
+    shared = last_revision_up_to(snapshot, replica, table, revision, is_exact=False)
     if shared < revision:
         promotion = table.meta.promotion
         is_recovery = promotion is not None and promotion.is_recovery
@@ -92,11 +125,11 @@ def check_no_promotion_gap(
 def checksum_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> int:
     """Return the checksum of the entry for one of the table's revisions, or 0 if it is unknown."""
     upstream = table.meta.upstream
-    if upstream is not None and upstream.revision == revision:
+    if upstream is not None and upstream.revision == revision and not upstream.was_own:
         return upstream.checksum
     try:
         cursor = BatchCursor(snapshot, replica, table, revision - 1)
     except OutOfRange:
         return 0
-    batches = cursor.read(snapshot, cursor.index + 1, revision)
-    return batches[-1].checksum if batches else 0
+    batches = cursor.read(snapshot, table, cursor.index + 1, revision)
+    return batches[-1].checksum if batches and batches[-1].revision == revision else 0

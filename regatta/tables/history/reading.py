@@ -87,16 +87,25 @@ def pairs_from(
     field: int,
     *,
     with_leases: bool = True,
+    past: int = 0,
 ) -> tuple[bytes, bool]:
-    """Return a page of key-value pairs in a range, encoded as *field*, and whether more follow."""
-    scan = snapshot.scan(table.table_id, query, field, with_leases=with_leases)
+    """Return a page of key-value pairs in a range, encoded as *field*, and whether more follow.
+
+    *past* selects an earlier revision, which the history must have.
+    """
+    scan = snapshot.scan(table.table_id, query, field, past, with_leases=with_leases)
     scan.finish_page()
     pairs, _, more = scan.take_page()
     return pairs, more
 
 
 def chunk_after(
-    snapshot: ReadSnapshot, table: TableState, last_key: bytes, field: int, target_bytes: int = 0
+    snapshot: ReadSnapshot,
+    table: TableState,
+    last_key: bytes,
+    field: int,
+    target_bytes: int = 0,
+    past: int = 0,
 ) -> tuple[bytes, bool]:
     """Return the encoded records after *last_key*, and whether more follow.
 
@@ -106,4 +115,4 @@ def chunk_after(
     if target_bytes:
         average = max(table.byte_count // max(table.key_count, 1), 1)
         query.limit = max(target_bytes // average, 1)
-    return pairs_from(snapshot, table, query, field)
+    return pairs_from(snapshot, table, query, field, past=past)

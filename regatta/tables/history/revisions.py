@@ -2,68 +2,113 @@
 
 The revision of a local write is its log index plus the table's revision offset. A followed table
 has the revisions of its upstream cluster instead: each entry of its log applies a batch of that
-cluster's entries. The log of a promoted table has upstream entries first, and then local ones.
+cluster's entries. Promotions and switchovers divide a log into segments of the two kinds. The
+table's metadata has the last boundary, and the outcome of the entry after a boundary has the one
+before it.
 """
+
+import struct
+from collections.abc import Iterator
+from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import TABLE_NOT_FOUND, NotFound, Unavailable
 from regatta.cluster.replica.replica import Replica
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._env import Environment
+from regatta.storage.table_meta import Promotion
 from regatta.tables.history._entry_batches import first_batch
 from regatta.tables.history.reading import check_known
 from regatta.tables.history.waiting import wait_for_revision
 
-ENDLESS = 1 << 63  # above all indexes and revisions
 probed_entries = 16  # entries read at once when searching for a revision
+LINK = struct.Struct("<3x3Q")  # a mark and its size, then the previous boundary
+LOG_START = Promotion(0, 0)
 
 
-class RevisionMap:
-    """The relation between the revisions and the log indexes of a table, as of one snapshot."""
+class Segment(NamedTuple):
+    """A part of a table's log whose entries are all local writes, or all upstream batches."""
 
-    __slots__ = ("_applied_index", "floor", "newest", "offset", "upstream_end", "upstream_revision")
+    is_followed: bool
+    start: Promotion  # the boundary before it; zeroes if no earlier segment is known
+    last_index: int
+    last_revision: int
 
-    def __init__(self, table: TableState) -> None:
-        upstream, promotion = table.meta.upstream, table.meta.promotion
-        self._applied_index = table.applied_index
-        self.offset = table.meta.revision_offset
-        self.newest = table.local_revision  # the table's revision
-        # The last upstream revision, the last index of upstream entries, and the revision above
-        # which local ones begin. All are 0 for a table that has never followed.
-        self.upstream_revision = self.upstream_end = self.floor = 0
-        if upstream is not None and not upstream.was_own:
-            self.newest = self.upstream_revision = upstream.revision
-            self.upstream_end = self.floor = ENDLESS
-        elif promotion is not None:
-            self.upstream_revision, self.upstream_end = promotion.revision, promotion.last_index
-            self.floor = promotion.floor or promotion.last_index
+    @property
+    def floor(self) -> int:
+        """The revision above which its revisions begin."""
+        return self.start.floor or self.start.last_index
 
-    def upstream_until(self, index: int) -> int:
-        """Return the last index of the upstream entries after *index*, or 0 if there are none."""
-        return self.upstream_end if index < self.upstream_end else 0
+    @property
+    def offset(self) -> int:
+        """The difference between the revision and the index of its local writes."""
+        return 0 if self.is_followed else self.last_revision - self.last_index
 
-    def index_of(self, snapshot: ReadSnapshot, replica: Replica, revision: int) -> int:
-        """Return the log index after which the changes since *revision* begin.
+    def limit(self, table: TableState) -> TableState:
+        """Return *table* as readers of this segment's entries need it."""
+        if self.last_index == table.applied_index and self.offset == table.meta.revision_offset:
+            return table
+        meta = table.meta._replace(revision_offset=self.offset)
+        return table._replace(applied_index=self.last_index, meta=meta)
 
-        Raises OutOfRange if they are no longer known.
-        """
-        low = history_begin(snapshot, replica)
-        if revision >= self.floor or self.upstream_end < low:
-            check_known(revision, low + self.offset)
-            return revision - self.offset
-        high = min(self._applied_index, self.upstream_end)
-        if revision >= self.upstream_revision:
-            return high
-        high = min(high, replica.log.last_index())
-        found = next_batch(snapshot, replica, low, high)
-        check_known(revision, found[1] if found else self.upstream_revision)
-        assert found is not None
-        low = found[0]  # index of the last batch found that begins at or before the revision
-        while low < high:
-            middle = (low + high) // 2
-            found = next_batch(snapshot, replica, middle, high)
-            low, high = (found[0], high) if found and found[1] <= revision else (low, middle)
-        return low - 1
+
+def has_upstream_revisions(table: TableState) -> bool:
+    """Return whether a table's newest revisions are those of another cluster."""
+    return table.meta.upstream is not None and not table.meta.upstream.was_own
+
+
+def newest_revision(table: TableState) -> int:
+    """Return a table's revision."""
+    upstream = table.meta.upstream
+    return table.local_revision if upstream is None or upstream.was_own else upstream.revision
+
+
+def segments(snapshot: ReadSnapshot, table: TableState) -> Iterator[Segment]:
+    """Yield the segments of a table's log, newest first. The last one reaches back to its start."""
+    is_followed, start = has_upstream_revisions(table), table.meta.promotion or LOG_START
+    if is_followed and not start.floor:
+        start = LOG_START  # a promotion in format 6 was interrupted
+    segment = Segment(is_followed, start, table.applied_index, newest_revision(table))
+    yield segment
+    while (end := segment.start).last_index:
+        marks = snapshot.marks(table.group, end.last_index + 1)
+        start = Promotion(*LINK.unpack(marks)) if len(marks) == LINK.size else LOG_START
+        segment = Segment(not segment.is_followed, start, end.last_index, end.revision)
+        yield segment
+
+
+def segment_after(snapshot: ReadSnapshot, table: TableState, index: int) -> Segment:
+    """Return the segment with the entry after *index*, which the log must still have."""
+    return next(one for one in segments(snapshot, table) if one.start.last_index <= index)
+
+
+def index_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> int:
+    """Return the log index after which the changes since *revision* begin.
+
+    Raises OutOfRange if they are no longer known.
+    """
+    low = history_begin(snapshot, replica)
+    segment = next(
+        one
+        for one in segments(snapshot, table)
+        if revision >= one.floor or one.start.last_index < low or not one.start.last_index
+    )
+    low = max(low, segment.start.last_index)
+    if not segment.is_followed:
+        check_known(revision, low + segment.offset)
+        return revision - segment.offset
+    if revision >= segment.last_revision:
+        return segment.last_index
+    high = min(segment.last_index, replica.log.last_index())
+    found = next_batch(snapshot, replica, low, high)
+    check_known(revision, found[1] if found else segment.last_revision)
+    assert found is not None
+    low = found[0]  # index of the last batch found that begins at or before the revision
+    while low < high:
+        middle = (low + high) // 2
+        found = next_batch(snapshot, replica, middle, high)
+        low, high = (found[0], high) if found and found[1] <= revision else (low, middle)
+    return low - 1
 
 
 def copied_revision(snapshot: ReadSnapshot, name: bytes) -> int:
@@ -86,7 +131,7 @@ async def wait_for_origin(data: Environment, replica: Replica, name: bytes, revi
     while True:
         with ReadSnapshot(data) as snapshot:
             table = snapshot.find(name)
-            found = RevisionMap(table).newest if table and table.group == replica.id else 0
+            found = newest_revision(table) if table and table.group == replica.id else 0
         if found >= revision or replica.failure:
             return found
         await wait_for_revision(replica, replica.done + 1)

@@ -11,7 +11,7 @@ from regatta.pb.regatta_pb2 import HistoryChange
 from regatta.storage import ReadSnapshot
 from regatta.storage._history_reads import era_before, era_from, history_usage, revision_at
 from regatta.storage.eras import EndedEra, Era
-from regatta.tables.history.revisions import RevisionMap, readable
+from regatta.tables.history.revisions import newest_revision, readable
 
 clock_error_ms_max = 60_000  # a later time than the present is accepted by this much
 
@@ -67,8 +67,8 @@ class Timeline:
     def newest(self) -> int:
         """The table's revision, or that of its deletion. Raises NotFound without any history."""
         if self.current is not None:
-            return RevisionMap(self.current).newest
-        return self.deleted.end if self.deleted else RevisionMap(readable(self.table)).newest
+            return newest_revision(self.current)
+        return self.deleted.end if self.deleted else newest_revision(readable(self.table))
 
     @cached_property
     def deleted(self) -> EndedEra | None:
@@ -101,7 +101,7 @@ class Timeline:
         revision = self.revision_at(moment.time_ms) if moment.time_ms else moment.revision
         if not revision:
             table = readable(self.table)
-            return View(RevisionMap(table).newest, table.table_id, 0)
+            return View(newest_revision(table), table.table_id, 0)
         if revision > self.newest and self.current is not None:
             raise OutOfRange(
                 f"revision {revision} is in the future: the table's revision is {self.newest}"

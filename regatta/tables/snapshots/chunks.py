@@ -17,6 +17,7 @@ from regatta.raft import Entry
 from regatta.storage import META_GROUP, ReadSnapshot, TableState
 from regatta.storage._raftlog import RaftLog
 from regatta.tables.history import ReadCursor, check_known, chunk_after, next_part, read_entries
+from regatta.tables.history.revisions import segment_after
 
 PAIR_FIELD = 1  # the field number of each KeyValue in a chunk
 IS_LAST = 1
@@ -29,6 +30,7 @@ TABLE_HEAD = struct.Struct(
     "<2Q16s2I"
 )  # group, first index, incarnation, size of the name, is awaited
 MEMBERS_FOLLOW = 1  # in place of a group: the membership record follows
+ROLE_FOLLOWS = 2  # likewise for the record of the cluster's role
 # A snapshot would lack the staged keys of an unfinished restore, which later entries need.
 IS_RESTORED = "the table is being restored"
 
@@ -49,9 +51,10 @@ def make_piece(snapshot: ReadSnapshot, log: RaftLog, request: PieceRequest) -> P
             request.for_backup or is_restore_cancelled(log, table)
         ):
             return PieceAnswer(problem=IS_RESTORED)
-        if request.index > table.applied_index:
+        is_other = request.index and request.incarnation != table.incarnation
+        if request.index > table.applied_index and not (is_other and request.for_backup):
             return PieceAnswer(problem="this node is also behind")
-        if request.index and request.incarnation != table.incarnation:
+        if is_other:
             return PieceAnswer(is_too_old=True)
         if request.index:
             check_known(request.index, snapshot.history(table.group).outcomes_after)
@@ -92,6 +95,7 @@ def entries_after(
     snapshot: ReadSnapshot, log: RaftLog, table: TableState, index: int
 ) -> tuple[tuple[bytes, int], int]:
     """Return the entries after *index*, the term of the last one, and its index."""
+    table = segment_after(snapshot, table, index).limit(table)
     entries, last, term = read_entries(snapshot, log, table, index, limits.copy_entries_bytes_max)
     return (entries, term), last
 
@@ -111,9 +115,9 @@ def make_catalogue(snapshot: ReadSnapshot, request: PieceRequest) -> PieceAnswer
             for one in tables
         ]
     )
-    if members:
-        cluster_id = catalogue.incarnation
-        content += TABLE_HEAD.pack(MEMBERS_FOLLOW, 0, cluster_id, len(members), 0) + members
+    for kind, record in (MEMBERS_FOLLOW, members), (ROLE_FOLLOWS, snapshot.cluster_role()):
+        if record:
+            content += TABLE_HEAD.pack(kind, 0, catalogue.incarnation, len(record), 0) + record
     return PieceAnswer(
         is_last=True,
         index=catalogue.applied_index,
@@ -132,8 +136,9 @@ def is_catalogue(content: bytes) -> bool:
     while at + TABLE_HEAD.size <= len(content):
         group, first_index, _, size, _ = TABLE_HEAD.unpack_from(content, at)
         at += TABLE_HEAD.size + size
-        if group == MEMBERS_FOLLOW:
-            break
+        if group in (MEMBERS_FOLLOW, ROLE_FOLLOWS) and not first_index:
+            last_group = 1 << 64  # no table may follow
+            continue
         if group <= last_group or not first_index or not 1 <= size <= limits.table_name_bytes_max:
             return False
         last_group = group

@@ -86,5 +86,5 @@ class Watchers:
         """End the streams of all watchers with an error."""
     def progress_due_s(self) -> float | None:
         """Return the time until the next progress response, or None if no watcher wants any."""
-    def tell_progress(self, lag_ms: int) -> None:
+    def tell_progress(self, lag_ms: int, origin_lag_ms: int | None = None) -> None:
         """Send a progress response to each watcher that is due for one."""

@@ -14,8 +14,9 @@ from regatta.cluster.replica._leaders import Leaders
 from regatta.cluster.replica.replica import Replica
 from regatta.storage._env import Environment
 from regatta.tables.history import wait_for_revision
+from regatta.tables.history.revisions import has_upstream_revisions
 from regatta.tables.watch._watchers import Watchers
-from regatta.tables.watch.progress_check import CatchUp, ProgressConfirmer, ProgressTimer
+from regatta.tables.watch.progress_check import CatchUp, OriginOf, ProgressConfirmer, ProgressTimer
 from regatta.tables.watch.watching import TableWatch
 
 
@@ -60,7 +61,9 @@ class WaitingWatchers:
     def join(self, watch: TableWatch) -> bool:
         """Prepare native code for a caught-up watch. Returns False if it cannot wait there."""
         position = watch.position()
-        return position is not None and self.native.move_to(*position, watch.is_followed)
+        return position is not None and self.native.move_to(
+            *position, has_upstream_revisions(position[0])
+        )
 
     async def sleep(
         self, watch: TableWatch, selected: tuple[bytes, bytes], timer: ProgressTimer
@@ -130,7 +133,7 @@ class WaitingWatchers:
                         await self._joined.wait()
                 continue
             confirmation = await asyncio.shield(self.confirmer.confirm(clock.monotonic()))
-            self.native.tell_progress(confirmation.lag_ms)
+            self.native.tell_progress(confirmation.lag_ms, confirmation.origin_lag_ms)
             await asyncio.sleep(0)
         self._telling = None
 
@@ -141,6 +144,7 @@ class Watches:
     def __init__(self, data: Environment, leaders: Leaders, catch_up: CatchUp) -> None:
         self._data, self._leaders, self._catch_up = data, leaders, catch_up
         self.continuer: Continuer | None = None  # set before the first watcher is added
+        self.origin_of: OriginOf = lambda replica: None  # likewise
         self._tables: dict[Replica, WaitingWatchers] = {}
 
     @property
@@ -156,7 +160,7 @@ class Watches:
             for other in [one for one in self._tables if one.is_deleted]:
                 if not self._tables[other].native.count:
                     del self._tables[other]
-            confirmer = ProgressConfirmer(replica, self._leaders, self._catch_up)
+            confirmer = ProgressConfirmer(replica, self._leaders, self._catch_up, self.origin_of)
             found = WaitingWatchers(replica, self._data, self.continuer, confirmer)
             self._tables[replica] = found
         return found

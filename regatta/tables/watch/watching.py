@@ -17,7 +17,13 @@ from regatta.storage._raftlog import RaftLog
 from regatta.tables.history._changes import DeleteListing, encode_changes, read_changes
 from regatta.tables.history.entry_batches import PromotionGap, check_no_promotion_gap
 from regatta.tables.history.reading import ReadCursor, next_part, pairs_from
-from regatta.tables.history.revisions import RevisionMap, history_begin, readable
+from regatta.tables.history.revisions import (
+    history_begin,
+    index_of,
+    newest_revision,
+    readable,
+    segment_after,
+)
 from regatta.tables.watch.resume_tokens import WatchPosition, position_of
 
 PAIRS_FIELD = WatchResponse.DESCRIPTOR.fields_by_name["pairs"].number
@@ -41,7 +47,7 @@ class TableWatch:
             self._revision -= 1
         # The matching log index, once it is known. It differs if the table is followed.
         self._index: int | None = None
-        self.is_followed = False  # the entries after that index come from a leader cluster
+        self._is_followed = False  # the entries that are being read come from a leader cluster
         # The last key sent, while the state is being sent; otherwise None.
         self._last_key: bytes | None = None
         self._listing = DeleteListing() if request.every_key else None
@@ -75,9 +81,11 @@ class TableWatch:
         """The index that the client has reached; None in the middle of a state or a revision."""
         return self._index if self._last_key is None and not any(self._resumed) else None
 
-    def progress(self, lag_ms: int | None) -> bytes:
-        """Return a response without changes, with the lag if that is known."""
+    def progress(self, lag_ms: int | None, origin_lag_ms: int | None = None) -> bytes:
+        """Return a response without changes, with the lags that are known."""
         response = self._place()
+        if origin_lag_ms is not None:
+            response.origin_lag_ms = origin_lag_ms
         if lag_ms is not None:
             response.lag_ms, response.clock_ms = lag_ms, clock_ms()
         return response.SerializeToString()
@@ -128,8 +136,7 @@ class TableWatch:
 
     def _begin_at(self, table: TableState) -> None:
         """Position the watch at the applied index of *table*."""
-        self._index, self._revision = table.applied_index, RevisionMap(table).newest
-        self.is_followed = RevisionMap(table).upstream_until(self._index) > 0
+        self._index, self._revision = table.applied_index, newest_revision(table)
 
     def _begin_state(self, table: TableState | None = None) -> bytes:
         """Start sending the table's state, and return the response that announces it."""
@@ -137,7 +144,7 @@ class TableWatch:
             with ReadSnapshot(self._data) as snapshot:
                 table = self._find(snapshot)
         has_begun = self._index is not None or self._start.revision > 0
-        floor = RevisionMap(table).newest if has_begun else 0
+        floor = newest_revision(table) if has_begun else 0
         token = WatchPosition(floor, table.incarnation, needs_state=True).token
         self._state_token = WatchResponse(resume_token=token).SerializeToString()
         self._index, self._revision, self._last_key, self._resumed = 0, 0, b"", (0, 0)
@@ -188,7 +195,7 @@ class TableWatch:
                 f"{WAS_REPLACED}: read it again, with state set or without since_revision"
             )
         needed = max(self._revision, self._resumed[0])
-        if needed > (newest := RevisionMap(table).newest):
+        if needed > (newest := newest_revision(table)):
             raise OutOfRange(
                 f"since_revision: the table only has revision {newest}, so it is not the same "
                 "table: read it again, with state set"
@@ -197,15 +204,14 @@ class TableWatch:
             check_no_promotion_gap(snapshot, self.replica, table, needed)
         except PromotionGap as error:
             raise OutOfRange(f"since_revision: {error}. Read it again, with state set") from None
-        self._index = RevisionMap(table).index_of(snapshot, self.replica, self._revision)
-        self.is_followed = RevisionMap(table).upstream_until(self._index) > 0
+        self._index = index_of(snapshot, self.replica, table, self._revision)
         return self._index
 
-    def _last_alike(self, table: TableState, index: int) -> int:
-        """Return the last index that can be read in one pass with the entries after *index*."""
-        end = RevisionMap(table).upstream_until(index) if self.is_followed else 0
-        self.is_followed = end > 0
-        return min(end or table.applied_index, table.applied_index)
+    def _segment_of(self, snapshot: ReadSnapshot, table: TableState, index: int) -> TableState:
+        """Return the table up to the last entry that can be read in one pass after *index*."""
+        segment = segment_after(snapshot, table, index)
+        self._is_followed = segment.is_followed
+        return segment.limit(table)
 
     # Reading changes and state.
 
@@ -234,7 +240,8 @@ class TableWatch:
         """Read changes from the entries that are in memory."""
         replica = self.replica
         # An entry may be applied a moment before this thread knows that the log has it.
-        last = min(replica.done, replica.log.last_index(), self._last_alike(table, index))
+        table = self._segment_of(snapshot, table, index)
+        last = min(replica.done, replica.log.last_index(), table.applied_index)
         entries = replica.log.entries(index + 1, last + 1, limits.slice_bytes_max)
         if not entries:
             return []
@@ -247,7 +254,7 @@ class TableWatch:
         return {
             "keys_only": self._request.keys_only,
             "newest_only": self._request.newest_only,
-            "leader_revision": self._revision if self.is_followed else 0,
+            "leader_revision": self._revision if self._is_followed else 0,
             "incarnation": self.incarnation if self._last_key is None else b"",
             "resumed": self._resumed,
             "prev_kv": self._request.prev_kv,
@@ -288,7 +295,7 @@ class TableWatch:
         self, snapshot: ReadSnapshot, table: TableState, index: int
     ) -> tuple[list[bytes], int]:
         """Return changes to the keys that the client has, and the index of the last entry."""
-        table = table._replace(applied_index=self._last_alike(table, index))
+        table = self._segment_of(snapshot, table, index)
         bytes_max = limits.watch_entries_bytes_max
         if self._request.newest_only:  # the more entries a response covers, the more it omits
             bytes_max = limits.watch_newest_entries_bytes_max
@@ -313,7 +320,7 @@ class TableWatch:
         pairs, more = pairs_from(snapshot, table, query, PAIRS_FIELD, with_leases=False)
         if more:
             return pairs + self._state_token, True
-        revision = RevisionMap(table).newest
+        revision = newest_revision(table)
         token = WatchPosition(revision, table.incarnation).token
         end = WatchResponse(revision=revision, state_end=True, resume_token=token)
         return pairs + end.SerializeToString(), False

@@ -48,7 +48,7 @@ def test_hold_survives_restart_and_restore_while_other_tables_replicate(site: Si
     wait_for_state(here, "prices", "is held")
     wait_until(lambda: "stopped_tables 1.0" in fetch(region, "/metrics").text, "the metric")
     assert content(here, "prices") == content(below, "prices") == before
-    assert run("release") == b"2 tables released\n"
+    assert run("release") == b"1 table released\n"
     assert wait_until_equal(there, below, "prices") != before
     wait_until(lambda: state_of(here, "prices") == "", "the release")
     wait_until(lambda: "stopped_tables 0.0" in fetch(region, "/metrics").text, "the metric")

@@ -109,7 +109,7 @@ def test_first_leader_is_not_given_the_revision_of_a_later_promotion(site: Site)
     promote(below)
     core.flags += site.following(edge)
     core.start()
-    wait_for_state(site.client(core), "table", "until another cluster was promoted: save")
+    wait_for_state(site.client(core), "table", "until another cluster was promoted: run")
 
 
 def test_old_leader_detects_promotion_steps_down_and_takes_over_again(site: Site) -> None:
@@ -135,10 +135,10 @@ def test_old_leader_detects_promotion_steps_down_and_takes_over_again(site: Site
 
     region.kill_9()
     core.start()
-    wait_for_problem(below, "was replaced by a promotion")
-    region.start()
-    wait_for_problem(there := site.client(core), "a follower was promoted to replace")
+    wait_for_state(site.client(core), "table", "until another cluster was promoted")
+    assert site.client(core).replication().is_replaced
     assert "a follower was promoted" in fetch(core, "/readyz").text
+    region.start()
     here = site.client(region)
     assert here.replication().is_promoted
 

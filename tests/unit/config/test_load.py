@@ -366,14 +366,24 @@ def test_follower_settings_include_leader_addresses_and_local_tables() -> None:
         *("--replication.leader-address=a:1, http://b:2,", "--replication.local-tables=own"),
         *("--tables.names=named", "--kafka.topics=topic"),
     ).replication
-    assert found is not None
     assert list(map(str, found.leaders)) == ["https://a:1", "http://b:2"]
     assert found.local_tables == {b"own", b"named", b"topic"}
-    alone = settings("--replication.local-tables=own")
-    assert alone.replication is None
-    assert alone.warnings == (
-        "--replication.local-tables has no effect without --replication.leader-address",
+    hub = settings(
+        "--replication.local-tables=own", "--tables.names=named", "--replication.delay=1m"
     )
+    assert (hub.replication.leaders, hub.replication.local_tables) == ((), {b"own"})
+    assert hub.warnings == (
+        "--replication.delay has no effect without --replication.leader-address",
+    )
+
+
+def test_delay_for_all_tables_warns_about_locks() -> None:
+    flags = "--replication.leader-address=a:1", "--replication.delay=10m"
+    (warning,) = settings(*flags).warnings
+    assert "locks do not work" in warning
+    exempt = settings(*flags, "--replication.undelayed-tables=locks*", "--replication.tables=a,b*")
+    assert (exempt.warnings, exempt.replication.delay_s) == ((), 600)
+    assert exempt.replication.selected_tables == (b"a", b"b*")
 
 
 @pytest.mark.parametrize(

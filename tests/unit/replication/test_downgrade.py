@@ -19,7 +19,7 @@ def sent(applier: Applier, command: Command) -> Command:
     applier.apply(command)
     entry = Entry(1, applier.state().applied_index, data=command.SerializeToString())
     with ReadSnapshot(applier.machine.environment) as snapshot:
-        ((entries, _, _),) = encode_batches(snapshot, GROUP, [entry], 0, is_followed=False)
+        ((entries, _, _),), _, _ = encode_batches(snapshot, GROUP, [entry], 0, is_followed=False)
     (found,) = Command.FromString(without_added_ttls(entries)).sequence
     assert found.leader_index == entry.index
     return found

@@ -41,7 +41,8 @@ class Leader:
         yield CopyResponse(position=position, is_last=True)
 
     async def _copy(self, replica, name) -> None:
-        await TableCopy(self.engine, replica, name, CLUSTER).run(self._chunks, Throttle(0))
+        copy = TableCopy(self.engine, replica, name, CLUSTER)
+        await copy.finish(await copy.stage(self._chunks, Throttle(0)))
 
     def advance(self) -> FollowState:
         self.table.advance(self._copy, may_delete=True, log_base=log_base(REVISION, 1))

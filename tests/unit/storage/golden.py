@@ -11,13 +11,13 @@ from tempfile import TemporaryDirectory
 
 from google.protobuf.descriptor import Descriptor
 
-from regatta.cluster.members import members_record as members
+from regatta.cluster.members import members_record as members, role_record
 from regatta.cluster.peer import state_file
 from regatta.cluster.replica.table_commands import sources_of, upstream_command
 from regatta.etcd.pb import rpc_pb2 as rpc
 from regatta.kafka._topic_batch import Cursor, encode
 from regatta.pb import regatta_pb2 as pb
-from regatta.pb.members_pb2 import Member, Members
+from regatta.pb.members_pb2 import ClusterRole, Member, Members
 from regatta.pb.mvcc_pb2 import Command, KeyValue, StoredKeyValue
 from regatta.pb.peer_pb2 import PieceRequest
 from regatta.raft import (
@@ -195,7 +195,19 @@ def promoted_log() -> Log:
         "hold it": Command(type=Command.HOLD),
         "release": Command(type=Command.RELEASE),
         "promote": Command(type=Command.PROMOTE, previous_revision=COPIED, revision_floor=10**14),
+        "hand over": upstream_command(Command.HAND_OVER, Upstream(CLUSTER, 0)),
+        "take over": Command(type=Command.TAKE_OVER, previous_revision=10**14 + 1),
+        "hand over again": upstream_command(Command.HAND_OVER, Upstream(CLUSTER, 0)),
+        "require a copy": Command(type=Command.REQUIRE_COPY, previous_revision=10**14 + 3),
     }
+
+
+def role_log() -> Log:
+    role = ClusterRole(kind=ClusterRole.FOLLOWER, cluster=CLUSTER, identity=ID, origin=CLUSTER)
+    role.successor, role.is_settled = ID, True
+    role.addresses.append("https://eu.example.com:8443")
+    role.local_tables.append(b"local")
+    return {"set the role": role_record.replace_command(role_record.RoleRecord(), role)}
 
 
 def staged_log() -> Log:
@@ -268,7 +280,7 @@ def key_space_copy_log(upstream_entries: bytes) -> Log:
 def as_sent(machine: StateMachine, group: int, entries: list[Entry]) -> bytes:
     """Return applied entries as a follower cluster receives them."""
     with ReadSnapshot(machine.environment) as snapshot:
-        sent = encode_batches(
+        sent, _, _ = encode_batches(
             snapshot, group, entries, 0, is_followed=False, revision_offset=COPIED
         )
     return b"".join(one[0] for one in sent)
@@ -313,6 +325,7 @@ def data_lines(path: Path) -> list[str]:
         apply(machine, GROUP + 5, staged_log(), lines)
         sent = as_sent(machine, GROUP + 6, apply(machine, GROUP + 6, key_space_log(), lines))
         apply(machine, GROUP + 7, key_space_copy_log(sent), lines)
+        apply(machine, META_GROUP, role_log(), lines)
         machine.add_piece(GROUP, encode_head(PieceRequest(), table, 0, b""))
         settle(machine)
     return lines + record_lines("data", path, ("data", "meta", "history"))

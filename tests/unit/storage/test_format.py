@@ -15,7 +15,7 @@ from regatta.storage import ReadSnapshot, StateMachine
 from regatta.storage._env import Environment
 from regatta.storage.opening import format_version, open_stores
 from regatta.storage.table_meta import KeySpaceState
-from regatta.tables.history.revisions import RevisionMap
+from regatta.tables.history.revisions import newest_revision
 from tests.unit.storage import golden, key_spaces
 from tests.unit.storage.storage import GROUP, Applier, dump, running
 
@@ -100,7 +100,7 @@ def test_records_of_older_format_are_read_after_the_upgrade(tmp_path: Path, vers
     stores.close()
     assert {table.name for table in tables} == {b"own", b"topic", b"followed", b"promoted"}
     for table in tables:
-        assert table.era.floor == table.era.changed == RevisionMap(table).newest
+        assert table.era.floor == table.era.changed == newest_revision(table)
         assert table.era.floor_ms > golden.NOW_MS
     assert (staged.id, staged.key_count) == (golden.ID, 1)
     assert formats_in(*paths) == [format_version] * 2

@@ -19,9 +19,13 @@ from regatta_client.aio.table import AsyncTable
 from regatta_client.aio.tables import AsyncTables
 from regatta_client.arguments import Text, check_seconds, to_bytes, wrong_type
 from regatta_client.cluster import (
+    DivergedTable,
+    HeldCount,
     Member,
     ReplicationStatus,
     Status,
+    Switchover,
+    to_diverged_table,
     to_member,
     to_replication,
     to_status,
@@ -170,13 +174,62 @@ class AsyncClient:
         self._revisions.note(table, answer.revision, known)
         return Undeleted(answer.revision, answer.key_count)
 
-    async def hold(self, *tables: Text) -> int:
+    async def hold(self, *tables: Text) -> HeldCount:
         """Pause replication of tables in a follower cluster, by default all; return the count."""
-        return await self._hold(tables, release=False)
+        response = await self._hold("Hold", pb.HoldRequest(tables=to_names(tables)))
+        count = HeldCount(response.table_count)
+        count.ttl_tables = tuple(response.ttl_tables)
+        return count
 
-    async def release(self, *tables: Text) -> int:
-        """Resume replication of held tables, by default all; return the count."""
-        return await self._hold(tables, release=True)
+    async def release(self, *tables: Text, net: bool = False) -> int:
+        """Resume replication of held tables, by default all; return how many were held.
+
+        With *net*, each table goes to the leader cluster's current contents in one step, instead of
+        receiving every change.
+        """
+        request = pb.HoldRequest(tables=to_names(tables), release=True)
+        return (await self._hold("ReleaseNet" if net else "Hold", request)).table_count
+
+    async def switchover(self, *addresses: str) -> Switchover:
+        """Move the writes to this follower cluster, and make its leader cluster follow it.
+
+        The leader connects to *addresses*, by default those that this cluster's nodes advertise.
+        After an interruption, the same call completes the switchover.
+        """
+        response = await self._nodes.call(
+            "/regatta.v1.Maintenance/Switchover",
+            pb.SwitchoverRequest(addresses=addresses),
+            pb.SwitchoverResponse,
+            feature=features.SWITCHOVERS,
+            timeout_s=hash_timeout_s,
+        )
+        return Switchover(response.former_leader, response.table_count, response.paused_ms / 1000)
+
+    async def divergence(self, *tables: Text) -> list[DivergedTable]:
+        """Return those of the tables, by default all, with writes that the leader cluster lacks."""
+        response = await self._nodes.call(
+            "/regatta.v1.Maintenance/Divergence",
+            pb.DivergenceRequest(tables=to_names(tables)),
+            pb.DivergenceResponse,
+            is_read=True,
+            feature=features.SWITCHOVERS,
+            timeout_s=hash_timeout_s,
+        )
+        return list(map(to_diverged_table, response.tables))
+
+    async def rewind(self, table: Text, *tables: Text) -> None:
+        """Begin to discard the writes of tables that the leader cluster lacks. Save them first.
+
+        A table is rewound once replication() no longer reports that it has diverged.
+        """
+        await self._nodes.call(
+            "/regatta.v1.Maintenance/Rewind",
+            pb.RewindRequest(tables=to_names((table, *tables))),
+            pb.RewindResponse,
+            is_read=True,  # idempotent
+            feature=features.SWITCHOVERS,
+            timeout_s=hash_timeout_s,
+        )
 
     async def promote(self, *, force: bool = False) -> dict[str, int]:
         """Make a follower cluster accept writes; return each table's last replicated revision.
@@ -191,16 +244,15 @@ class AsyncClient:
         )
         return {table.name: table.revision for table in answer.tables}
 
-    async def _hold(self, tables: tuple[Text, ...], *, release: bool) -> int:
-        request = pb.HoldRequest(tables=[to_bytes(one, "table") for one in tables], release=release)
-        answer = await self._nodes.call(
-            "/regatta.v1.Maintenance/Hold",
+    async def _hold(self, method: str, request: pb.HoldRequest) -> pb.HoldResponse:
+        return await self._nodes.call(
+            f"/regatta.v1.Maintenance/{method}",
             request,
             pb.HoldResponse,
             is_read=True,  # idempotent
+            feature=features.SWITCHOVERS if method == "ReleaseNet" else None,
             timeout_s=hash_timeout_s,
         )
-        return answer.table_count
 
     async def hash(self, table: Text = b"", *, timeout_s: float = hash_timeout_s) -> int:
         """Return a hash of one table or of all. Nodes with the same data return the same hash."""
@@ -313,6 +365,11 @@ class AsyncClient:
         traceback: TracebackType | None,
     ) -> None:
         await self._close(is_interrupted=isinstance(error, KeyboardInterrupt))
+
+
+def to_names(tables: Iterable[Text]) -> list[bytes]:
+    """Convert the names of tables."""
+    return [to_bytes(one, "table") for one in tables]
 
 
 def is_sendable(token: str) -> bool:

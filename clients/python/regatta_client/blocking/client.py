@@ -20,9 +20,13 @@ from regatta_client.blocking.session import Session
 from regatta_client.blocking.table import Table
 from regatta_client.blocking.tables import Tables
 from regatta_client.cluster import (
+    DivergedTable,
+    HeldCount,
     Member,
     ReplicationStatus,
     Status,
+    Switchover,
+    to_diverged_table,
     to_member,
     to_replication,
     to_status,
@@ -171,13 +175,62 @@ class Client:
         self._revisions.note(table, answer.revision, known)
         return Undeleted(answer.revision, answer.key_count)
 
-    def hold(self, *tables: Text) -> int:
+    def hold(self, *tables: Text) -> HeldCount:
         """Pause replication of tables in a follower cluster, by default all; return the count."""
-        return self._hold(tables, release=False)
+        response = self._hold("Hold", pb.HoldRequest(tables=to_names(tables)))
+        count = HeldCount(response.table_count)
+        count.ttl_tables = tuple(response.ttl_tables)
+        return count
 
-    def release(self, *tables: Text) -> int:
-        """Resume replication of held tables, by default all; return the count."""
-        return self._hold(tables, release=True)
+    def release(self, *tables: Text, net: bool = False) -> int:
+        """Resume replication of held tables, by default all; return how many were held.
+
+        With *net*, each table goes to the leader cluster's current contents in one step, instead of
+        receiving every change.
+        """
+        request = pb.HoldRequest(tables=to_names(tables), release=True)
+        return (self._hold("ReleaseNet" if net else "Hold", request)).table_count
+
+    def switchover(self, *addresses: str) -> Switchover:
+        """Move the writes to this follower cluster, and make its leader cluster follow it.
+
+        The leader connects to *addresses*, by default those that this cluster's nodes advertise.
+        After an interruption, the same call completes the switchover.
+        """
+        response = self._nodes.call(
+            "/regatta.v1.Maintenance/Switchover",
+            pb.SwitchoverRequest(addresses=addresses),
+            pb.SwitchoverResponse,
+            feature=features.SWITCHOVERS,
+            timeout_s=hash_timeout_s,
+        )
+        return Switchover(response.former_leader, response.table_count, response.paused_ms / 1000)
+
+    def divergence(self, *tables: Text) -> list[DivergedTable]:
+        """Return those of the tables, by default all, with writes that the leader cluster lacks."""
+        response = self._nodes.call(
+            "/regatta.v1.Maintenance/Divergence",
+            pb.DivergenceRequest(tables=to_names(tables)),
+            pb.DivergenceResponse,
+            is_read=True,
+            feature=features.SWITCHOVERS,
+            timeout_s=hash_timeout_s,
+        )
+        return list(map(to_diverged_table, response.tables))
+
+    def rewind(self, table: Text, *tables: Text) -> None:
+        """Begin to discard the writes of tables that the leader cluster lacks. Save them first.
+
+        A table is rewound once replication() no longer reports that it has diverged.
+        """
+        self._nodes.call(
+            "/regatta.v1.Maintenance/Rewind",
+            pb.RewindRequest(tables=to_names((table, *tables))),
+            pb.RewindResponse,
+            is_read=True,  # idempotent
+            feature=features.SWITCHOVERS,
+            timeout_s=hash_timeout_s,
+        )
 
     def promote(self, *, force: bool = False) -> dict[str, int]:
         """Make a follower cluster accept writes; return each table's last replicated revision.
@@ -192,16 +245,15 @@ class Client:
         )
         return {table.name: table.revision for table in answer.tables}
 
-    def _hold(self, tables: tuple[Text, ...], *, release: bool) -> int:
-        request = pb.HoldRequest(tables=[to_bytes(one, "table") for one in tables], release=release)
-        answer = self._nodes.call(
-            "/regatta.v1.Maintenance/Hold",
+    def _hold(self, method: str, request: pb.HoldRequest) -> pb.HoldResponse:
+        return self._nodes.call(
+            f"/regatta.v1.Maintenance/{method}",
             request,
             pb.HoldResponse,
             is_read=True,  # idempotent
+            feature=features.SWITCHOVERS if method == "ReleaseNet" else None,
             timeout_s=hash_timeout_s,
         )
-        return answer.table_count
 
     def hash(self, table: Text = b"", *, timeout_s: float = hash_timeout_s) -> int:
         """Return a hash of one table or of all. Nodes with the same data return the same hash."""
@@ -312,6 +364,11 @@ class Client:
         traceback: TracebackType | None,
     ) -> None:
         self._close(is_interrupted=isinstance(error, KeyboardInterrupt))
+
+
+def to_names(tables: Iterable[Text]) -> list[bytes]:
+    """Convert the names of tables."""
+    return [to_bytes(one, "table") for one in tables]
 
 
 def is_sendable(token: str) -> bool:

@@ -242,7 +242,7 @@ class WatchRequest(_message.Message):
     def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., linearizable: _Optional[bool] = ..., keys_only: _Optional[bool] = ..., since_revision: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., state: _Optional[bool] = ..., newest_only: _Optional[bool] = ..., progress_interval_ms: _Optional[int] = ..., resume_token: _Optional[str] = ..., prev_kv: _Optional[bool] = ..., every_key: _Optional[bool] = ...) -> None: ...
 
 class WatchResponse(_message.Message):
-    __slots__ = ("revision", "changes", "more", "state_begin", "state_end", "pairs", "incarnation", "lag_ms", "resume_token", "clock_ms", "uses_history")
+    __slots__ = ("revision", "changes", "more", "state_begin", "state_end", "pairs", "incarnation", "lag_ms", "resume_token", "clock_ms", "uses_history", "origin_lag_ms")
     REVISION_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
@@ -254,6 +254,7 @@ class WatchResponse(_message.Message):
     RESUME_TOKEN_FIELD_NUMBER: _ClassVar[int]
     CLOCK_MS_FIELD_NUMBER: _ClassVar[int]
     USES_HISTORY_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_LAG_MS_FIELD_NUMBER: _ClassVar[int]
     revision: int
     changes: _containers.RepeatedCompositeFieldContainer[Change]
     more: bool
@@ -265,7 +266,8 @@ class WatchResponse(_message.Message):
     resume_token: str
     clock_ms: int
     uses_history: bool
-    def __init__(self, revision: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., more: _Optional[bool] = ..., state_begin: _Optional[bool] = ..., state_end: _Optional[bool] = ..., pairs: _Optional[_Iterable[_Union[_mvcc_pb2.KeyValue, _Mapping]]] = ..., incarnation: _Optional[bytes] = ..., lag_ms: _Optional[int] = ..., resume_token: _Optional[str] = ..., clock_ms: _Optional[int] = ..., uses_history: _Optional[bool] = ...) -> None: ...
+    origin_lag_ms: int
+    def __init__(self, revision: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., more: _Optional[bool] = ..., state_begin: _Optional[bool] = ..., state_end: _Optional[bool] = ..., pairs: _Optional[_Iterable[_Union[_mvcc_pb2.KeyValue, _Mapping]]] = ..., incarnation: _Optional[bytes] = ..., lag_ms: _Optional[int] = ..., resume_token: _Optional[str] = ..., clock_ms: _Optional[int] = ..., uses_history: _Optional[bool] = ..., origin_lag_ms: _Optional[int] = ...) -> None: ...
 
 class Change(_message.Message):
     __slots__ = ("put", "deleted", "range_end", "revision", "expired", "prev_kv")
@@ -496,22 +498,28 @@ class ReplicationStatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class ReplicationStatusResponse(_message.Message):
-    __slots__ = ("leader", "problem", "lag_ms", "tables", "followers", "is_promoted")
+    __slots__ = ("leader", "problem", "lag_ms", "tables", "followers", "is_promoted", "name", "ancestors", "is_replaced", "unreachable_nodes", "delay_ms")
     class Table(_message.Message):
-        __slots__ = ("name", "revision", "leader_revision", "lag_ms", "waits_for")
+        __slots__ = ("name", "revision", "leader_revision", "lag_ms", "waits_for", "is_held", "has_diverged", "delay_ms")
         NAME_FIELD_NUMBER: _ClassVar[int]
         REVISION_FIELD_NUMBER: _ClassVar[int]
         LEADER_REVISION_FIELD_NUMBER: _ClassVar[int]
         LAG_MS_FIELD_NUMBER: _ClassVar[int]
         WAITS_FOR_FIELD_NUMBER: _ClassVar[int]
+        IS_HELD_FIELD_NUMBER: _ClassVar[int]
+        HAS_DIVERGED_FIELD_NUMBER: _ClassVar[int]
+        DELAY_MS_FIELD_NUMBER: _ClassVar[int]
         name: str
         revision: int
         leader_revision: int
         lag_ms: int
         waits_for: str
-        def __init__(self, name: _Optional[str] = ..., revision: _Optional[int] = ..., leader_revision: _Optional[int] = ..., lag_ms: _Optional[int] = ..., waits_for: _Optional[str] = ...) -> None: ...
+        is_held: bool
+        has_diverged: bool
+        delay_ms: int
+        def __init__(self, name: _Optional[str] = ..., revision: _Optional[int] = ..., leader_revision: _Optional[int] = ..., lag_ms: _Optional[int] = ..., waits_for: _Optional[str] = ..., is_held: _Optional[bool] = ..., has_diverged: _Optional[bool] = ..., delay_ms: _Optional[int] = ...) -> None: ...
     class Follower(_message.Message):
-        __slots__ = ("client", "table_count", "cluster", "depth", "lag_ms", "stopped_count", "silent_ms")
+        __slots__ = ("client", "table_count", "cluster", "depth", "lag_ms", "stopped_count", "silent_ms", "name", "node", "role", "delay_ms", "held_count", "stalled_count", "is_partial")
         CLIENT_FIELD_NUMBER: _ClassVar[int]
         TABLE_COUNT_FIELD_NUMBER: _ClassVar[int]
         CLUSTER_FIELD_NUMBER: _ClassVar[int]
@@ -519,6 +527,13 @@ class ReplicationStatusResponse(_message.Message):
         LAG_MS_FIELD_NUMBER: _ClassVar[int]
         STOPPED_COUNT_FIELD_NUMBER: _ClassVar[int]
         SILENT_MS_FIELD_NUMBER: _ClassVar[int]
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        NODE_FIELD_NUMBER: _ClassVar[int]
+        ROLE_FIELD_NUMBER: _ClassVar[int]
+        DELAY_MS_FIELD_NUMBER: _ClassVar[int]
+        HELD_COUNT_FIELD_NUMBER: _ClassVar[int]
+        STALLED_COUNT_FIELD_NUMBER: _ClassVar[int]
+        IS_PARTIAL_FIELD_NUMBER: _ClassVar[int]
         client: str
         table_count: int
         cluster: str
@@ -526,20 +541,37 @@ class ReplicationStatusResponse(_message.Message):
         lag_ms: int
         stopped_count: int
         silent_ms: int
-        def __init__(self, client: _Optional[str] = ..., table_count: _Optional[int] = ..., cluster: _Optional[str] = ..., depth: _Optional[int] = ..., lag_ms: _Optional[int] = ..., stopped_count: _Optional[int] = ..., silent_ms: _Optional[int] = ...) -> None: ...
+        name: str
+        node: int
+        role: str
+        delay_ms: int
+        held_count: int
+        stalled_count: int
+        is_partial: bool
+        def __init__(self, client: _Optional[str] = ..., table_count: _Optional[int] = ..., cluster: _Optional[str] = ..., depth: _Optional[int] = ..., lag_ms: _Optional[int] = ..., stopped_count: _Optional[int] = ..., silent_ms: _Optional[int] = ..., name: _Optional[str] = ..., node: _Optional[int] = ..., role: _Optional[str] = ..., delay_ms: _Optional[int] = ..., held_count: _Optional[int] = ..., stalled_count: _Optional[int] = ..., is_partial: _Optional[bool] = ...) -> None: ...
     LEADER_FIELD_NUMBER: _ClassVar[int]
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
     LAG_MS_FIELD_NUMBER: _ClassVar[int]
     TABLES_FIELD_NUMBER: _ClassVar[int]
     FOLLOWERS_FIELD_NUMBER: _ClassVar[int]
     IS_PROMOTED_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    ANCESTORS_FIELD_NUMBER: _ClassVar[int]
+    IS_REPLACED_FIELD_NUMBER: _ClassVar[int]
+    UNREACHABLE_NODES_FIELD_NUMBER: _ClassVar[int]
+    DELAY_MS_FIELD_NUMBER: _ClassVar[int]
     leader: str
     problem: str
     lag_ms: int
     tables: _containers.RepeatedCompositeFieldContainer[ReplicationStatusResponse.Table]
     followers: _containers.RepeatedCompositeFieldContainer[ReplicationStatusResponse.Follower]
     is_promoted: bool
-    def __init__(self, leader: _Optional[str] = ..., problem: _Optional[str] = ..., lag_ms: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[ReplicationStatusResponse.Table, _Mapping]]] = ..., followers: _Optional[_Iterable[_Union[ReplicationStatusResponse.Follower, _Mapping]]] = ..., is_promoted: _Optional[bool] = ...) -> None: ...
+    name: str
+    ancestors: _containers.RepeatedScalarFieldContainer[str]
+    is_replaced: bool
+    unreachable_nodes: _containers.RepeatedScalarFieldContainer[int]
+    delay_ms: int
+    def __init__(self, leader: _Optional[str] = ..., problem: _Optional[str] = ..., lag_ms: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[ReplicationStatusResponse.Table, _Mapping]]] = ..., followers: _Optional[_Iterable[_Union[ReplicationStatusResponse.Follower, _Mapping]]] = ..., is_promoted: _Optional[bool] = ..., name: _Optional[str] = ..., ancestors: _Optional[_Iterable[str]] = ..., is_replaced: _Optional[bool] = ..., unreachable_nodes: _Optional[_Iterable[int]] = ..., delay_ms: _Optional[int] = ...) -> None: ...
 
 class CreateTableRequest(_message.Message):
     __slots__ = ("name", "config")
@@ -673,10 +705,62 @@ class HoldRequest(_message.Message):
     def __init__(self, tables: _Optional[_Iterable[bytes]] = ..., release: _Optional[bool] = ...) -> None: ...
 
 class HoldResponse(_message.Message):
-    __slots__ = ("table_count",)
+    __slots__ = ("table_count", "ttl_tables")
     TABLE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    TTL_TABLES_FIELD_NUMBER: _ClassVar[int]
     table_count: int
-    def __init__(self, table_count: _Optional[int] = ...) -> None: ...
+    ttl_tables: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, table_count: _Optional[int] = ..., ttl_tables: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class SwitchoverRequest(_message.Message):
+    __slots__ = ("addresses",)
+    ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    addresses: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, addresses: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class SwitchoverResponse(_message.Message):
+    __slots__ = ("former_leader", "table_count", "paused_ms")
+    FORMER_LEADER_FIELD_NUMBER: _ClassVar[int]
+    TABLE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_MS_FIELD_NUMBER: _ClassVar[int]
+    former_leader: str
+    table_count: int
+    paused_ms: int
+    def __init__(self, former_leader: _Optional[str] = ..., table_count: _Optional[int] = ..., paused_ms: _Optional[int] = ...) -> None: ...
+
+class DivergenceRequest(_message.Message):
+    __slots__ = ("tables",)
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    tables: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, tables: _Optional[_Iterable[bytes]] = ...) -> None: ...
+
+class DivergedTable(_message.Message):
+    __slots__ = ("name", "revision", "shared_revision", "is_missing")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    SHARED_REVISION_FIELD_NUMBER: _ClassVar[int]
+    IS_MISSING_FIELD_NUMBER: _ClassVar[int]
+    name: bytes
+    revision: int
+    shared_revision: int
+    is_missing: bool
+    def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., shared_revision: _Optional[int] = ..., is_missing: _Optional[bool] = ...) -> None: ...
+
+class DivergenceResponse(_message.Message):
+    __slots__ = ("tables",)
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    tables: _containers.RepeatedCompositeFieldContainer[DivergedTable]
+    def __init__(self, tables: _Optional[_Iterable[_Union[DivergedTable, _Mapping]]] = ...) -> None: ...
+
+class RewindRequest(_message.Message):
+    __slots__ = ("tables",)
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    tables: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, tables: _Optional[_Iterable[bytes]] = ...) -> None: ...
+
+class RewindResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
 
 class HashRequest(_message.Message):
     __slots__ = ("table",)

@@ -36,6 +36,10 @@ cdef enum:
     COMMAND_GRANT_LEASE = 121
     COMMAND_REVOKE_LEASE = 122
     COMMAND_COMPACT_KEY_SPACE = 123
+    COMMAND_HAND_OVER = 124
+    COMMAND_TAKE_OVER = 125
+    COMMAND_REQUIRE_COPY = 126
+    COMMAND_SET_ROLE = 127
     # The two steps of a promotion in format 6. Only the decoder produces these types.
     COMMAND_NOTE_PROMOTION = -1
     COMMAND_END_FOLLOWING = -2
@@ -205,6 +209,11 @@ cdef inline bint is_of_key_space(int type) noexcept nogil:
     return COMMAND_ETCD_TXN <= type <= COMMAND_COMPACT_KEY_SPACE
 
 
+# Return whether commands of this type change a table between following and accepting writes.
+cdef inline bint changes_origin(int type) noexcept nogil:
+    return type == COMMAND_PROMOTE or type == COMMAND_HAND_OVER or type == COMMAND_TAKE_OVER
+
+
 # Return whether commands of this type may change keys, or the state of a key space.
 cdef inline bint changes_pairs(int type) noexcept nogil:
     return (COMMAND_PUT <= type <= COMMAND_SEQUENCE and type != COMMAND_DUMMY
@@ -222,7 +231,7 @@ cdef inline bint empties_table(const Command *command) noexcept nogil:
 # Return whether this version can apply commands of this type.
 cdef inline bint is_known(int type) noexcept nogil:
     return (COMMAND_END_FOLLOWING <= type <= COMMAND_SEQUENCE
-            or COMMAND_TOUCH <= type <= COMMAND_COMPACT_KEY_SPACE)
+            or COMMAND_TOUCH <= type <= COMMAND_SET_ROLE)
 
 
 # Return the revision in an encoded CommandResult of the entry *index*.

@@ -16,9 +16,9 @@ cdef struct Upstream:           # all zeroes unless the table is followed and ha
     uint8_t has_diverged
     uint8_t was_own
     uint8_t is_held
-    uint8_t unused
+    uint8_t needs_copy
 
-cdef struct Promotion:          # all zeroes unless the table was promoted
+cdef struct Promotion:          # all zeroes unless the table was promoted, or has handed over
     uint64_t revision
     uint64_t last_index
     uint64_t floor
@@ -43,6 +43,10 @@ cdef struct TableMeta:          # stored verbatim, little-endian; has no padding
 # Return whether a followed table still lacks its initial copy, and so cannot be read.
 cdef inline bint is_awaited(const TableMeta *meta) noexcept nogil:
     return meta.role == ROLE_FOLLOWED and meta.upstream.revision == 0
+
+# Return whether a table follows since a switchover, and has own writes earlier in its log.
+cdef inline bint has_handed_over(const TableMeta *meta) noexcept nogil:
+    return meta.role == ROLE_FOLLOWED and meta.promotion.floor != 0 and not meta.upstream.was_own
 
 # Return whether a table keeps no history. *is_on_by_default* is the node's setting.
 cdef inline bint is_history_off(const TableOptions *options, bint is_on_by_default) noexcept nogil:

@@ -41,6 +41,8 @@ cdef int _upstream_merge(Slice message, Upstream *upstream) noexcept nogil:
                 upstream.was_own = field.value != 0
             elif field.number == 6:
                 upstream.is_held = field.value != 0
+            elif field.number == 7:
+                upstream.needs_copy = field.value != 0
         code = field_next(&message, &field)
     return code
 

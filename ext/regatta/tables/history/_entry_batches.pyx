@@ -32,14 +32,17 @@ cdef struct Batch:              # the batch being encoded
     uint32_t checksum
     uint64_t revision_offset
     uint64_t last               # last revision to encode
+    uint64_t until_ms           # latest time of a write to encode
+    uint64_t withheld_ms        # time of the first later write; 0 until there is one
     void *done                  # list of finished batches
 
 
 def encode_batches(ReadSnapshot snapshot not None, uint64_t group, list entries not None,
                    uint64_t after, *, bint is_followed, uint64_t revision_offset=0,
-                   uint64_t last=<uint64_t>-1):
+                   uint64_t last=<uint64_t>-1, uint64_t until_ms=<uint64_t>-1):
     cdef list done = []
-    cdef Batch batch = Batch(Buffer(NULL, 0, 0), after, 0, revision_offset, last, <void *>done)
+    cdef Batch batch = Batch(Buffer(NULL, 0, 0), after, 0, revision_offset, last, until_ms, 0, <void *>done)
+    cdef uint64_t index = 0
     cdef OutcomeReader outcomes
     cdef Slice marks, deletions
     cdef Entry entry
@@ -52,11 +55,14 @@ def encode_batches(ReadSnapshot snapshot not None, uint64_t group, list entries 
                     else _add_own(&batch, entry, marks, deletions))
             if code == ENOMEM:
                 raise MemoryError
+            if batch.withheld_ms:
+                break
+            index = entry.index
         _end_batch(&batch)
     finally:
         outcomes_end(&outcomes)
         buffer_free(&batch.entries)
-    return done
+    return done, index, batch.withheld_ms
 
 
 def first_batch(ReadSnapshot snapshot not None, uint64_t group, list entries not None):
@@ -125,6 +131,13 @@ cdef inline bint _is_long(const Command *command, Slice deletions) noexcept:
     return command.range_end.size or command.pairs_max or deletions.size > LONG_NOTES_BYTES
 
 
+cdef inline bint _withholds(Batch *batch, const Command *command) noexcept:
+    """Return whether a write is too recent to be sent, and if so note its time."""
+    if command.written_ms > batch.until_ms:
+        batch.withheld_ms = command.written_ms
+    return batch.withheld_ms != 0
+
+
 cdef int _add_own(Batch *batch, Entry entry, Slice marks, Slice deletions) except -1:
     """Add an entry written in this cluster. An entry without effect is sent as a bare revision."""
     cdef Buffer *out = &batch.entries
@@ -134,7 +147,7 @@ cdef int _add_own(Batch *batch, Entry entry, Slice marks, Slice deletions) excep
     cdef size_t field
     command.compact_revision = 0
     cdef bint has_effect = _has_effect(entry, marks, &command)
-    if entry.index + batch.revision_offset > batch.last:
+    if entry.index + batch.revision_offset > batch.last or has_effect and _withholds(batch, &command):
         return 0
     batch.revision = entry.index + batch.revision_offset
     batch.checksum = crc32c(crc32c(0, <const uint8_t *>&term, sizeof(term)), data.data, data.size)
@@ -159,15 +172,19 @@ cdef int _add_replicated(Batch *batch, Entry entry, Slice marks) except -1:
     cdef Slice rest = _data_of(entry), message
     cdef Replicated found
     cdef Command command
+    cdef bint is_decoded
     if not _has_effect(entry, marks, &command) or command.type != COMMAND_REPLICATED:
         return 0
     while next_message(&rest, COMMAND_SEQUENCE_FIELD, &message) > 0:
         if replicated_decode(message, &found) < 0 or not batch.revision < found.revision <= batch.last:
             continue
+        is_decoded = command_decode(message, &command) == 0
+        if is_decoded and _withholds(batch, &command):
+            break
         batch.revision, batch.checksum = found.revision, found.checksum
         if write_bytes(&batch.entries, COMMAND_SEQUENCE_FIELD, message) < 0:
             return ENOMEM
-        if command_decode(message, &command) == 0 and _is_long(&command, found.deletions):
+        if is_decoded and _is_long(&command, found.deletions):
             _end_batch(batch)
     return 0
 

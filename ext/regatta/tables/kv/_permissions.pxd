@@ -8,9 +8,10 @@ cdef enum:
     READ = 1
     WRITE = 2
     ADMIN = 4
+    FAILOVER = 8
 
 cdef struct Grant:              # permissions on a key range in one or more tables
-    int rights                  # sum of READ, WRITE and ADMIN
+    int rights                  # sum of READ, WRITE, ADMIN and FAILOVER
     Slice table                 # the table's name
     bint is_prefix              # *table* is a prefix of table names
     Slice begin                 # the first key

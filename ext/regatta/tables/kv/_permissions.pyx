@@ -18,7 +18,7 @@ from regatta.tables.kv._write_request cimport slice_of
 
 from regatta.base import limits
 
-RIGHTS = {"read": READ, "write": WRITE, "admin": ADMIN}
+RIGHTS = {"read": READ, "write": WRITE, "admin": ADMIN, "failover": FAILOVER}
 
 cdef enum:
     COUNT_FIELD = 5             # field of RequestOp.DeleteRange

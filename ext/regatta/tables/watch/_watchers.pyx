@@ -25,8 +25,8 @@ from regatta.base.http2._responses cimport send_grpc_error
 from regatta.base.http2._stream cimport PREFIX_BYTES, Source, Stream, stream_prefix
 from regatta.base.http2._streams cimport Streams
 from regatta.base.wire._command cimport (
-    COMMAND_DELETE, COMMAND_END_FOLLOWING, COMMAND_FINISH_RESTORE, COMMAND_PROMOTE,
-    COMMAND_RAISE_REVISION, Command, Pair, command_decode,
+    COMMAND_DELETE, COMMAND_END_FOLLOWING, COMMAND_FINISH_RESTORE,
+    COMMAND_RAISE_REVISION, Command, Pair, changes_origin, command_decode,
 )
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._varint cimport varint_write
@@ -57,7 +57,8 @@ cdef enum:
     MUST_LIST_KEYS = -26        # likewise; Python must list the keys of a large range delete
     LAG_TAG = 0x40              # tag of WatchResponse.lag_ms, which is written even if it is 0
     CLOCK_TAG = 0x50            # tag of clock_ms, which is also always written
-    PROGRESS_BYTES_MAX = ENDING_BYTES_MAX + 32
+    ORIGIN_LAG_TAG = 0x60       # tag of origin_lag_ms
+    PROGRESS_BYTES_MAX = ENDING_BYTES_MAX + 48
     INTERVALS = 16              # number of watcher lists, one per progress interval
     INTERVAL_MS_MIN = 100       # interval of the first list; it doubles with each further list
 
@@ -434,7 +435,7 @@ cdef class Watchers:
                 due_ns = min(due_ns, first_ns) if due_ns else first_ns
         return (due_ns - clock_ns()) / 1e9 if due_ns else None
 
-    def tell_progress(self, uint64_t lag_ms):
+    def tell_progress(self, uint64_t lag_ms, origin_lag_ms=None):
         cdef uint8_t[PROGRESS_BYTES_MAX] message
         cdef uint8_t *at = ending_write(message + PREFIX_BYTES, self.feeds.incarnation, self.revision, 0)
         cdef size_t left = deliveries_max, size
@@ -443,6 +444,9 @@ cdef class Watchers:
         cdef int i
         at[0] = LAG_TAG
         at = varint_write(at + 1, lag_ms)
+        if origin_lag_ms is not None:
+            at[0] = ORIGIN_LAG_TAG
+            at = varint_write(at + 1, origin_lag_ms)
         at[0] = CLOCK_TAG
         size = varint_write(at + 1, time_ns // 1_000_000) - message
         stream_prefix(message, False, size - PREFIX_BYTES)
@@ -502,8 +506,8 @@ cdef bint replaces_table(Slice message) noexcept nogil:
     cdef Command command
     if command_decode(message, &command) < 0:
         return False
-    return (command.type in (COMMAND_FINISH_RESTORE, COMMAND_PROMOTE, COMMAND_END_FOLLOWING,
-                             COMMAND_RAISE_REVISION)
+    return (command.type in (COMMAND_FINISH_RESTORE, COMMAND_END_FOLLOWING, COMMAND_RAISE_REVISION)
+            or changes_origin(command.type)
             or (command.type == COMMAND_DELETE and command.kv.value.size == INCARNATION_SIZE))
 
 

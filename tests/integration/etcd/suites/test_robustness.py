@@ -26,7 +26,7 @@ REST_S = 1.0
 # The alterations in robustness/alterations.go that make a history wrong, and the reason to expect.
 FAULTS = {
     "header-in-gap": "which has no event",
-    "shared-revision": "no request causes the events",
+    "shared-revision": "no request causes the events|linearization: Failure",
     "swapped-revisions": "no request causes the events|linearization: Failure",
     "stale-read": "linearization: Failure",
     "wrong-past": "serializable: Failure",

@@ -13,7 +13,7 @@ from regatta.storage.revision_floors import clock_revision, recovered_floor
 from regatta.tables.backups.restoring import restore
 from regatta.tables.engine import Engine
 from regatta.tables.history.epochs import REVISION_BLOCK
-from regatta.tables.history.revisions import RevisionMap
+from regatta.tables.history.revisions import newest_revision
 from testing import virtual_time
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, propose, put
 from tests.unit.cluster.replica.ttls import FUTURE_MS, content_of
@@ -31,7 +31,7 @@ async def token(engine: Engine, table: bytes = TABLE, key: bytes = b"lock") -> i
 
 def revision_of(engine: Engine) -> int:
     with engine.snapshot() as snapshot:
-        return RevisionMap(snapshot.find(TABLE)).newest
+        return newest_revision(snapshot.find(TABLE))
 
 
 @pytest.mark.parametrize("begin", [1, 3 * REVISION_BLOCK, AHEAD], ids=["new", "promoted", "ahead"])

@@ -1,0 +1,147 @@
+"""`regatta replication rewind`: saves and discards the writes that the leader cluster lacks."""
+
+import argparse
+import json
+import os
+import tempfile
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from itertools import islice
+from pathlib import Path
+from typing import IO, TYPE_CHECKING
+
+from regatta.base import clock
+from regatta.base.errors import StartError
+from regatta.base.files import sync_directory
+from regatta.base.printable import printable
+from regatta.cli.client.lost_writes import LostWrites, read_lost_writes
+from regatta.cli.exits import FAILED, SUCCESS
+from regatta.cli.output.columns import clipped, print_rows
+from regatta.cli.output.confirmation import check_can_confirm, is_confirmed
+from regatta.cli.output.text import counted, print_notice, print_text
+
+if TYPE_CHECKING:
+    from regatta_client import Client, DivergedTable
+
+DESCRIPTION = """\
+Make tables follow the leader cluster again that have writes which it lacks, such as those of an old
+leader after a promotion. The command shows these writes, saves them to a file of JSON lines, and
+then discards them. The tables can be read throughout."""
+shown_writes_max, shown_columns_max = 10, 60  # for each table, and for each key or value
+poll_s, stuck_s_max = 0.05, 60.0
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the command's arguments."""
+    parser.add_argument("tables", nargs="*", metavar="TABLE", help="tables (default: all)")
+    text = "new file for the writes (default: lost-writes-TIME.jsonl)"
+    parser.add_argument("--save", type=Path, metavar="FILE", help=text)
+    text = "only show the writes, and save them if --save is given"
+    parser.add_argument("--dry-run", action="store_true", help=text)
+    parser.add_argument("--yes", "-y", action="store_true", help="do not ask for confirmation")
+
+
+def rewind(client: "Client", options: argparse.Namespace) -> int:
+    """Run the command and return its exit code."""
+    tables = client.divergence(*map(os.fsencode, options.tables))
+    if not tables:
+        print_text("no table has writes that the leader cluster lacks")
+        return SUCCESS
+    if not (options.yes or options.dry_run):
+        check_can_confirm()
+    path = options.save or Path(time.strftime("lost-writes-%Y%m%dT%H%M%SZ.jsonl", time.gmtime()))
+    if options.dry_run and not options.save:
+        for table in tables:
+            show_and_save(client, table, None, tempfile.gettempdir())
+        return SUCCESS
+    with new_file(path) as file:
+        count = sum(show_and_save(client, table, file, str(path.parent)) for table in tables)
+    print_text(printable(f"saved {counted(count, 'line')} to {path}"))
+    if options.dry_run:
+        return SUCCESS
+    if not (options.yes or is_confirmed(f"Rewind {counted(len(tables), 'table')}?")):
+        return FAILED
+    client.rewind(*(os.fsencode(table.name) for table in tables))
+    wait_until_rewound(client, tables)
+    print_text(f"{counted(len(tables), 'table')} rewound")
+    return SUCCESS
+
+
+@contextmanager
+def new_file(path: Path) -> Iterator[IO[bytes]]:
+    """Create a private file, and make it durable afterwards. A failure removes it."""
+    try:
+        with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+            try:
+                yield file
+                file.flush()
+                os.fsync(file.fileno())
+                sync_directory(path.parent)
+            except BaseException:
+                path.unlink(missing_ok=True)
+                raise
+    except BrokenPipeError:
+        raise
+    except OSError as error:
+        problem = f"cannot save the writes to {path}: {error.strerror}; nothing was rewound"
+        raise StartError(problem, "Name a new file with --save.") from None
+
+
+def show_and_save(
+    client: "Client", table: "DivergedTable", file: IO[bytes] | None, directory: str
+) -> int:
+    """Print a table's first lost writes, append all of them to *file*, and return their number."""
+    writes = read_lost_writes(client.table(os.fsencode(table.name)), table, directory)
+    with writes.file:
+        print_text(printable(summary(table, writes)))
+        if not writes.is_whole_table:
+            print_rows(row_of(line) for line in islice(writes.lines(), shown_writes_max))
+            if writes.line_count > shown_writes_max:
+                print_text(f"  and {writes.line_count - shown_writes_max:,} more")
+        if file is not None:
+            file.writelines(writes.lines())
+    return writes.line_count
+
+
+def summary(table: "DivergedTable", writes: LostWrites) -> str:
+    """Return what only this cluster has of a table."""
+    keys = counted(writes.line_count, "key")
+    if table.is_missing:
+        return f"{table.name}: the leader lacks this table of {keys}, so a rewind deletes it"
+    if writes.is_whole_table:
+        return f"{table.name}: which writes the leader lacks is not known; the table has {keys}"
+    count = counted(writes.line_count, "write")
+    return f"{table.name}: the leader lacks {count} after revision {table.shared_revision:,}"
+
+
+def row_of(line: bytes) -> Sequence[str]:
+    """Return the revision, event, key and new value of a saved write."""
+    record = json.loads(line)
+    after = record["after"] or {}
+    key, value = record.get("key", "(binary)"), after.get("value", "(binary)" if after else "")
+    texts = (clipped(text[: 2 * shown_columns_max], shown_columns_max) for text in (key, value))
+    return f"  {record['revision']:,}", record["event"], *texts
+
+
+def wait_until_rewound(client: "Client", tables: Sequence["DivergedTable"]) -> None:
+    """Wait until the node has rewound the tables. Raises StartError if it has lost its leader."""
+    names = {os.fsencode(table.name).decode(errors="backslashreplace") for table in tables}
+    told: set[str] = set()
+    begun_s = connected_s = clock.monotonic()
+    while True:
+        status, now_s = client.replication(), clock.monotonic()
+        waiting = [one for one in status.tables if one.name in names and one.has_diverged]
+        if not waiting:
+            return
+        if not status.problem:
+            connected_s = now_s
+        elif now_s > connected_s + stuck_s_max:
+            problem = f"the rewind waits for the leader cluster: {status.problem}"
+            raise StartError(problem, "It continues by itself: see `regatta replication status`.")
+        news = {f"{one.name}: {one.waits_for}" for one in waiting} - told
+        if now_s > begun_s + 2 and len(told) < 2 * len(names):
+            for text in sorted(news):
+                print_notice(printable(f"regatta: waiting for table {text}"))
+            told |= news
+        time.sleep(poll_s)

@@ -1,0 +1,71 @@
+"""Summarizes the state of a follower's tables, for its status, its metrics and its reports."""
+
+import math
+from typing import NamedTuple
+
+from regatta.base import clock
+from regatta.replication.followed_table import GONE, UNSELECTED, FollowedTable
+from regatta.replication.follower_node import Follower
+
+
+class FollowerHealth(NamedTuple):
+    """The state of all tables that a node follows."""
+
+    as_of_s: float  # they all have the writes up to this time
+    overdue_s: float  # the largest lag beyond a table's delay
+    delay_s: float  # the longest delay of a table
+    stopped_count: int  # tables that need an operator
+    held_count: int  # those of them that are held
+    replaced_count: int  # those of them that accepted writes until another cluster was promoted
+    stalled_count: int  # other tables that make no progress, although the leader is connected
+
+    def notice(self) -> str:
+        """Return a short reason why replication is impaired, or an empty string."""
+        count = self.stopped_count + self.stalled_count
+        subject = "1 table is" if count == 1 else f"{count} tables are"
+        return f"{subject} not followed: see `regatta replication status`" if count else ""
+
+
+def health_of(follower: Follower) -> FollowerHealth:
+    """Return the state of a node's tables. Thread-safe."""
+    now_s, tables = clock.monotonic(), list(follower.tables.copy().values())
+    lagging = [one for one in follower.lagging.copy() if one.gone_s is None or one.is_stopped]
+    stopped = {one for one in lagging if one.is_stopped}.union(
+        one for one in tables if one.difference
+    )
+    if follower.problem:
+        stalled = set()
+    elif follower.is_current:
+        stalled = {one for one in lagging if one.is_stalled or one.above.problem}
+    else:
+        stalled = {one for one in tables if one.gone_s is None}
+    times = [(follower.heard_s, 0.0), *((follower.as_of(one), delay_of(one)) for one in lagging)]
+    return FollowerHealth(
+        as_of_s=min(as_of_s for as_of_s, _ in times),
+        overdue_s=max(0.0, *(now_s - as_of_s - delay_s for as_of_s, delay_s in times)),
+        delay_s=max(map(delay_of, tables), default=follower.options.delay_s),
+        stopped_count=len(stopped),
+        held_count=sum(one.is_held for one in stopped),
+        replaced_count=sum(bool(one.upstream and one.upstream.was_own) for one in stopped),
+        stalled_count=len(stalled - stopped),
+    )
+
+
+def delay_of(table: FollowedTable) -> float:
+    """Return the intended part of a table's lag."""
+    return max(table.delay_s, table.above.delay_s)
+
+
+def state_of(follower: Follower, table: FollowedTable) -> str:
+    """Return why a table is not being followed, or an empty string."""
+    reason = table.waits_for(table.upstream, is_connected=not follower.problem)
+    if not follower.options.selected.selects(table.name):
+        return reason.replace(GONE, UNSELECTED)
+    if follower.problem or table.is_stopped:
+        return reason
+    reason = follower.poller.problem_of(table.name) or reason
+    if reason or follower.is_current:
+        return reason
+    silence_s = clock.monotonic() - follower.heard_s
+    since = f"for {silence_s:.0f} s" if silence_s < math.inf else "since its start"
+    return f"the leader has had no updates from the cluster that accepts writes {since}"

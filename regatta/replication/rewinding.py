@@ -1,0 +1,163 @@
+"""Finds where a table's history has left the leader cluster's, and takes the table back there.
+
+A rewind is a copy that replaces the table in one step. Its keys come from this node's history if
+that has them, and otherwise from the leader cluster.
+"""
+
+import asyncio
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import suppress
+
+from regatta.base import limits
+from regatta.base.errors import (
+    NO_SWITCHOVERS,
+    TABLE_NOT_FOUND,
+    FailedPrecondition,
+    NotFound,
+    OutOfRange,
+    Unimplemented,
+)
+from regatta.base.printable import table_name
+from regatta.cluster.replica.table_commands import upstream_command
+from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
+from regatta.pb.members_pb2 import SWITCHOVERS
+from regatta.pb.mvcc_pb2 import Command
+from regatta.pb.regatta_pb2 import DivergedTable
+from regatta.replication.initial_copy import TableCopy
+from regatta.replication.known_values import PAIRS_FIELD
+from regatta.replication.leader_connection import LeaderConnection
+from regatta.replication.throttle import Throttle
+from regatta.storage import ReadSnapshot, TableState
+from regatta.tables.engine import Engine, Moment, Replica, Timeline, newest_revision, readable
+from regatta.tables.history import chunk_after
+from regatta.tables.history.entry_batches import checksum_of, last_revision_up_to
+
+rounds_max = 16  # each passes one promotion on either side
+
+
+def position_up_to(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int
+) -> TablePosition:
+    """Return the last position of a table's history up to *revision*. Raises OutOfRange."""
+    revision = min(revision, newest_revision(table))
+    revision = last_revision_up_to(snapshot, replica, table, revision, is_exact=True)
+    checksum = checksum_of(snapshot, replica, table, revision)
+    return TablePosition(
+        table=table.name, incarnation=table.incarnation, revision=revision, checksum=checksum
+    )
+
+
+async def shared_position(engine: Engine, link: LeaderConnection, name: bytes) -> TablePosition:
+    """Return the last position that a table shares with the leader's, or revision 0 if unknown.
+
+    Raises NotFound if the leader cluster does not have the table, and other RegattaErrors.
+    """
+    with engine.snapshot() as snapshot:
+        table = readable(snapshot.find(name))
+    own = TablePosition(table=name, incarnation=table.incarnation, revision=newest_revision(table))
+    for _ in range(rounds_max):
+        try:
+            theirs = await link.locate(own)
+        except Unimplemented:
+            break
+        replica = engine.tables.intact.get(name)
+        if replica is None or not 0 < theirs.revision <= own.revision:
+            break
+        with engine.snapshot() as snapshot:
+            try:
+                own = position_up_to(
+                    snapshot, replica, readable(snapshot.find(name)), theirs.revision
+                )
+            except OutOfRange:  # the log no longer has the revision, so nothing contradicts it
+                return theirs
+        if own.revision == theirs.revision:
+            if own.checksum and theirs.checksum not in (0, own.checksum):
+                break
+            return theirs
+    return TablePosition()
+
+
+async def describe(engine: Engine, link: LeaderConnection, name: bytes) -> DivergedTable:
+    """Return how a table has diverged from the leader's. Raises RegattaError."""
+    found = DivergedTable(name=name, revision=engine.revision_of(name)[0])
+    try:
+        found.shared_revision = (await shared_position(engine, link, name)).revision
+    except NotFound:
+        found.is_missing = True
+    return found
+
+
+async def diverged_names(engine: Engine, names: Sequence[bytes]) -> list[bytes]:
+    """Return those of the named tables, or of all, that have diverged and are not being rewound."""
+    await engine.tables.refresh()
+    for name in names:
+        await engine.catch_up(name)
+        if name not in engine.tables:
+            raise NotFound(f"{TABLE_NOT_FOUND}: {table_name(name)}")
+    with engine.snapshot() as snapshot:
+        tables = list(map(snapshot.find, set(names))) if names else snapshot.groups()
+    upstreams = ((one.name, one.meta.upstream) for one in tables if one)
+    return sorted(
+        name for name, one in upstreams if one and one.has_diverged and not one.needs_copy
+    )
+
+
+async def begin_rewind(engine: Engine, link: LeaderConnection, name: bytes, client: str) -> None:
+    """Make a table's Raft leader rewind it, or delete it if the leader cluster does not have it."""
+    if not engine.peers.all_have(SWITCHOVERS):
+        raise FailedPrecondition(NO_SWITCHOVERS)
+    try:
+        with suppress(Unimplemented):
+            await link.locate(TablePosition(table=name))
+    except NotFound:
+        return await engine.tables.delete(name, client)
+    replica = await engine.tables.for_write(name, adds_data=False)
+    with engine.snapshot() as snapshot:
+        upstream = snapshot.table_meta(replica.id).upstream
+    if upstream is not None and upstream.has_diverged:
+        command = upstream_command(Command.REQUIRE_COPY, upstream, upstream.revision)
+        await engine.change(replica, command)
+    return None
+
+
+async def rewind_from_history(
+    engine: Engine, replica: Replica, cluster: bytes, shared: TablePosition
+) -> bool:
+    """Replace a table with its own earlier state. Returns False if the history lacks that."""
+
+    async def chunks(_: CopyRequest) -> AsyncGenerator[CopyResponse]:
+        chunk = CopyResponse()
+        while not chunk.is_last:
+            # Not closed here: after a cancellation a thread may still read it.
+            chunk = await asyncio.to_thread(earlier_chunk, engine.snapshot(), shared, chunk)
+            yield chunk
+
+    copy = TableCopy(engine, replica, shared.table, cluster)
+    await copy.cancel()
+    try:
+        await copy.finish(await copy.stage(chunks, Throttle(0)))
+    except OutOfRange:
+        return False
+    return True
+
+
+def earlier_chunk(
+    snapshot: ReadSnapshot, at: TablePosition, previous: CopyResponse
+) -> CopyResponse:
+    """Return the next chunk of a table as of a position. Raises OutOfRange. Runs in a thread."""
+    timeline = Timeline(snapshot, at.table)
+    view, table = timeline.view(Moment(at.revision)), readable(timeline.table)
+    pairs, has_more = chunk_after(
+        *(snapshot, table._replace(table_id=view.table_id), previous.last_key),
+        *(PAIRS_FIELD, limits.follower_piece_bytes, view.past),
+    )
+    batch = Command.FromString(pairs).batch
+    if table.meta.key_space.changed or any(pair.deadline_ms for pair in batch):
+        raise OutOfRange("the history has neither leases nor the renewals of TTLs")
+    return CopyResponse(
+        position=at,
+        pairs=pairs,
+        last_key=batch[-1].key if batch else previous.last_key,
+        is_last=not has_more,
+        key_count=previous.key_count + len(batch),
+    )
