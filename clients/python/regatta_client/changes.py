@@ -6,6 +6,7 @@ from itertools import groupby
 from typing import Any, Literal, NamedTuple
 
 from regatta_client.arguments import wrong_type
+from regatta_client.cluster import to_lag_s
 from regatta_client.errors import RegattaError
 from regatta_client.pb.regatta_pb2 import WatchRequest, WatchResponse
 from regatta_client.values import Pair, includes, to_pair
@@ -50,7 +51,19 @@ class Change(ChangeFields):
         return includes((self.key, self.range_end or b""), key)
 
 
-class Update(NamedTuple):
+class UpdateFields(NamedTuple):
+    """The tuple fields of an Update."""
+
+    kind: Literal["changes", "state-begin", "state", "state-end", "progress", "interrupted"]
+    position: Position
+    changes: tuple[Change, ...] = ()
+    # For progress: all writes older than this have been delivered, whichever cluster accepted them.
+    # It is infinite if the node does not know its lag, and None if the node has not measured it.
+    lag_s: float | None = None
+    error: RegattaError | None = None
+
+
+class Update(UpdateFields):
     """One step of a watch.
 
     | kind | meaning |
@@ -63,11 +76,8 @@ class Update(NamedTuple):
     | interrupted | the node failed with `error`; the watch resumes at the next node |
     """
 
-    kind: Literal["changes", "state-begin", "state", "state-end", "progress", "interrupted"]
-    position: Position
-    changes: tuple[Change, ...] = ()
-    lag_s: float | None = None  # for progress: all writes older than this have been delivered
-    error: RegattaError | None = None
+    # Set with `lag_s`: the lag behind the node's own cluster, even if that is a follower cluster.
+    local_lag_s: float | None = None
 
 
 class Reader:
@@ -113,8 +123,7 @@ class Reader:
         elif response.changes:
             yield from self._revisions(response, before, after)
         else:
-            lag_s = response.lag_ms / 1000 if response.HasField("lag_ms") else None
-            yield Update("progress", after, lag_s=lag_s)
+            yield to_progress(response, after)
 
     def _advance(self, response: WatchResponse) -> None:
         if response.incarnation:
@@ -139,6 +148,21 @@ class Reader:
             changes = [to_change(one, before) for one in group[:-1]]
             yield Update("changes", done, (*changes, to_change(group[-1], done)))
             before = done
+
+
+def lag_of(response: WatchResponse) -> float:
+    """Return the lag behind the cluster that accepts the writes, of a response with `lag_ms`."""
+    is_followed = response.HasField("origin_lag_ms")
+    return to_lag_s(response.origin_lag_ms if is_followed else response.lag_ms)
+
+
+def to_progress(response: WatchResponse, position: Position) -> Update:
+    """Convert a response without changes."""
+    if not response.HasField("lag_ms"):
+        return Update("progress", position)
+    update = Update("progress", position, lag_s=lag_of(response))
+    update.local_lag_s = to_lag_s(response.lag_ms)
+    return update
 
 
 def revision_of(message: Any) -> int:

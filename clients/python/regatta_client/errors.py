@@ -107,7 +107,7 @@ class Compacted(OutOfRange):
 
 
 class Unimplemented(RegattaError):
-    """The node has no such method."""
+    """The node has no such method, or only the leader cluster has it."""
 
     code = "UNIMPLEMENTED"
 
@@ -181,6 +181,9 @@ CLOSED = "the client was closed"
 
 # The prefix of a node's message if it lacks a revision.
 HAS_REVISION = "this node has revision "
+
+# Part of the message with which a follower cluster refuses to create or delete a table.
+AT_FOLLOWER = "not implemented for follower"
 
 # The prefixes of gRPC's messages for calls that were not sent because there was no connection.
 NOT_RESOLVED = ("errors resolving", "DNS resolution failed")
@@ -344,6 +347,8 @@ def error_for(code: str, text: str | None, address: str, proxy: str = "") -> Reg
         return error
     if code == "OUT_OF_RANGE" and "has been compacted" in text:
         return Compacted(text, address)
+    if code == "UNIMPLEMENTED" and text.endswith(AT_FOLLOWER):  # later nodes add the remedy
+        return Unimplemented(text, address, "Create and delete tables on the leader cluster.")
     if code != "UNAVAILABLE":
         return BY_CODE.get(code, RegattaError)(text, address)
     if text.startswith(HAS_REVISION):

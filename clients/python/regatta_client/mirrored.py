@@ -10,7 +10,8 @@ from typing import TypeVar, overload
 
 from regatta_client import clock
 from regatta_client.arguments import Text, to_bytes
-from regatta_client.changes import Position
+from regatta_client.changes import Position, lag_of
+from regatta_client.cluster import to_lag_s
 from regatta_client.draft import Changes, Draft, list_differences, steps_at_once
 from regatta_client.errors import KeyNotFound
 from regatta_client.pb.regatta_pb2 import WatchRequest, WatchResponse
@@ -40,11 +41,16 @@ class Mirrored(Mapping[bytes, bytes]):
         self._reports_load = False  # the listener also gets the initial state
         self._keys: SortedKeys | None = None  # of _by_key; None while a draft changes them
         self._current_s = -math.inf  # the mirror has all writes from before this time
+        self._caught_up_s = (
+            -math.inf
+        )  # likewise, of the writes that its cluster had received
         # Data from the current call that is not yet visible to readers.
         self._incarnation = b""
         self._state: Draft | None = None
         self._incomplete: list[WatchResponse] = []
         self._call_begun_s = clock.monotonic()
+        # Any state that the call sends from now on has all writes from before this time.
+        self._state_s = self._call_begun_s
 
     # Reads.
 
@@ -111,7 +117,11 @@ class Mirrored(Mapping[bytes, bytes]):
 
     @property
     def age_s(self) -> float:
-        """The maximum staleness: the mirror has all writes older than this many seconds."""
+        """The maximum staleness: the mirror has all writes older than this many seconds.
+
+        At a follower cluster it counts from the cluster that accepts the writes, and is infinite
+        until that lag is known.
+        """
         return clock.monotonic() - self._current_s
 
     # Updates. Other threads and tasks can run whenever one of these generators yields.
@@ -123,12 +133,16 @@ class Mirrored(Mapping[bytes, bytes]):
         """
         request.since_revision, request.incarnation = self._position
         self._state, self._incomplete, self._call_begun_s = None, [], clock.monotonic()
+        self._state_s = self._call_begun_s  # the call is linearizable
 
     def _apply(self, response: WatchResponse) -> Iterator[None]:
         """Apply a response, or hold it back until the state or the revision is complete."""
         now_s = clock.monotonic()
         self._incarnation = response.incarnation or self._incarnation
         position = Position(response.revision, self._incarnation)
+        if response.HasField("origin_lag_ms") and not response.HasField("lag_ms"):
+            # The first response of a follower cluster, which is linearizable only within itself.
+            self._state_s = self._call_begun_s - to_lag_s(response.origin_lag_ms)
         if response.state_begin:
             self._state, self._incomplete = Draft({}, SortedKeys(), lists_changes=False), []
         if (state := self._state) is not None:
@@ -143,7 +157,9 @@ class Mirrored(Mapping[bytes, bytes]):
         else:
             self._position = position
         if response.HasField("lag_ms") and self._state is None and not self._incomplete:
-            self._current_s = max(self._current_s, now_s - response.lag_ms / 1000)
+            self._state_s = max(self._state_s, now_s - lag_of(response))
+            self._current_s = max(self._current_s, self._state_s)
+            self._caught_up_s = max(self._caught_up_s, now_s - response.lag_ms / 1000)
 
     def _change(self, responses: list[WatchResponse], position: Position) -> Iterator[None]:
         """Apply responses in one step.
@@ -176,9 +192,12 @@ class Mirrored(Mapping[bytes, bytes]):
         if self._has_listener and (self.is_loaded or self._reports_load):
             yield from list_differences(old, state.written, changes)
         self._keys = self._state = None
+        # A follower cluster may still have a table that was replaced, so the age can increase.
+        self._current_s = min(self._current_s, self._state_s)
         self._publish(state.written, position, changes)
         self._keys = state.keys
-        self._current_s = max(self._current_s, self._call_begun_s)  # the call is linearizable
+        self._current_s = self._state_s
+        self._caught_up_s = max(self._caught_up_s, self._call_begun_s)
         if old_keys is not None:
             yield from (None for _ in old_keys.delete(b"", ZERO))
         yield from free(old)

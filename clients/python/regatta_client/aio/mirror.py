@@ -212,11 +212,14 @@ class AsyncMirror(Mirrored):
 
     async def _resume(self) -> None:
         """Catch up, since a uWSGI worker may start long after the master, and then follow."""
+
+        def is_over() -> bool:
+            # Not `age_s`: waiting does not reduce the lag of a follower cluster.
+            has_caught_up = clock.monotonic() - self._caught_up_s < 3 * progress_s
+            return has_caught_up or (self.error is not None and self._call.has_tried_all)
+
         self.error = None
-        await self._wait(
-            lambda: self.age_s < 3 * progress_s or (self.error and self._call.has_tried_all),
-            self._settings.timeout_s,
-        )
+        await self._wait(is_over, self._settings.timeout_s)
         self._is_paused = False
         self._background.start(partial(self._run, self._call))
 

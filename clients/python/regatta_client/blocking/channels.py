@@ -20,7 +20,7 @@ from regatta_client.errors import (
     Unavailable,
     error_of,
 )
-from regatta_client.features import READS_AT, Feature
+from regatta_client.features import READS_AT, Feature, explained
 from regatta_client.green import (
     GRPC_OPTION,
     adapt_grpc,
@@ -118,7 +118,7 @@ class Channels:
                     if isinstance(failure, Unavailable):
                         tries.node.avoided_until_s = clock.monotonic() + avoid_s
                     raise failure from None
-                wait_s = tries.wait_s(error)
+                wait_s = tries.wait_s(explained(error_at(tries.node, error), feature))
             finally:
                 if os.getpid() == process_id:
                     call.cancel()  # the caller may not want the rest

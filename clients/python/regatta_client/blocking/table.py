@@ -36,6 +36,13 @@ from regatta_client.errors import (
     Unimplemented,
 )
 from regatta_client.features import Feature
+from regatta_client.freshness import (
+    MAX_AGE,
+    MIN_REVISION,
+    end_to_end_age,
+    feature_of,
+    unmet_by_linearizable,
+)
 from regatta_client.messages import decode
 from regatta_client.operations import (
     Condition,
@@ -81,7 +88,6 @@ Answer = TypeVar(
 Default = TypeVar("Default")
 
 READ, TXN = "/regatta.v1.KV/Range", "/regatta.v1.KV/Txn"
-MIN_REVISION, MAX_AGE = "regatta-min-revision", "regatta-max-age"
 # Appended to an encoded request, these make it linearizable, since a field's last value wins.
 LINEARIZABLE = {READ: b"\x28\x01", TXN: b"\xa0\x06\x00"}
 REVISION_FIELD = {READ: 100, TXN: 101}
@@ -115,7 +121,8 @@ class Table(Past):
         return self._revisions.newest(self.name)
 
     # Reads. *linearizable* defaults to the client's setting. With *max_age_s* it defaults to false,
-    # and the read may miss writes of the last *max_age_s* seconds, but no older ones. *at* is a
+    # and the read may miss writes of the last *max_age_s* seconds, but no older ones. At a follower
+    # cluster, writes count from their arrival there, unless *end_to_end* is set. *at* is a
     # revision, a datetime or a Snapshot: the read sees the table as it was then.
 
     @overload
@@ -127,6 +134,7 @@ class Table(Past):
         at: At | None = None,
         linearizable: bool | None = None,
         max_age_s: float | None = None,
+        end_to_end: bool = False,
     ) -> Pair | None: ...
 
     @overload
@@ -138,6 +146,7 @@ class Table(Past):
         at: At | None = None,
         linearizable: bool | None = None,
         max_age_s: float | None = None,
+        end_to_end: bool = False,
     ) -> Pair | Default: ...
 
     def get(
@@ -148,10 +157,11 @@ class Table(Past):
         at: At | None = None,
         linearizable: bool | None = None,
         max_age_s: float | None = None,
+        end_to_end: bool = False,
     ) -> object:
         """Return the Pair of a key, or *default* if the key does not exist."""
         key, codec = to_bytes(key, "key"), compiled.codec
-        linearizable, needs = self._recency(linearizable, max_age_s)
+        linearizable, needs = self._recency(linearizable, max_age_s, end_to_end)
         request = codec.encode_get(self.name, key, linearizable)
         if needs or at is not None:
             answer = self._read(READ, request, key, needs, at)
@@ -166,13 +176,14 @@ class Table(Past):
         at: At | None = None,
         linearizable: bool | None = None,
         max_age_s: float | None = None,
+        end_to_end: bool = False,
     ) -> list[Pair | None]:
         """Return the Pair of each key, or None for a missing key, all from one snapshot.
 
         This is a single request, subject to the limits of a transaction.
         """
         listed, codec = to_keys(keys), compiled.codec
-        linearizable, needs = self._recency(linearizable, max_age_s)
+        linearizable, needs = self._recency(linearizable, max_age_s, end_to_end)
         if not listed:
             return []
         request = codec.encode_gets(self.name, listed, linearizable)
@@ -199,11 +210,13 @@ class Table(Past):
         at: At | None = None,
         linearizable: bool | None = None,
         max_age_s: float | None = None,
+        end_to_end: bool = False,
     ) -> int:
         """Count the keys with *prefix*, or from *start* up to *end*; by default all keys."""
         key, range_end = key_range(prefix, start, end)
         request = pb.RangeRequest(key=key, range_end=range_end, count_only=True)
-        return (self._range(request, at, linearizable, max_age_s)).count
+        found = self._range(request, at, linearizable, max_age_s, end_to_end=end_to_end)
+        return found.count
 
     def scan(
         self,
@@ -216,6 +229,7 @@ class Table(Past):
         at: At | None = None,
         linearizable: bool | None = None,
         max_age_s: float | None = None,
+        end_to_end: bool = False,
         timeout_s: float = math.inf,
     ) -> Iterator[Pair]:
         """Yield key-value pairs in key order, all from one snapshot.
@@ -231,7 +245,7 @@ class Table(Past):
             table=self.name, key=key, range_end=range_end, limit=limit, keys_only=keys_only
         )
         request.hold = True  # so that a broken scan can resume if the history is off
-        request.linearizable, needs = self._recency(linearizable, max_age_s)
+        request.linearizable, needs = self._recency(linearizable, max_age_s, end_to_end)
         scanning = Scanning(self._nodes, request, snapshot, timeout_s)
         try:
             for page in scanning.pages(needs, feature_of(needs)):
@@ -240,11 +254,11 @@ class Table(Past):
             return
         except RevisionMissing as error:  # before the first page
             self._look_for_revision(key, error)
-        except Unimplemented:  # likewise; a linearizable read meets any maximum age
-            if feature_of(needs) is None:
+        except Unimplemented:  # likewise; a linearizable read meets any age within its cluster
+            if feature_of(needs) is not features.MAX_AGE_READS:
                 raise
-        request.linearizable = True
-        for page in scanning.pages():
+        request.linearizable, needs = True, unmet_by_linearizable(needs)
+        for page in scanning.pages(needs, feature_of(needs)):
             for pair in page.kvs:
                 yield to_pair(pair)
 
@@ -382,10 +396,12 @@ class Table(Past):
         at: At | None = None,
         linearizable: bool | None = None,
         max_age_s: float | None = None,
+        *,
+        end_to_end: bool = False,
         affinity: Affinity | None = None,
     ) -> pb.RangeResponse:
         request.table = self.name
-        request.linearizable, needs = self._recency(linearizable, max_age_s)
+        request.linearizable, needs = self._recency(linearizable, max_age_s, end_to_end)
         answer = self._read(READ, request.SerializeToString(), request.key, needs, at, affinity)
         return decode(answer, pb.RangeResponse)
 
@@ -439,10 +455,12 @@ class Table(Past):
             if not has_revision:
                 raise
             self._look_for_revision(key, error)
-        except Unimplemented:  # a linearizable read meets any maximum age
-            if feature is None:
+        except Unimplemented:  # a linearizable read meets any age within its cluster
+            if feature is not features.MAX_AGE_READS:
                 raise
-        return call(request + LINEARIZABLE[path], timeout_s=until_s - clock.monotonic())
+        request, needs = request + LINEARIZABLE[path], unmet_by_linearizable(needs)
+        left_s = until_s - clock.monotonic()
+        return call(request, needs=needs, feature=feature_of(needs), timeout_s=left_s)
 
     def _look_for_revision(self, key: bytes, error: RegattaError) -> None:
         """Find out why nodes lack this client's last write, before a read is made linearizable.
@@ -463,17 +481,21 @@ class Table(Past):
         except RegattaError:
             raise error from None
 
-    def _recency(self, linearizable: bool | None, max_age_s: float | None) -> tuple[bool, Metadata]:
+    def _recency(
+        self, linearizable: bool | None, max_age_s: float | None, end_to_end: bool
+    ) -> tuple[bool, Metadata]:
         """Return whether a read is linearizable, and metadata with its freshness requirements."""
         settings = self._settings
         if linearizable is None:
             linearizable = settings.linearizable and max_age_s is None
-        if linearizable:
-            return True, ()  # it sees all writes anyway
+        if linearizable:  # it sees all writes that its cluster has
+            return True, [end_to_end_age(max_age_s)] if end_to_end else ()
         needs = []
         if settings.read_your_writes and self.revision:
             needs.append((MIN_REVISION, str(self.revision)))
-        if max_age_s is not None:
+        if end_to_end:
+            needs.append(end_to_end_age(max_age_s))
+        elif max_age_s is not None:
             check_seconds("max_age_s", max_age_s)
             needs.append((MAX_AGE, f"{max_age_s:f}"))
         return False, needs
@@ -840,11 +862,6 @@ class Table(Past):
     def __bool__(self) -> bool:
         """Return true even for an empty table: checking for keys would take a request."""
         return True
-
-
-def feature_of(needs: Metadata) -> Feature | None:
-    """Return the feature that a node must support to serve a read with this metadata."""
-    return features.MAX_AGE_READS if needs and needs[-1][0] == MAX_AGE else None
 
 
 def not_found(key: Text) -> KeyNotFound:

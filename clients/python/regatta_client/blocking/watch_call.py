@@ -56,7 +56,7 @@ class WatchCall:
     def read(self, until_s: float) -> WatchResponse | RegattaError | None:
         """Return the next response, or the error because of which the call moves to another node.
 
-        Return None at *until_s*, or once the call is closed. `lag_ms` includes the time that the
+        Return None at *until_s*, or once the call is closed. Both lags include the time that the
         response spent in buffers. Raises RegattaError, and closes the call, if no retry can help.
         """
         if self._is_reading:
@@ -159,10 +159,13 @@ class WatchCall:
             return None
         delay_s = self._delays.measure(response, asked_s, clock.monotonic())
         if response.HasField("lag_ms"):
+            # Not `origin_lag_ms`, which all nodes of a follower cluster have in common.
             if response.lag_ms > self._silent_s_max * 1000:
                 text = f"the node is cut off or behind by {response.lag_ms / 1000:.0f} s"
                 self._failure = Unavailable(text, reconnects.node.address.url)
             response.lag_ms += int(delay_s * 1000)
+            if response.HasField("origin_lag_ms"):
+                response.origin_lag_ms += int(delay_s * 1000)
         return response
 
     def _fail(self, reconnects: Reconnects, error: RegattaError) -> RegattaError:
