@@ -7,6 +7,7 @@ from typing import Any
 
 from regatta.base import clock
 from regatta.base.errors import StartError
+from regatta.cli.arguments.parser import ungrouped
 from regatta.cli.arguments.times import span_s
 from regatta.cli.output.text import time_text
 
@@ -57,7 +58,7 @@ def parse_moment(text: str) -> Moment:
 
 def moment_at(text: str, now: datetime) -> Moment:
     """Parse like parse_moment(), with relative times counted from *now*."""
-    word = text.strip()
+    word = ungrouped(text.strip())
     if word.isascii() and word.isdecimal():
         if len(word) > 20 or not 1 <= int(word) <= revision_max:
             raise ArgumentTypeError(f"{text!r} is not a revision from 1 to {revision_max:,}")

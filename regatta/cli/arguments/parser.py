@@ -18,6 +18,7 @@ from regatta.cli.exits import Misread
 
 PLAIN = "\0"  # prefix that marks an argument as not a flag; real arguments cannot contain NUL
 NUMBER = re.compile(r"-\d*\.?\d+")
+GROUPED = re.compile(r"[1-9][0-9]{0,2}(,[0-9]{3})+")
 SWITCHED = {"true": True, "1": True, "false": False, "0": False}  # as in --insecure=true
 
 
@@ -166,6 +167,16 @@ class Parser(argparse.ArgumentParser):
         raise Misread(message, f"Run `{self.prog} --help` for usage.")
 
 
+def ungrouped(text: str) -> str:
+    """Remove the commas from a number as the commands print it, such as 1,204; keep other text."""
+    return text.replace(",", "") if GROUPED.fullmatch(text) else text
+
+
+def revision(text: str) -> int:
+    """Parse a revision that may be 0. Raises ValueError or ArgumentTypeError."""
+    return int64(ungrouped(text))
+
+
 def int64(text: str) -> int:
     """Parse a signed 64-bit integer. Raises ValueError or ArgumentTypeError."""
     found = int(text)
@@ -177,7 +188,7 @@ def int64(text: str) -> int:
 def number(text: str, most: int = (1 << 63) - 1) -> int:
     """Parse an integer from 1 to *most*, the limit that nodes accept. Raises ArgumentTypeError."""
     try:
-        found = int(text)
+        found = int(ungrouped(text))
     except ValueError:
         found = 0
     if not 1 <= found <= most:

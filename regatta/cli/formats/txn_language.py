@@ -17,6 +17,7 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from regatta.cli.arguments.parser import ungrouped
 from regatta.cli.formats.encoding import DOUBLE_QUOTES, SINGLE_QUOTES, Decode, from_text, unescape
 
 WORD = re.compile(
@@ -149,10 +150,10 @@ def comparison(plain: list[Word], decode: Decode) -> Comparison:
     if len(plain) == 2 and plain[0] == (EXISTS, None):
         return Comparison(bytes_of(plain[1], decode), EXISTS)
     if len(plain) == 4 and plain[0] == (REVISION, None) and plain[2][0] in COMPARISONS:
-        if not plain[3][0].isdecimal():
+        if not (digits := ungrouped(plain[3][0])).isdecimal():
             raise ValueError(f'invalid revision "{plain[3][0]}": expected a number')
         key = bytes_of(plain[1], decode)
-        return Comparison(key, plain[2][0], revision=int(plain[3][0]))
+        return Comparison(key, plain[2][0], revision=int(digits))
     if len(plain) != 3 or plain[1][0] not in COMPARISONS:
         raise ValueError(
             "expected `if KEY == VALUE` (also !=, < or >), `if exists KEY` or "

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from regatta.base.errors import StartError
-from regatta.cli.arguments.parser import Parser
+from regatta.cli.arguments.parser import Parser, revision
 from regatta.cli.arguments.times import ttl
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected
@@ -149,7 +149,7 @@ def parser() -> Parser:
     conditions.add_argument("--if-value", metavar="V", help="write only if the current value is V")
     conditions.add_argument(
         "--if-revision",
-        type=int,
+        type=revision,
         metavar="N",
         help="write only if the key was last written at revision N; 0 means it does not exist",
     )

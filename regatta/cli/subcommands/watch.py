@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from regatta.base.errors import StartError
 from regatta.cli.arguments import ranges
 from regatta.cli.arguments.command_words import check_there, split
-from regatta.cli.arguments.parser import Parser
+from regatta.cli.arguments.parser import Parser, ungrouped
 from regatta.cli.client import target
 from regatta.cli.client.connection import async_client_of, create_client, errors_explained
 from regatta.cli.client.target import Target
@@ -112,9 +112,9 @@ async def follow(found: Target, options: argparse.Namespace, command: Sequence[s
 
 def position(text: str) -> str:
     """Validate the revision or position to resume from. Raises ArgumentTypeError."""
-    if not POSITION.fullmatch(text):
+    if not POSITION.fullmatch(found := ungrouped(text)):
         raise argparse.ArgumentTypeError(f"{text!r} is not a revision or a position from -o json")
-    return text
+    return found
 
 
 def parser() -> Parser:

@@ -12,7 +12,9 @@ from hypothesis import given, strategies as some
 from regatta.base.errors import StartError
 from regatta.cli.arguments.moments import check_order, moment_at, unix_ms
 from regatta.cli.arguments.times import duration_text, span_s
+from regatta.cli.formats.txn_language import comparison
 from regatta.cli.output.text import time_text
+from regatta.cli.registry import module_of
 
 NOW = datetime.fromisoformat("2026-12-27T15:00:00+01:00")
 
@@ -29,6 +31,40 @@ def central_european_time() -> Iterator[None]:
 @pytest.mark.parametrize("text", ["1", "1402", "20261227", str((1 << 63) - 1)])
 def test_number_is_revision(text: str) -> None:
     assert moment_at(text, NOW) == int(text)
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "watch t --since",
+        "get t k --at",
+        "scan t --at",
+        "dump t --at",
+        "history t --from",
+        "history t --to",
+        "diff t --from",
+        "diff t --from=1 --to",
+        "rollback t --to",
+        "rollback t --to=1 --unchanged-since",
+        "compact t --before",
+        "restore --to",
+        "put t k v --if-revision",
+        "tables raise-revision t --above",
+    ],
+)
+def test_revision_is_accepted_as_it_is_printed(words: str) -> None:
+    command, *arguments = words.split()
+    parse = module_of(command).parser().parse_args
+    for revision in 1204, 12_345_678:
+        assert parse([*arguments, f"{revision:,}"]) == parse([*arguments, str(revision)])
+    for text in "1,2", "1,2040", "1204,000", ",204", "1,204,", "0,204":
+        with pytest.raises(StartError):
+            parse([*arguments, text])
+
+
+def test_transaction_accepts_printed_revision() -> None:
+    words = [(word, None) for word in ("revision", "k", "==", "1,204")]
+    assert comparison(words, str.encode).revision == 1204
 
 
 @pytest.mark.parametrize(
