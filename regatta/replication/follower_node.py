@@ -85,6 +85,7 @@ class Follower:
         self.problem = NO_RESPONSE  # empty while connected
         self._logged: dict[str, str] = {}  # the last problem of each address, while disconnected
         self.connected = asyncio.Event()
+        self.role_changed = asyncio.Event()  # cleared by the task that sends the reports
         self._news = asyncio.Event()  # replaced after each heartbeat and each change of role
         self.heard_s = UNKNOWN  # when the revisions that the leader reported were current
         self.origin_offset_s: float | None = None  # the origin's time minus the monotonic clock
@@ -186,6 +187,7 @@ class Follower:
             self.link.prefer(role.addresses)
         self._task.cancel()
         self._task = asyncio.create_task(self._run(self._task))
+        self.role_changed.set()
         self._announce()
 
     def _forget_tables(self) -> None:

@@ -52,15 +52,16 @@ class Checks:
                 await follower.connected.wait()
             with suppress(RegattaError):
                 if follower.accepts_writes and last is not None:
-                    farewell, last = (
-                        ReportRequest(node=last.node, own=last.own, has_left=True),
-                        None,
-                    )
+                    farewell = ReportRequest(node=last.node, own=last.own, has_left=True)
+                    last = None
                     await follower.link.report(farewell)
                 elif follower.connected.is_set() and not follower.follows_original:
                     last = self._own_report()
                     await follower.link.report(last)
-            await asyncio.sleep(limits.follower_report_s)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(limits.follower_report_s):
+                    await follower.role_changed.wait()
+            follower.role_changed.clear()
 
     def _own_report(self) -> ReportRequest:
         follower, health = self._follower, health_of(self._follower)

@@ -38,6 +38,19 @@ class Site:
         self.stack.callback(node.kill_9)
         return node
 
+    def member(self, name: str, *flags: str, leaders: tuple[Daemon, ...] = ()) -> Daemon:
+        """Return the node of a named cluster that can take either side of a switchover."""
+        node = self.node(name, f"--memberlist.cluster-name={name}", leaders=leaders)
+        node.flags += (*self.membership(node), *flags)
+        return node
+
+    def membership(self, node: Daemon) -> tuple[str, str]:
+        """Return the flags with which a node can follow other clusters, and be followed."""
+        return (
+            f"--api.advertise-address=https://localhost:{node.port}",
+            f"--replication.ca-filename={self.certificate.certificate_path}",
+        )
+
     def following(self, *leaders: Daemon) -> tuple[str, str]:
         """Return the flags of a node that follows one of *leaders*."""
         addresses = ",".join(f"localhost:{one.port}" for one in leaders)
@@ -148,6 +161,18 @@ def state_of(follower: Client, name: str) -> str | None:
 
 def wait_for_state(follower: Client, name: str, words: str) -> None:
     wait_until(lambda: words in (state_of(follower, name) or ""), f"table {name}: {words}")
+
+
+def wait_until_followed(follower: Client, *names: str) -> None:
+    """Wait until a node follows tables, and has all writes that were acknowledged before."""
+    since_s = time.monotonic()
+    for name in names:
+        wait_until(
+            lambda name=name: (
+                state_of(follower, name) == "" and is_current_since(follower, name, since_s)
+            ),
+            f"table {name} to be followed",
+        )
 
 
 def wait_for_problem(follower: Client, words: str) -> None:

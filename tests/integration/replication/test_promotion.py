@@ -13,7 +13,6 @@ from tests.integration.replication.clusters import (
     Site,
     content,
     problem_of,
-    wait_for_problem,
     wait_for_state,
     wait_until_equal,
 )

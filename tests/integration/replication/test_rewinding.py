@@ -1,0 +1,164 @@
+"""A rewind saves the writes that the leader cluster lacks, and makes the tables follow again."""
+
+import json
+import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from regatta_client import FailedPrecondition
+from testing.waiting import wait_until
+from tests.integration.auth import files
+from tests.integration.daemon.scrape import fetch
+from tests.integration.replication.clusters import (
+    SHORT_LOG,
+    compact_beyond,
+    content,
+    problem_of,
+    wait_for_state,
+    wait_until_equal,
+    wait_until_followed,
+)
+
+pytestmark = pytest.mark.long
+
+
+class Split:
+    """A hub with a follower, and a region that misses the hub's last writes and is promoted."""
+
+    def __init__(self, site, *flags):
+        self.site, self.hub = site, site.member("hub", *flags)
+        self.eu, self.edge = (site.member(name, leaders=(self.hub,)) for name in ("eu", "edge"))
+        site.start(self.hub, self.eu, self.edge)
+        self.there, self.here, self.below = map(site.client, (self.hub, self.eu, self.edge))
+        self.table = self.there.table("table")
+
+    def cut_off(self):
+        self.table.put("changed", "old")
+        self.shared = self.table.put("deleted", "old").revision
+        wait_until_followed(self.here, "table")
+        self.eu.kill_9()
+
+    def promote(self):
+        wait_until_followed(self.below, "table")
+        self.hub.kill_9()
+        self.eu.start()
+        self.here.promote()
+        self.here.table("table").put("new", "1")
+        self.hub.start()
+        wait_for_state(self.there, "table", "run `regatta replication rewind`")
+        wait_until(lambda: not problem_of(self.there), "the connection to the new leader")
+
+    def run(self, node, *words):
+        command = node.asking("replication", "rewind", *words)
+        return subprocess.run(command, capture_output=True, text=True, cwd=node.directory)
+
+    def rewind(self, node):
+        """Rewind a cluster, and return the saved records."""
+        done = self.run(node, "--yes")
+        assert done.returncode == 0, done
+        [path] = node.directory.glob("lost-writes-*.jsonl")
+        records = [json.loads(line) for line in path.read_text().splitlines()]
+        path.unlink()
+        return records
+
+
+def summary(records):
+    return [(one["event"], one["key"], (one["after"] or {}).get("value")) for one in records]
+
+
+@pytest.mark.parametrize("has_history", [True, False])
+def test_old_leader_and_follower_that_was_ahead_are_rewound_while_reads_continue(site, has_history):
+    split = Split(site, f"--history.retention={int(has_history)}h")
+    split.cut_off()
+    split.table.put("changed", "lost")
+    split.table.delete("deleted")
+    split.table.put("changed", "lost too")
+    split.promote()
+    expected = [
+        ("changed", "changed", "lost"),
+        ("deleted", "deleted", None),
+        ("changed", "changed", "lost too"),
+    ]
+
+    def read(client):
+        table, seen = client.table("table"), set()
+        while not done.is_set():
+            seen.add(table["changed"])
+        return seen
+
+    done = threading.Event()
+    with ThreadPoolExecutor() as pool:
+        readers = [pool.submit(read, client) for client in (split.there, split.below)]
+        try:
+            assert summary(split.rewind(split.hub)) == expected
+            wait_for_state(split.below, "table", "run `regatta replication rewind`")
+            assert summary(split.rewind(split.edge)) == expected
+        finally:
+            done.set()
+    assert all(one.result() <= {b"lost too", b"old"} for one in readers)
+    for client in split.there, split.below:
+        assert len(wait_until_equal(split.here, client, "table")) == 3
+    assert ("rewound table" in split.hub.stderr) == has_history
+    assert not split.there.replication().is_replaced
+    assert split.there.status().errors == []
+    assert "no table has writes" in split.run(split.hub).stdout
+
+
+def test_rewind_keeps_ttls_and_handles_tables_without_shared_history(site):
+    split = Split(site, *SHORT_LOG, "--history.retention=0s")
+    split.there.table("ttls").put("key", "1", ttl_s=3600)
+    wait_until_followed(split.here, "ttls")
+    split.cut_off()
+    split.there.table("ttls").touch("key", 7200)
+    split.there.table("later").put(b"\xff", "only here")
+    compact_beyond(split.table, split.shared)
+    split.promote()
+    records = split.rewind(split.hub)
+    saved = [(one["table"], one["event"]) for one in records if one["table"] != "ttls"]
+    assert saved == [("later", "present")] + [("table", "present")] * 32
+    for name in "table", "ttls":
+        wait_until_equal(split.here, split.there, name)
+    assert [table.name for table in split.there.tables.list()] == ["table", "ttls"]
+
+
+def test_nothing_is_discarded_unless_it_is_saved_and_confirmed(site):
+    split = Split(site)
+    split.cut_off()
+    split.table.put("lost", "1")
+    split.promote()
+    before, taken = content(split.there, "table"), site.directory / "taken"
+    taken.write_text("earlier writes")
+    assert "the leader lacks 1 write after" in split.run(split.hub, "--dry-run").stdout
+    assert "Add --yes" in split.run(split.hub).stderr
+    for path in taken, site.directory / "missing/file":
+        assert "nothing was rewound" in split.run(split.hub, "--yes", f"--save={path}").stderr
+    assert "not found" in split.run(split.hub, "--yes", "other").stderr
+    assert taken.read_text() == "earlier writes"
+    assert not list(split.hub.directory.glob("lost-writes-*"))
+    assert content(split.there, "table") == before
+    assert split.there.divergence() == [("table", split.table.revision, split.shared, False)]
+
+
+@pytest.mark.parametrize("rights", [["read"], ["read", "failover"]])
+def test_only_failover_permission_stops_the_writes_of_an_old_leader(site, rights):
+    subjects = {
+        "eu": files.subject([{"rights": one} for one in rights], "eu"),
+        "operator": files.subject(files.GRANTS["operator"], "operator"),
+    }
+    acl = f"--api.access-filename={files.write(site.directory / 'acl.yaml', subjects)}"
+    hub = site.member("hub", acl)
+    site.start(hub, eu := site.member("eu", "--replication.token=eu", leaders=(hub,)))
+    there, here = site.client(hub, token="operator"), site.client(eu)
+    there.table("table").put("key", "1")
+    wait_until_followed(here, "table")
+    here.promote(force=True)
+    wait_until(lambda: there.replication().is_replaced, "the news of the promotion")
+    assert "was promoted to replace" in there.status().errors[0]
+    assert "regatta_replication_replaced 1.0" in fetch(hub, "/metrics").text
+    if "failover" in rights:
+        with pytest.raises(FailedPrecondition, match="nothing was written"):
+            there.table("table").put("key", "2")
+    else:
+        there.table("table").put("key", "2")

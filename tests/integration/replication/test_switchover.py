@@ -1,0 +1,223 @@
+"""A switchover moves the writes to a follower cluster without losing or copying any."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from itertools import count, islice
+
+import pytest
+
+from regatta_client import Client, FailedPrecondition, PermissionDenied, RegattaError
+from testing.daemon import Daemon, free_port
+from testing.network import Line, Network
+from testing.nodes import make_nodes, running
+from testing.waiting import TIMEOUT_S, wait_until
+from tests.integration.auth import files
+from tests.integration.replication.clusters import (
+    content,
+    problem_of,
+    wait_until_equal,
+    wait_until_followed,
+)
+
+pytestmark = pytest.mark.long
+
+
+def copy_count(*nodes: Daemon) -> int:
+    return sum(node.stderr.count("copied table") for node in nodes)
+
+
+def write_until(done: threading.Event, client: Client, prefix: str) -> dict[bytes, int]:
+    """Write new keys, read each back, and return their revisions. No request may fail."""
+    table, revisions = client.table("table"), {}
+    for number in count():
+        if done.is_set():
+            break
+        key = f"{prefix} {number}".encode()
+        revisions[key] = table.put(key, "1").revision
+        assert table[key] == b"1"
+    return revisions
+
+
+def test_writes_move_around_the_tree_without_loss_failure_or_copy(site):
+    hub = site.member("hub")
+    eu, us = site.member("eu", leaders=(hub,)), site.member("us", leaders=(hub,))
+    nodes = [hub, eu, us, site.member("paris", leaders=(eu,))]
+    site.start(*nodes)
+    clients = list(map(site.client, nodes))
+    first = clients[0].table("table").put("first", "1", ttl_s=3600).revision
+    for client in clients[1:]:
+        wait_until_followed(client, "table")
+    copies, done = copy_count(*nodes), threading.Event()
+    with ThreadPoolExecutor() as pool, clients[2].table("table").watch(since=first) as watch:
+        writers = [pool.submit(write_until, done, one, f"{at}") for at, one in enumerate(clients)]
+        try:
+            leader = 0
+            for successor in 1, 0, 3, 2, 1, 0, 1, 0:
+                wait_until_followed(clients[successor], "table")
+                name = clients[leader].replication().name
+                assert clients[successor].switchover()[:2] == (name, 1)
+                clients[leader].table("table").put("through the former leader", "1")
+                leader = successor
+        finally:
+            done.set()
+        written = {key: revision for one in writers for key, revision in one.result().items()}
+        watched = {change.key: change.revision for change in islice(watch, len(written) + 8)}
+    assert written.items() <= watched.items()
+    assert len(set(written.values())) == len(written)
+    for client in clients[1:]:
+        pairs = wait_until_equal(clients[0], client, "table")
+    assert written.items() <= {pair.key: pair.mod_revision for pair in pairs}.items()
+    assert copy_count(*nodes) == copies
+    assert clients[0].switchover().former_leader == ""
+
+
+def test_roles_survive_restarts_and_successor_takes_over_all_duties(site):
+    hub = site.member("hub", "--replication.local-tables=private", "--tables.names=table")
+    site.start(hub, eu := site.member("eu", "--replication.local-tables=own", leaders=(hub,)))
+    there, here = site.client(hub), site.client(eu)
+    for name in "table", "private", "deleted":
+        there.table(name).put("key", "1")
+    here.table("own").put("key", "1")
+    wait_until_followed(here, "table", "deleted")
+    there.tables.delete("deleted")
+    here.table("table").put("ends", "1", ttl_s=2)
+    with there.lock("job", table="table", ttl_s=3600) as lock:
+        assert here.switchover().table_count == 1
+        assert not here.lock("job", table="table").acquire(0)
+        assert lock.is_held
+    for node in hub, eu:
+        node.kill_9()
+    site.start(hub, eu)
+    wait_until_followed(there, "table")
+    assert here.replication().is_promoted
+    assert there.replication().ancestors == ("eu",)
+    wait_until(lambda: b"ends" not in there.table("table"), "the expiry")
+    there.table("new").put("key", "1")
+    there.table("private").put("key", "2")
+    here.table("own").put("key", "2")
+    assert [table.name for table in here.tables.list()] == ["new", "own", "table"]
+    assert [table.name for table in there.tables.list()] == ["new", "private", "table"]
+    with pytest.raises(RegattaError, match="follower"):
+        there.tables.create("other")
+    history = [change.key for change in there.table("table").history()]
+    assert history[-2:] == [b"ends", b"key"]
+
+
+def test_clusters_of_three_nodes_switch_over_under_load(site):
+    (site.directory / "hub").mkdir()
+    (site.directory / "eu").mkdir()
+    hub, eu = (make_nodes(site.directory / name, 3) for name in ("hub", "eu"))
+    for node in *hub, *eu:
+        node.certificate = site.certificate
+        node.flags += site.membership(node)
+    for node in eu:
+        node.flags += site.following(*hub)
+    with running(hub), running(eu), ThreadPoolExecutor(6) as pool:
+        clients, done = [site.client(node) for node in (*hub, *eu)], threading.Event()
+        clients[0].table("table").put("first", "1")
+        for client in clients[3:]:
+            wait_until_followed(client, "table")
+        writers = [pool.submit(write_until, done, one, f"{at}") for at, one in enumerate(clients)]
+        try:
+            for successor in 3, 1, 5, 2, 4, 0:
+                wait_until_followed(clients[successor], "table")
+                assert clients[successor].switchover().table_count == 1
+        finally:
+            done.set()
+        written = {key: revision for one in writers for key, revision in one.result().items()}
+        for client in clients[1:]:
+            pairs = wait_until_equal(site.client(hub[0], linearizable=True), client, "table")
+        assert written.items() <= {pair.key: pair.mod_revision for pair in pairs}.items()
+        assert copy_count(*hub, *eu) == 1
+        wait_until(lambda: len(clients[2].replication().followers) == 3, "all follower nodes")
+
+
+@pytest.mark.parametrize(
+    ("flag", "reason"),
+    [
+        ("--replication.tables=table", "table other is not followed by the successor"),
+        ("--replication.delay=1ms", "delayed by --replication.delay"),
+        ("--api.advertise-address=https://localhost:{unused}", "could not follow its successor"),
+        ("--api.advertise-address=https://localhost:{hub}", "belongs to another cluster"),
+        ("", "is held"),
+    ],
+)
+def test_unfit_successor_changes_nothing(site, flag, reason):
+    hub = site.member("hub")
+    eu = site.member("eu", leaders=(hub,))
+    eu.flags += (flag.format(unused=free_port(), hub=hub.port),) * bool(flag)
+    site.start(hub, eu)
+    there, here = site.client(hub), site.client(eu)
+    for name in "other", "table":
+        there.table(name).put("key", "1")
+    wait_until_followed(here, *(["table"] if "tables=" in flag else ["other", "table"]))
+    if not flag:
+        here.hold("table")
+    with pytest.raises(FailedPrecondition, match=f"nothing was changed: .*{reason}"):
+        here.switchover()
+    with pytest.raises(FailedPrecondition, match="follows no other"):
+        there.switchover()
+    eu.kill_9()
+    there.table("table").put("key", "2")
+
+
+def test_switchover_needs_permissions_in_both_clusters(site):
+    def acl(name, subject, *rights):
+        subjects = {subject: files.subject([{"rights": one} for one in rights], subject)}
+        subjects["operator"] = files.subject(files.GRANTS["operator"], "operator")
+        return f"--api.access-filename={files.write(site.directory / f'{name}.yaml', subjects)}"
+
+    def attempt():
+        try:
+            return here.switchover().former_leader
+        except (PermissionDenied, FailedPrecondition) as error:
+            return str(error)
+
+    hub = site.member("hub", acl("hub", "eu", "read", "write"), "--replication.token=hub")
+    eu = site.member("eu", acl("eu", "hub", "read"), "--replication.token=eu", leaders=(hub,))
+    site.start(hub, eu)
+    there, here = (site.client(node, token="operator") for node in (hub, eu))
+    there.table("table").put("key", "1")
+    wait_until_followed(here, "table")
+    assert "the follower cluster eu that lacks this permission" in attempt()
+    with pytest.raises(PermissionDenied):
+        site.client(eu, token="hub").switchover()
+    acl("hub", "eu", "read", "failover")
+    wait_until(lambda: "needs read and write permission" in attempt(), "the new ACL")
+    acl("eu", "hub", "read", "write")
+    wait_until(lambda: attempt() == "hub", "the switchover")
+    there.table("table").put("key", "2")
+
+
+@pytest.mark.parametrize("ending", ["resumes", "promotes the former leader"])
+def test_interrupted_switchover_loses_nothing(site, ending):
+    network = Network({})
+    site.stack.callback(network.close)
+    hub = site.member("hub")
+    port = network.add_line(1, 0, hub.port, 0)
+    eu = site.member("eu", f"--replication.leader-address=localhost:{port}")
+    site.start(hub, eu)
+    there, here = site.client(hub), site.client(eu)
+    there.table("table").put("key", "1")
+    wait_until_followed(here, "table")
+    network.do(lambda line: setattr(line, "delay_s", 0.3))
+    with ThreadPoolExecutor() as pool:
+        switching = pool.submit(here.switchover)
+        wait_until(lambda: "handing the writes over" in hub.stderr, "the hand-over")
+        network.do(Line.block)
+        eu.kill_9()
+        assert switching.exception(TIMEOUT_S)
+    hub.kill_9()
+    network.do(Line.cut)
+    network.heal()
+    hub.start()
+    assert problem_of(there)
+    assert content(there, "table")
+    if ending != "resumes":
+        assert list(there.promote()) == ["table"]
+    eu.start()
+    wait_until_followed(there if ending == "resumes" else here, "table")
+    for number, client in enumerate((there, here)):
+        client.table("table").put(f"key {number}", "1")
+    assert len(wait_until_equal(there, here, "table")) == 3
+    assert copy_count(hub, eu) == 1
