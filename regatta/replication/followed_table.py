@@ -137,6 +137,11 @@ class FollowedTable:
             self._progress, self._progress_s = progress, clock.monotonic()
 
     @property
+    def has_changed(self) -> bool:
+        """Whether entries were applied to the table since the last `measure`."""
+        return self._replica is not None and self._replica.applied > self.applied_index
+
+    @property
     def is_held(self) -> bool:
         """Whether only a hold stopped the table at the last `measure`."""
         return stop_reason(self.upstream) == HELD

@@ -404,6 +404,8 @@ class Follower:
         has_offsets = self._engine.peers.all_have(SWITCHOVERS)
         base = 0 if has_offsets else log_base(self._newest_revision, len(self.path))
         for table in list(self.tables.values()):
+            if table.has_changed:  # such as by a hold, of which the leader says nothing
+                self.lagging.add(table)
             table.advance(self._copy, may_delete=may_delete, log_base=base)
             if table.gone_s is not None and table.name not in self._engine.tables.followed:
                 self.lagging.discard(self.tables.pop(table.name))

@@ -12,7 +12,7 @@ class FollowerHealth(NamedTuple):
     """The state of all tables that a node follows."""
 
     as_of_s: float  # they all have the writes up to this time
-    overdue_s: float  # the largest lag beyond a table's delay
+    overdue_s: float  # the largest lag beyond a table's delay, unless it is stopped here or above
     delay_s: float  # the longest delay of a table
     stopped_count: int  # tables that need an operator
     held_count: int  # those of them that are held
@@ -39,10 +39,11 @@ def health_of(follower: Follower) -> FollowerHealth:
         stalled = {one for one in lagging if one.is_stalled or one.above.problem}
     else:
         stalled = {one for one in tables if one.gone_s is None}
-    times = [(follower.heard_s, 0.0), *((follower.as_of(one), delay_of(one)) for one in lagging)]
+    moving = (one for one in lagging if not (one.is_stopped or one.above.problem))
+    due_s = min([follower.heard_s, *(follower.as_of(one) + delay_of(one) for one in moving)])
     return FollowerHealth(
-        as_of_s=min(as_of_s for as_of_s, _ in times),
-        overdue_s=max(0.0, *(now_s - as_of_s - delay_s for as_of_s, delay_s in times)),
+        as_of_s=min([follower.heard_s, *map(follower.as_of, lagging)]),
+        overdue_s=max(0.0, now_s - due_s),
         delay_s=max(map(delay_of, tables), default=follower.options.delay_s),
         stopped_count=len(stopped),
         held_count=sum(one.is_held for one in stopped),

@@ -1,4 +1,4 @@
-"""Parses the durations in command-line flags, and formats durations in the same way."""
+"""Parses the durations in command-line flags."""
 
 import re
 
@@ -45,12 +45,3 @@ def span_s(text: str) -> float:
     if not text or match is None:
         raise ValueError(text)
     return float(match[1] or 0) * day_s + parse_duration(match[2] or "0")
-
-
-def duration_text(duration_s: float) -> str:
-    """Format a positive duration in the largest unit that divides it, such as 7d or 90m."""
-    duration_ms = round(duration_s * 1000)
-    for unit, unit_ms in (("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000)):
-        if duration_ms % unit_ms == 0:
-            return f"{duration_ms // unit_ms}{unit}"
-    return f"{duration_ms}ms"

@@ -4,12 +4,11 @@ import re
 from typing import TYPE_CHECKING
 
 from regatta.base.printable import printable
-from regatta.cli.arguments.times import duration_text
 from regatta.cli.client.connection import table_exists
 from regatta.cli.formats.json_lines import field
 from regatta.cli.output.facts import print_facts
 from regatta.cli.output.status import size
-from regatta.cli.output.text import is_terminal, print_notice, time_text, write
+from regatta.cli.output.text import duration_text, is_terminal, print_notice, time_text, write
 
 if TYPE_CHECKING:
     from regatta_client import Client, TableHistory

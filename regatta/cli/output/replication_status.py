@@ -5,9 +5,8 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from regatta.base.printable import printable
-from regatta.cli.arguments.times import duration_text
 from regatta.cli.output.columns import print_rows
-from regatta.cli.output.text import counted, print_notice, print_text
+from regatta.cli.output.text import counted, duration_text, print_notice, print_text
 
 if TYPE_CHECKING:
     from regatta_client import FollowedTable, Follower, ReplicationStatus

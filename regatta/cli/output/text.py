@@ -46,6 +46,15 @@ def counted(count: int, noun: str) -> str:
     return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
+def duration_text(duration_s: float) -> str:
+    """Format a positive duration in the largest unit that divides it, such as 7d or 90m."""
+    duration_ms = round(duration_s * 1000)
+    for unit, unit_ms in (("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000)):
+        if duration_ms % unit_ms == 0:
+            return f"{duration_ms // unit_ms}{unit}"
+    return f"{duration_ms}ms"
+
+
 def time_text(time_ms: int) -> str:
     """Format Unix milliseconds as a local time to the second, in a form that flags accept."""
     return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(time_ms // 1000))

@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from regatta.base import clock
-from regatta.replication.health import health_of
 from regatta.server.api.replication import Replication
 
 
@@ -21,16 +20,16 @@ def replication_metrics(replication: Replication) -> Iterator[Metric]:
             bool(replication.replacement),
         ),
     }
-    if (follower := replication.following) is not None:
-        health = health_of(follower)
+    if (health := replication.health) is not None:
+        is_connected = not replication.follower.problem
         gauges |= {
-            "connected": ("1 while connected to the leader cluster.", not follower.problem),
+            "connected": ("1 while connected to the leader cluster.", is_connected),
             "lag_seconds": (
                 "Replication lag: all writes acknowledged this long ago have been applied.",
                 clock.monotonic() - health.as_of_s,
             ),
             "overdue_seconds": (
-                "Replication lag beyond the configured delay of a table.",
+                "Replication lag beyond the configured delay, without stopped tables.",
                 health.overdue_s,
             ),
             "stalled_tables": (

@@ -250,11 +250,10 @@ class KV:
 
     async def _read_only_txn(self, request: TxnBytes, context: Context) -> bytes:
         moment = Moment(request.revision, request.time_ms).checked()
-        if request.serializable or moment.revision:
-            await self._recency.wait_for(request.table, context, linearizable=False)
+        is_linearizable = not (request.serializable or moment.revision)
+        await self._recency.wait_for(request.table, context, linearizable=is_linearizable)
+        if not is_linearizable:
             await self._recency.wait_until(request.table, moment, context)
-        else:
-            await self._engine.catch_up(request.table)
 
         def start(snapshot: ReadSnapshot) -> tuple[tuple[int, int], ReadTxn]:
             timeline = Timeline(snapshot, request.table)

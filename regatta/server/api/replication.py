@@ -7,7 +7,7 @@ from typing import ClassVar
 from regatta.base import limits
 from regatta.pb.regatta_pb2 import DESCRIPTOR, ReplicationStatusRequest, ReplicationStatusResponse
 from regatta.replication.follower_node import Follower
-from regatta.replication.health import delay_of, health_of, state_of
+from regatta.replication.health import FollowerHealth, delay_of, health_of, state_of
 from regatta.replication.offers import Offers
 from regatta.replication.reports import label_of, merged
 from regatta.replication.successors import STEPPED_DOWN, Successors
@@ -49,11 +49,16 @@ class Replication:
         return None if self.follower.accepts_writes else self.follower
 
     @property
+    def health(self) -> FollowerHealth | None:
+        """The state of the followed tables; None while this cluster accepts writes. Thread-safe."""
+        return None if (follower := self.following) is None else health_of(follower)
+
+    @property
     def replacement(self) -> str:
         """What to do if another cluster was promoted in place of this one; else "". Thread-safe."""
-        if (follower := self.following) is None:
+        if (health := self.health) is None:
             return self.successors.notice
-        return STEPPED_DOWN if health_of(follower).replaced_count else ""
+        return STEPPED_DOWN if health.replaced_count else ""
 
     @property
     def notice(self) -> str:

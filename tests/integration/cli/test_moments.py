@@ -11,9 +11,9 @@ from hypothesis import given, strategies as some
 
 from regatta.base.errors import StartError
 from regatta.cli.arguments.moments import check_order, moment_at, unix_ms
-from regatta.cli.arguments.times import duration_text, span_s
+from regatta.cli.arguments.times import span_s
 from regatta.cli.formats.txn_language import comparison
-from regatta.cli.output.text import time_text
+from regatta.cli.output.text import duration_text, time_text
 from regatta.cli.registry import module_of
 
 NOW = datetime.fromisoformat("2026-12-27T15:00:00+01:00")

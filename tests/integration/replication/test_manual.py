@@ -118,12 +118,12 @@ def test_procedures_work_as_described(site):
 
     there.table("prices").put("apple", "2")
     wait_for(here, other)
-    eu.kill_9()
+    here.hold()
     us.kill_9()
     there.table("prices").put("pear", "3")
     hub.kill_9()
-    eu.start()
     wait_until(lambda: "https://" in problem_of(here), "a failed connection")
+    here.release()
     operator.follow(PROMOTE, {3: redirect})
 
     def start_old_leader():

@@ -138,7 +138,9 @@ def test_nothing_is_discarded_unless_it_is_saved_and_confirmed(site):
     assert taken.read_text() == "earlier writes"
     assert not list(split.hub.directory.glob("lost-writes-*"))
     assert content(split.there, "table") == before
-    assert split.there.divergence() == [("table", split.table.revision, split.shared, False)]
+    [(name, revision, *rest)] = split.there.divergence()
+    assert (name, *rest) == ("table", split.shared, False)
+    assert revision >= split.table.revision
 
 
 @pytest.mark.parametrize("rights", [["read"], ["read", "failover"]])

@@ -31,7 +31,7 @@ def test_follower_stores_only_selected_tables_and_forwards_other_writes(site):
         "reports",
     )
 
-    edge.flags += ("--replication.tables=orders,eu-*",)
+    edge.flags = tuple(flag.replace("=prices,", "=orders,") for flag in edge.flags)
     edge.restart()
     wait_until_followed(below, "orders")
     wait_for_state(here, "prices", "--replication.tables does not select it")
