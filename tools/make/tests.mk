@@ -71,6 +71,10 @@ mutants: $(DEV) ## check that the Raft, expiry, history and Kafka tests detect e
 nemesis: $(DEV) ## check clusters under faults for linearizability; RUNS=10, SECONDS=60
 	@.venv/bin/python -m tests.faults.nemesis --runs=$(or $(RUNS),10) --seconds=$(or $(SECONDS),60) $(ARGS)
 
+# ARGS="--hub-nodes=3 --region-nodes=3" gives the hub and one region three nodes each.
+failovers: $(DEV) ## switch over and promote in a tree of 13 clusters under load; SEED=1
+	@.venv/bin/python -m tests.integration.replication.failovers --seed=$(or $(SEED),1) $(ARGS)
+
 bad-days: $(DEV) ## show what clients, commands and alerts report in each incident; needs Prometheus
 	@.venv/bin/python -m tests.faults.nemesis.incidents $(ARGS)
 
