@@ -343,6 +343,10 @@ CASES = [
         *("Maintenance/Hold", "not a follower cluster", pb.HoldRequest()),
         (PRECONDITION, "this cluster has no followed table"),
     ),
+    Case(
+        *("Maintenance/Switchover", "not a follower cluster", pb.SwitchoverRequest()),
+        (PRECONDITION, "this cluster follows no other"),
+    ),
     *backups(),
     Case("Maintenance/Reset", "all", pb.ResetRequest()),
     *strangers(),

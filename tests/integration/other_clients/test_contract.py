@@ -115,8 +115,8 @@ def test_every_method_has_successful_case(service: str) -> None:
     methods = pb.DESCRIPTOR.services_by_name[service].methods
     fine = {case.method for case in CASES if case.outcome == FINE}
     fine |= {
-        "Maintenance/Hold",
-        "Maintenance/Promote",
+        f"Maintenance/{name}"
+        for name in ("Hold", "ReleaseNet", "Promote", "Switchover", "Divergence", "Rewind")
     }  # these succeed only in a follower cluster: see tests/integration/replication
     assert {f"{service}/{method.name}" for method in methods} <= fine
 

@@ -37,7 +37,8 @@ class Split:
     def cut_off(self):
         self.table.put("changed", "old")
         self.shared = self.table.put("deleted", "old").revision
-        wait_until_followed(self.here, "table")
+        for client in self.here, self.below:  # a later copy would not have the single writes
+            wait_until_followed(client, "table")
         self.eu.kill_9()
 
     def promote(self):

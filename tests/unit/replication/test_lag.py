@@ -1,6 +1,6 @@
 """A table's lag is the time since the leader cluster last had no revision that the table lacks."""
 
-from regatta.replication.lag import Lag, marks_max
+from regatta.replication.lag import UNKNOWN, Lag, absolute_s, marks_max, relative_ms
 
 
 def test_lag_shrinks_as_revisions_arrive() -> None:
@@ -19,7 +19,7 @@ def test_long_lag_uses_bounded_memory_and_is_never_underestimated() -> None:
     for second in range(1, 1000):
         lag.hear(second, second)
     lag.have(998, 1000, is_stopped=False)
-    assert lag.as_of_s == marks_max
+    assert 998 - 4 * 1000 / marks_max < lag.as_of_s <= 999
 
 
 def test_stopped_table_lags_until_it_catches_up() -> None:
@@ -33,3 +33,18 @@ def test_stopped_table_lags_until_it_catches_up() -> None:
     assert lag.as_of_s == 4
     lag.have(20, 9, is_stopped=False)
     assert lag.as_of_s is None
+
+
+def test_merged_marks_never_make_a_table_look_newer() -> None:
+    lag = Lag()
+    for second in range(1, 1000):
+        lag.hear(second, second)
+    for revision in range(999):
+        lag.have(revision, 1000, is_stopped=False)
+        assert lag.as_of_s <= revision + 1
+
+
+def test_times_are_rounded_down_in_a_stream_and_unknown_stays_unknown() -> None:
+    assert absolute_s(relative_ms(100.0019, 100.0), 7.0) == 7.001
+    assert absolute_s(relative_ms(99.9991, 100.0), 7.0) == 6.999
+    assert absolute_s(relative_ms(UNKNOWN, 100.0), 7.0) == UNKNOWN

@@ -4,7 +4,7 @@ import pytest
 
 from regatta.base import limits
 from regatta.pb.following_pb2 import ReportRequest
-from regatta.replication.reports import FollowerReports, Line
+from regatta.replication.reports import FollowerReports, Line, merged
 from testing import virtual_time
 
 
@@ -42,3 +42,32 @@ def test_subject_cannot_replace_or_crowd_out_reports_of_another() -> None:
     assert clients[clients.index("honest") + 1] == "edge"
     assert len(clients) == limits.follower_lines_max
     assert all(one.isprintable() for one in clients)
+
+
+def line(name: str, depth: int, node: int = 1, silent_ms: int = 0) -> Line:
+    return Line(cluster=name, name=name, depth=depth, node=node, silent_ms=silent_ms)
+
+
+def shape(*lists: list[Line]) -> list[tuple[str, int, int, str]]:
+    return [(one.name, one.node, one.depth, one.role) for one in merged(lists, "hub")]
+
+
+def test_lists_of_several_nodes_form_one_tree() -> None:
+    first, second = [line("us", 1), line("eu", 1), line("paris", 2)], [line("eu", 1, node=2)]
+    assert shape(first, second) == [
+        ("eu", 1, 1, "relay"),
+        ("eu", 2, 1, "relay"),
+        ("paris", 1, 2, "edge"),
+        ("us", 1, 1, "edge"),
+    ]
+
+
+def test_node_that_has_moved_is_listed_once_at_its_new_place() -> None:
+    old, new = [line("paris", 1, silent_ms=9000)], [line("eu", 1), line("paris", 2)]
+    assert shape(old, new) == [("eu", 1, 1, "relay"), ("paris", 1, 2, "edge")]
+
+
+def test_outdated_reports_neither_list_the_own_cluster_nor_hide_a_cycle() -> None:
+    assert shape([line("eu", 1), line("hub", 2)]) == [("eu", 1, 1, "edge")]
+    cycle = [line("a", 1, silent_ms=9000), line("b", 2), line("a", 3)]
+    assert sorted(name for name, *_ in shape(cycle)) == ["a", "b"]
