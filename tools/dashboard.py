@@ -189,6 +189,35 @@ ROWS = {
             {"{{instance}}": value("regatta_snapshot_kept_bytes")},
         ),
     ],
+    "Follower clusters": [
+        Panel(
+            "Replication lag",
+            "s",
+            {
+                "{{instance}}": value("regatta_replication_lag_seconds") + " < +Inf",
+                "beyond the delay {{instance}}": value("regatta_replication_overdue_seconds")
+                + " < +Inf",
+            },
+        ),
+        Panel(
+            "Replication problems",
+            "none",
+            {
+                "stopped tables {{instance}}": value("regatta_replication_stopped_tables"),
+                "stalled tables {{instance}}": value("regatta_replication_stalled_tables"),
+                "not connected {{instance}}": "1 - " + value("regatta_replication_connected"),
+                # Grafana cannot draw the infinite lag.
+                "lag unknown {{instance}}": value("regatta_replication_lag_seconds")
+                + " == bool +Inf",
+                "replaced {{instance}}": value("regatta_replication_replaced"),
+            },
+        ),
+        Panel(
+            "Connected follower nodes",
+            "none",
+            {"{{instance}}": value("regatta_replication_followers")},
+        ),
+    ],
     "Kafka and process": [
         Panel(
             "Kafka consumer lag",

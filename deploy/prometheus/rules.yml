@@ -218,13 +218,22 @@ groups:
           summary: "The consumer lag of {{ $labels.topic }} is {{ $value }} records"
           description: Records arrive faster than they are applied, or no node is consuming them.
 
+      # Nodes of version 0.7 or older export only the plain lag.
       - alert: RegattaFollowerBehind
-        expr: regatta_replication_lag_seconds > 60
+        expr: (regatta_replication_overdue_seconds or regatta_replication_lag_seconds) > 60 < +Inf
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is {{ $value | humanizeDuration }} behind its leader cluster"
           description: The node is serving stale reads. `regatta replication status` shows why.
+
+      - alert: RegattaFollowerLagUnknown
+        expr: regatta_replication_lag_seconds == +Inf
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The replication lag of {{ $labels.instance }} is unknown"
+          description: The node's tables may be of any age. `regatta replication status` shows why.
 
       - alert: RegattaFollowerStopped
         expr: regatta_replication_stopped_tables > 0
@@ -233,3 +242,21 @@ groups:
         annotations:
           summary: "Replication of {{ $value }} tables has stopped on {{ $labels.instance }}"
           description: An operator must intervene. `regatta replication status` shows what to do.
+
+      - alert: RegattaFollowerStalled
+        expr: regatta_replication_stalled_tables > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} followed tables make no progress on {{ $labels.instance }}"
+          description: The cause may be in a cluster above this one. `regatta replication status` names it.
+
+      - alert: RegattaLeaderReplaced
+        expr: regatta_replication_replaced == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Another cluster was promoted in place of the cluster of {{ $labels.instance }}"
+          description: >-
+            This cluster may have writes that its successor lacks. Send clients to the successor.
+            `regatta replication status` shows what to do here.

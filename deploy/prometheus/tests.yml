@@ -299,7 +299,7 @@ tests:
       - expr: *firing
         eval_time: 30m
         exp_samples: [{labels: '{alertname="RegattaTopicBehind"}', value: 1}]
-  - name: a follower cluster loses its leader cluster, which later returns with older data
+  - name: a follower cluster of version 0.7 loses its leader cluster, which later returns with older data
     interval: 1m
     input_series:
       - {series: 'regatta_replication_lag_seconds{job="regatta", instance="a"}', values: 0x10 60+60x9 0x20}
@@ -313,3 +313,102 @@ tests:
       - expr: *firing
         eval_time: 30m
         exp_samples: [{labels: '{alertname="RegattaFollowerStopped"}', value: 1}]
+  - name: a delayed follower keeps up, and later falls behind
+    interval: 1m
+    input_series:
+      - {series: 'regatta_replication_lag_seconds{job="regatta", instance="a"}', values: 600x15 720x15}
+      - {series: 'regatta_replication_overdue_seconds{job="regatta", instance="a"}', values: 0x15 120x15}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+      - expr: *firing
+        eval_time: 22m
+        exp_samples: [{labels: '{alertname="RegattaFollowerBehind"}', value: 1}]
+    alert_rule_test:
+      - alertname: RegattaFollowerBehind
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {job: regatta, instance: a, severity: warning}
+            exp_annotations:
+              summary: a is 2m 0s behind its leader cluster
+              description: The node is serving stale reads. `regatta replication status` shows why.
+  - name: a table is held, and later another table falls behind
+    interval: 1m
+    input_series:
+      - {series: 'regatta_replication_lag_seconds{job="regatta", instance="a"}', values: 0x10 60+60x19}
+      - {series: 'regatta_replication_overdue_seconds{job="regatta", instance="a"}', values: 0x20 60+60x9}
+      - {series: 'regatta_replication_stopped_tables{job="regatta", instance="a"}', values: 0x10 1x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 14m
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="RegattaFollowerStopped"}', value: 1}]
+      - expr: *firing
+        eval_time: 28m
+        exp_samples:
+          - {labels: '{alertname="RegattaFollowerBehind"}', value: 1}
+          - {labels: '{alertname="RegattaFollowerStopped"}', value: 1}
+  - name: a table stalls briefly, and is later held in a cluster above
+    interval: 1m
+    input_series:
+      - {series: 'regatta_replication_lag_seconds{job="regatta", instance="a"}', values: 0x3 30 90 0x4 60+60x19}
+      - {series: 'regatta_replication_overdue_seconds{job="regatta", instance="a"}', values: 0x3 30 90 0x24}
+      - {series: 'regatta_replication_stalled_tables{job="regatta", instance="a"}', values: 0x3 1 1 0x4 1x19}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 9m
+      - expr: *firing
+        eval_time: 14m
+      - expr: *firing
+        eval_time: 25m
+        exp_samples: [{labels: '{alertname="RegattaFollowerStalled"}', value: 1}]
+  - name: the lag is unknown after a restart, until the leader cluster returns
+    interval: 1m
+    input_series:
+      - {series: 'regatta_replication_lag_seconds{job="regatta", instance="a"}', values: +Inf +Inf +Inf +Inf +Inf +Inf +Inf +Inf 0x3}
+      - {series: 'regatta_replication_overdue_seconds{job="regatta", instance="a"}', values: +Inf +Inf +Inf +Inf +Inf +Inf +Inf +Inf 0x3}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{labels: '{alertname="RegattaFollowerLagUnknown"}', value: 1}]
+      - expr: *firing
+        eval_time: 10m
+  - name: the lag of a held table is unknown
+    interval: 1m
+    input_series:
+      - {series: 'regatta_replication_lag_seconds{job="regatta", instance="a"}', values: +Inf +Inf +Inf +Inf +Inf +Inf +Inf +Inf}
+      - {series: 'regatta_replication_overdue_seconds{job="regatta", instance="a"}', values: 0x7}
+      - {series: 'regatta_replication_stopped_tables{job="regatta", instance="a"}', values: 1x7}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="RegattaFollowerLagUnknown"}', value: 1}
+          - {labels: '{alertname="RegattaFollowerStopped"}', value: 1}
+  - name: a node of version 0.7 lags, beside an upgraded node that is only delayed
+    interval: 1m
+    input_series:
+      - {series: 'regatta_replication_lag_seconds{job="regatta", instance="a"}', values: 600x30}
+      - {series: 'regatta_replication_overdue_seconds{job="regatta", instance="a"}', values: 0x30}
+      - {series: 'regatta_replication_lag_seconds{job="regatta", instance="b"}', values: 0x10 60+60x19}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 14m
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="RegattaFollowerBehind"}', value: 1}]
+  - name: a leader cluster learns of its successor, and is rewound
+    interval: 1m
+    input_series:
+      - {series: 'regatta_replication_replaced{job="regatta", instance="a"}', values: 0x10 1x9 0x10}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+      - expr: *firing
+        eval_time: 13m
+        exp_samples: [{labels: '{alertname="RegattaLeaderReplaced"}', value: 1}]
+      - expr: *firing
+        eval_time: 22m
