@@ -24,7 +24,7 @@ from regatta.replication.followed_table import GONE, INTERNAL_ERROR, UNSELECTED,
 from regatta.replication.go_regatta import PATH
 from regatta.replication.go_regatta.polling import Poller
 from regatta.replication.initial_copy import HistoryMismatch, TableCopy
-from regatta.replication.lag import UNKNOWN, Shortfall, absolute_s
+from regatta.replication.lag import UNKNOWN, Lag, Shortfall, absolute_s
 from regatta.replication.leader_connection import NO_ADDRESS, LeaderConnection
 from regatta.replication.offers import IS_OUTDATED
 from regatta.replication.promotion import followed_names, step_down
@@ -228,7 +228,9 @@ class Follower:
         """Return the last time at which a table was known to have all writes. Thread-safe."""
         own_s, offset_s = table.lag.as_of_s, self.origin_offset_s
         as_of_s = min(self.heard_s, table.above.as_of_s, math.inf if own_s is None else own_s)
-        if as_of_s == UNKNOWN and table.changed_ms and offset_s is not None:
+        # The last change may be a lost write if it came from a cluster that has been replaced.
+        is_from_origin = table.upstream is not None and table.upstream.cluster in self.path[:1]
+        if as_of_s == UNKNOWN and table.changed_ms and offset_s is not None and is_from_origin:
             return table.changed_ms / 1000 - offset_s  # it has all writes up to its last change
         return as_of_s
 
@@ -490,6 +492,10 @@ class Follower:
     def _begin(self, first: FollowResponse) -> None:
         """Handle the first response of a stream."""
         names = [printable(one[:name_characters_max]) for one in first.names]
+        if self.path and self.path[0] != first.path[0]:  # both may have accepted writes for a while
+            self.heard_s = UNKNOWN
+            for table in self.tables.values():
+                table.lag = Lag()
         if (self.path, self.names) != (list(first.path), names):
             self.path, self.names, self.version = list(first.path), names, self.version + 1
             self._role = self._current_role()

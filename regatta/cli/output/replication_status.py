@@ -20,7 +20,7 @@ def print_status(status: "ReplicationStatus") -> None:
         print_rows([head, *map(table_row, status.tables)])
     if status.followers:
         print_text("")
-        columns = "FOLLOWER", "CLUSTER", "TABLES", "LAG", "ROLE", "STATE"
+        columns = "FOLLOWER", "CLUSTER", "TABLES", "LAG", "STATE"
         print_rows([columns, *map(follower_row, status.followers)])
     for node in status.unreachable_nodes:
         print_notice(f"regatta: node {node} did not respond, so its followers may be missing")
@@ -60,8 +60,7 @@ def follower_row(follower: "Follower") -> Sequence[str]:
         follower.name if is_named else follower.cluster,
         f"{follower.table_count:,}",
         lag_text(follower.lag_s),
-        follower.role or "?",
-        follower_state(follower),
+        follower_state(follower) + f" ({follower.role})" * bool(follower.role),
     )
 
 

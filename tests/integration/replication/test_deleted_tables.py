@@ -7,7 +7,7 @@ import pytest
 
 from regatta.base import limits
 from regatta.config import FLAGS, load
-from regatta.replication.follower_node import Follower
+from regatta.replication.follower_node import Follower, FollowerOptions
 from regatta.server.node.serve import link_of
 from testing.waiting import wait_until_async
 from tests.integration.replication.clusters import Site
@@ -28,13 +28,7 @@ def test_deleted_table_is_dropped_after_retention_only_if_leader_has_other_table
 
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
-            follower = Follower(
-                engine,
-                link_of(settings),
-                local_tables=frozenset(),
-                copies_max=1,
-                copy_bytes_per_s=0,
-            )
+            follower = Follower(engine, link_of(settings), FollowerOptions("edge", list))
             await wait_until_async(lambda: not follower.lack)
             there.tables.delete("gone")
             await wait_until_async(lambda: follower.is_gone(b"gone"))

@@ -9,7 +9,11 @@ import pytest
 from testing.nodes import make_nodes, running
 from testing.waiting import wait_until
 from tests.integration.daemon.scrape import fetch
-from tests.integration.replication.clusters import wait_for_state, wait_until_followed
+from tests.integration.replication.clusters import (
+    wait_for_state,
+    wait_until_equal,
+    wait_until_followed,
+)
 
 pytestmark = pytest.mark.long
 
@@ -52,6 +56,28 @@ def test_lag_is_never_less_than_the_age_of_a_missing_write(site):
     done = subprocess.run(last.asking("replication", "status"), capture_output=True, text=True)
     assert done.returncode == 1
     assert "unknown" in done.stdout
+
+
+def test_updates_from_a_replaced_leader_do_not_reduce_the_lag(site):
+    hub = site.member("hub", "--maintenance.token=unknown to eu")  # so it keeps accepting writes
+    eu = site.member("eu", leaders=(hub,))
+    site.start(hub, eu, us := site.member("us", leaders=(hub,)))
+    site.start(edge := site.member("edge", leaders=(us,)))
+    there, here, below = map(site.client, (hub, eu, edge))
+    there.table("table").put("key", "1")
+    wait_until_followed(here, "table")
+    here.promote(force=True)
+    here.table("table").put("key", "2")
+    written_s = time.monotonic()
+    while time.monotonic() < written_s + 2:  # several heartbeats
+        there.table("table").put("key", "lost")
+        wait_until_equal(there, below, "table")
+    us.flags = (*(flag for flag in us.flags if "leader-address" not in flag), *site.following(eu))
+    us.restart()
+    wait_until(lambda: below.replication().ancestors == ("eu", "us"), "the new origin")
+    for client in below, site.client(us):
+        age_s = time.monotonic() - written_s
+        assert client.replication().tables[0].lag_s >= age_s
 
 
 def test_every_node_of_the_hub_shows_the_whole_tree(site):

@@ -97,7 +97,7 @@ def test_rolled_back_leader_never_rewinds_follower(two: Two, tmp_path: Path) -> 
     wait_until_equal(two.there(), two.here, "later")
     assert content(two.here, "table") == kept
     assert "regatta_replication_stopped_tables 1.0" in fetch(two.follower, "/metrics").text
-    assert "1 tables are not followed" in fetch(two.follower, "/readyz").text
+    assert "1 table is not followed" in fetch(two.follower, "/readyz").text
     two.here.tables.delete("table")
     assert len(wait_until_equal(two.there(), two.here, "table")) == 1
 

@@ -12,7 +12,9 @@ from tests.integration.replication.clusters import Site, sites
 from tests.integration.upgrade.releases import RELEASES
 
 pytest.register_assert_rewrite(
-    "tests.integration.upgrade.nodes", "tests.integration.upgrade.writes"
+    "tests.integration.upgrade.following",
+    "tests.integration.upgrade.nodes",
+    "tests.integration.upgrade.writes",
 )
 
 certificate = fixtures.certificate

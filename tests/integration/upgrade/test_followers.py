@@ -4,7 +4,6 @@ import random
 import re
 import shutil
 from collections.abc import Sequence
-from itertools import islice
 
 import pytest
 
@@ -20,6 +19,7 @@ from tests.integration.replication.clusters import (
     wait_for_state,
 )
 from tests.integration.replication.directories import data_bytes, put_back
+from tests.integration.upgrade.following import Pair, caught_up, changes_since, promote, put
 from tests.integration.upgrade.nodes import (
     SCRATCH,
     Records,
@@ -46,48 +46,10 @@ pytestmark = pytest.mark.long
 SLOWLY = "--replication.max-send-bytes-per-second=1MiB"
 
 
-def put(site: Site, node: Daemon, key: str, name: bytes = TABLE) -> int:
-    """Write a key as soon as the node accepts writes, and return the revision."""
-    revisions, errors = [], []
-
-    def write() -> list[int]:
-        try:
-            revisions.append(site.client(node).table(name).put(key, "1").revision)
-        except (FailedPrecondition, Unavailable) as error:
-            errors.append(error)
-        return revisions
-
-    wait_until(write, lambda: f"a write at {node.directory.name}: {errors[-1]}")
-    return revisions[0]
-
-
 def fill(site: Site, node: Daemon, name: bytes) -> None:
     """Write 8 MiB that cannot be compressed."""
     pairs = {str(number): random.randbytes(64 << 10) for number in range(128)}
     site.client(node).table(name).update(pairs)
-
-
-def caught_up(leader: Daemon, followers: Sequence[Daemon], name: bytes = TABLE) -> Records:
-    """Wait until the followers have the leader's records, and return the records."""
-    expected = records(leader, name)
-    assert expected
-    wait_until(
-        lambda: all(records(node, name) == expected for node in followers),
-        lambda: f"table {name!r} at the followers:\n{followers[0].stderr}",
-    )
-    return expected
-
-
-def changes_since(site: Site, node: Daemon, revision: int, count: int) -> list[tuple[bytes, int]]:
-    with site.client(node).table(TABLE).watch(since=revision) as changes:
-        return [(change.key, change.revision) for change in islice(changes, count)]
-
-
-def promote(site: Site, node: Daemon) -> dict[str, int]:
-    """Promote a follower whose leader is down."""
-    here = site.client(node)
-    wait_until(lambda: problem_of(here), "the loss of the leader")
-    return here.promote(force=True)
 
 
 def assert_stopped(site: Site, nodes: Sequence[Daemon], reason: str, expected: Records) -> None:
@@ -104,19 +66,6 @@ def assert_stopped(site: Site, nodes: Sequence[Daemon], reason: str, expected: R
 def following(site: Site, leader: Daemon) -> tuple[str, ...]:
     """Return the flags of a follower on which `compact` works."""
     return *site.following(leader), f"--replication.local-tables={SCRATCH}"
-
-
-class Pair:
-    """Runs a leader and its follower, both old, after every kind of write."""
-
-    def __init__(self, site: Site) -> None:
-        self.leader = start_node(site, "leader", OLD)
-        self.workload = Workload([self.leader])
-        self.follower = start_node(site, "follower", OLD, *site.following(self.leader))
-        caught_up(self.leader, [self.follower])
-        self.workload.write_everything(self.leader)
-        self.revision = put(site, self.leader, "filler")
-        self.records = caught_up(self.leader, [self.follower])
 
 
 @pytest.fixture

@@ -12,15 +12,9 @@ from tests.integration.replication.clusters import (
     wait_for_state,
     wait_until_followed,
 )
+from tests.integration.upgrade.following import Pair, caught_up, changes_since, promote, put
 from tests.integration.upgrade.nodes import start_node, upgrade
 from tests.integration.upgrade.releases import FORMAT_6 as OLD, NEW
-from tests.integration.upgrade.test_followers import (
-    Pair,
-    caught_up,
-    changes_since,
-    promote,
-    put,
-)
 
 pytestmark = pytest.mark.long
 
