@@ -192,18 +192,20 @@ class DigestsResponse(_message.Message):
     def __init__(self, revision: _Optional[int] = ..., digests: _Optional[_Iterable[int]] = ..., last_key: _Optional[bytes] = ...) -> None: ...
 
 class ReportRequest(_message.Message):
-    __slots__ = ("node", "own", "below", "has_left", "successor")
+    __slots__ = ("node", "own", "below", "has_left", "successor", "origin")
     NODE_FIELD_NUMBER: _ClassVar[int]
     OWN_FIELD_NUMBER: _ClassVar[int]
     BELOW_FIELD_NUMBER: _ClassVar[int]
     HAS_LEFT_FIELD_NUMBER: _ClassVar[int]
     SUCCESSOR_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_FIELD_NUMBER: _ClassVar[int]
     node: int
     own: _regatta_pb2.ReplicationStatusResponse.Follower
     below: _containers.RepeatedCompositeFieldContainer[_regatta_pb2.ReplicationStatusResponse.Follower]
     has_left: bool
     successor: Successor
-    def __init__(self, node: _Optional[int] = ..., own: _Optional[_Union[_regatta_pb2.ReplicationStatusResponse.Follower, _Mapping]] = ..., below: _Optional[_Iterable[_Union[_regatta_pb2.ReplicationStatusResponse.Follower, _Mapping]]] = ..., has_left: _Optional[bool] = ..., successor: _Optional[_Union[Successor, _Mapping]] = ...) -> None: ...
+    origin: bytes
+    def __init__(self, node: _Optional[int] = ..., own: _Optional[_Union[_regatta_pb2.ReplicationStatusResponse.Follower, _Mapping]] = ..., below: _Optional[_Iterable[_Union[_regatta_pb2.ReplicationStatusResponse.Follower, _Mapping]]] = ..., has_left: _Optional[bool] = ..., successor: _Optional[_Union[Successor, _Mapping]] = ..., origin: _Optional[bytes] = ...) -> None: ...
 
 class ReportResponse(_message.Message):
     __slots__ = ()

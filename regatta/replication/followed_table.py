@@ -74,6 +74,7 @@ class FollowedTable:
         self._progress_s = clock.monotonic()  # when that last changed, or the table began to lag
 
         self.gone_s: float | None = None  # when the leader cluster stopped listing the table
+        self.is_orphan = False  # it is gone since a promotion, which may have lost it
         self.difference = ""  # found by the last comparison with the leader cluster
 
         # The leader cluster's option, and the replica that was last found to have it.
@@ -228,13 +229,27 @@ class FollowedTable:
             return
         if self.gone_s is not None:
             is_due = clock.monotonic() - self.gone_s > limits.gone_table_kept_s
-            if leads and may_delete and is_due and not self._is_marked:
+            if replica is not None and leads and self.is_orphan:
+                self._mark_orphan(replica)
+            elif leads and may_delete and is_due and not self._is_marked:
                 cause = "its leader, which has not had it for a day"
                 self._start(FollowState.DELETING, partial(tables.delete, self.name, cause))
         elif self.name not in tables and tables.catalogue.leads:
             self._start(FollowState.CREATING, partial(tables.create_followed, self.name, log_base))
         elif replica is not None and leads and self.lag.leader_revision:
             self._follow(replica, copy)
+
+    def _mark_orphan(self, replica: Replica) -> None:
+        """Propose to keep the table until it is rewound. `advance` retries this."""
+        upstream = self.origin()[0]
+        if upstream is None or upstream.has_diverged:
+            self.is_orphan = False
+            self._log_divergence("the promoted cluster does not have it")
+            return
+        marked = Upstream(upstream.cluster, upstream.revision, upstream.checksum, has_diverged=True)
+        with suppress(RegattaError):
+            command = upstream_command(Command.SET_UPSTREAM, marked, upstream.revision)
+            self._engine.change(replica, command).add_done_callback(asyncio.Future.exception)
 
     def set_retention(self, retention_ms: int) -> None:
         """Note the table's option history_retention_ms in the leader cluster."""

@@ -23,7 +23,7 @@ from regatta.pb.members_pb2 import ADDED_TTLS, KEY_SPACES, SWITCHOVERS, ClusterR
 from regatta.replication.followed_table import GONE, INTERNAL_ERROR, UNSELECTED, FollowedTable
 from regatta.replication.go_regatta import PATH
 from regatta.replication.go_regatta.polling import Poller
-from regatta.replication.initial_copy import HistoryMismatch, TableCopy
+from regatta.replication.initial_copy import HistoryMismatch, TableCopy, predates
 from regatta.replication.lag import UNKNOWN, Lag, Shortfall, absolute_s
 from regatta.replication.leader_connection import NO_ADDRESS, LeaderConnection
 from regatta.replication.offers import IS_OUTDATED
@@ -559,8 +559,10 @@ class Follower:
 
     def _note_gone(self, table: FollowedTable) -> None:
         if table.gone_s is None:
-            if not table.needs_operator(table.origin()[0]):
-                reason = GONE if self.options.selected.selects(table.name) else UNSELECTED
+            upstream, is_selected = table.origin()[0], self.options.selected.selects(table.name)
+            table.is_orphan = is_selected and predates(upstream, self.origin)
+            if not (table.is_orphan or table.needs_operator(upstream)):
+                reason = GONE if is_selected else UNSELECTED
                 name = table_name(table.name)
                 log.warning("table %s will be deleted in a day because %s", name, reason)
             table.gone_s, self.version = clock.monotonic(), self.version + 1

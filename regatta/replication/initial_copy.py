@@ -19,6 +19,7 @@ from regatta.replication.proposals import Proposals, check_entries
 from regatta.replication.throttle import Throttle
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine, Replica
+from regatta.tables.history.epochs import replaces
 from regatta.tables.history.revisions import copied_revision
 
 # A position is revision * STEPS + a step number, so that consecutive positions always differ.
@@ -30,6 +31,13 @@ class HistoryMismatch(DataLoss):
     """The leader and the follower have different values under the same revisions."""
 
 
+def predates(upstream: Upstream | None, origin: bytes) -> bool:
+    """Return whether a table follows, but has had no change since *origin* was promoted."""
+    if upstream is None or upstream.has_diverged or not upstream.revision:
+        return False
+    return replaces(origin, upstream.cluster)
+
+
 class TableCopy:
     """One attempt to complete the copy of a table."""
 
@@ -39,6 +47,7 @@ class TableCopy:
         self._proposals = Proposals(engine)
         self._errors: list[RegattaError] = []
         self._id, self._position, self._last_key = b"", 0, b""  # after the last proposal
+        self._kept_id = b""  # if set, a copy of another incarnation may discard lost writes
         self.byte_count = 0  # received from the leader
 
     async def stage(self, source: Source, throttle: Throttle) -> CopyResponse:
@@ -50,6 +59,8 @@ class TableCopy:
                 async for chunk in chunks:
                     if not chunk.HasField("position"):  # a keepalive
                         continue
+                    if self._kept_id not in (b"", chunk.position.incarnation):
+                        raise HistoryMismatch("the promoted cluster has another table of this name")
                     self.byte_count += (size := len(chunk.entries) + len(chunk.pairs))
                     throttle.count(size, is_copy=True)
                     await self._complete(chunk)
@@ -83,6 +94,8 @@ class TableCopy:
         request.knows_key_spaces = self._engine.peers.all_have(KEY_SPACES)
         if table and table.meta.upstream and not table.meta.upstream.has_diverged:
             request.known.incarnation, request.known.revision = table.incarnation, known
+        if table and predates(table.meta.upstream, self._cluster):
+            self._kept_id = table.incarnation
         return request
 
     async def _complete(self, chunk: CopyResponse) -> None:

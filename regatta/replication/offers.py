@@ -8,7 +8,7 @@ from typing import NamedTuple, Protocol
 
 from regatta.base import clock, limits
 from regatta.base.errors import DataLoss, FailedPrecondition, ResourceExhausted, Unavailable
-from regatta.pb.members_pb2 import HISTORY
+from regatta.pb.members_pb2 import HISTORY, ClusterRole
 from regatta.replication.go_regatta import PATH
 from regatta.replication.lag import Shortfall
 from regatta.replication.roles import identity_of
@@ -203,5 +203,8 @@ class Offers:
         if table is None or table.group != replica.id:
             return None
         revision, upstream = newest_revision(table), table.meta.upstream
+        role = self._engine.tables.role
+        if upstream is None and role is not None and role.kind == ClusterRole.REPLACED:
+            return None  # it is about to step down, and may have writes that the origin lacks
         is_sound = revision and not (upstream and upstream.has_diverged)
         return Offer(replica, table, revision) if is_sound else None

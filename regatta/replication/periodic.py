@@ -77,8 +77,13 @@ class Checks:
             stalled_count=health.stalled_count,
             is_partial=bool(follower.options.selected.patterns),
         )
-        below, successor = self._reports.lines(), self._successors.claim
-        return ReportRequest(node=self._engine.node, own=own, below=below, successor=successor)
+        return ReportRequest(
+            node=self._engine.node,
+            own=own,
+            below=self._reports.lines(follower.origin),
+            successor=self._successors.claim,
+            origin=follower.origin,
+        )
 
     async def _compare_all(self, interval_s: float) -> None:
         """Compare the tables that this node streams, unless the leader is Go Regatta."""

@@ -49,9 +49,12 @@ class FollowerReports:
             [(busiest, _)] = Counter(one[2] for one in self._newest).most_common(1)
             del self._newest[next(one for one in self._newest if one[2] == busiest)]
 
-    def lines(self) -> list[Line]:
-        """Return a line for each node, followed by the lines of its downstream nodes."""
-        reports, wanted = list(self._current()), Counter[str]()
+    def lines(self, origin: bytes = b"") -> list[Line]:
+        """Return a line for each node, followed by the lines of its downstream nodes.
+
+        A lag is unknown unless it counts from the cluster with the ID *origin*.
+        """
+        reports, wanted = list(self._current(origin)), Counter[str]()
         for subject, report in reports:
             wanted[subject] += len(report.below)
         shares = fair_shares(wanted, limits.follower_lines_max - len(reports))
@@ -68,7 +71,7 @@ class FollowerReports:
             line.depth = min(line.depth + 1, limits.follower_lines_max)
         return lines
 
-    def _current(self) -> Iterator[tuple[str, ReportRequest]]:
+    def _current(self, origin: bytes) -> Iterator[tuple[str, ReportRequest]]:
         for (_, _, subject), (came_s, client, encoded) in sorted(self._newest.items()):
             age_s, report = clock.monotonic() - came_s, ReportRequest.FromString(encoded)
             if age_s > limits.follower_report_kept_s:
@@ -76,8 +79,11 @@ class FollowerReports:
             if age_s > 3 * limits.follower_report_s:  # the node is down, or follows another node
                 report.own.silent_ms = int(age_s * 1000)
                 del report.below[:]
+            added_ms = (
+                int(age_s * 1000) if report.origin in (b"", origin) else limits.unknown_lag_ms
+            )
             for line in report.own, *report.below:  # all that they report is that much older
-                line.lag_ms = min(line.lag_ms + int(age_s * 1000), limits.unknown_lag_ms)
+                line.lag_ms = min(line.lag_ms + added_ms, limits.unknown_lag_ms)
             report.own.client, report.own.depth = client, 0
             yield subject, report
 

@@ -35,7 +35,6 @@ from regatta.replication.forwarding import denied_at_leader
 from regatta.replication.health import delay_of, state_of
 from regatta.replication.reports import name_characters_max
 from regatta.replication.roles import settle
-from regatta.storage.table_meta import TableRole
 from regatta.tables.backups.restored_revisions import raise_new_tables
 from regatta.tables.engine import Engine
 from regatta.tables.history.epochs import first_id
@@ -48,6 +47,7 @@ UNFINISHED = (
     "the switchover is unfinished, and no cluster accepts writes: run `regatta replication "
     "switchover` at the successor again, or `regatta replication promote` at the former leader"
 )
+OVERTAKEN = "another switchover or a promotion has come first"
 LEADER_TOO_OLD = "the leader cluster, or one in between, cannot switch over: upgrade it"
 drain_s = 0.02  # for the other nodes to learn the new role, and to propose their last writes
 settle_poll_s = 1.0
@@ -222,7 +222,7 @@ class Switchovers:
             try:
                 await tables.change_role(before, role)
             except Aborted:
-                raise Aborted("another switchover or a promotion has come first") from None
+                raise Aborted(OVERTAKEN) from None
             log.warning("handing the writes over to the cluster at %s", role.addresses[0])
             await asyncio.sleep(0 if engine.peers.is_alone else drain_s)
         if not await settle(engine):  # another node has, so this one may lag
@@ -240,11 +240,20 @@ class Switchovers:
         addresses = await self._reachable(request)
         with engine.snapshot() as snapshot:
             tables = [one for one in snapshot.groups() if one.name and one.name not in kept]
+        await engine.tables.refresh()
+        if not follower.accepts_writes:
+            raise Aborted(OVERTAKEN)
         followed = set(request.tables)
+        if lost := followed & kept:
+            raise FailedPrecondition(
+                f"{UNCHANGED}: the followers would lose table {table_name(min(lost))}, which "
+                f"stays in cluster {follower.name}: remove it from --replication.local-tables "
+                "there, or keep the successor from following it"
+            )
         for table in tables:
             problem = ""
-            if table.meta.role == TableRole.KAFKA or table.name in follower.options.topic_tables:
-                problem = "is filled from Kafka, and a switchover cannot move its consumer"
+            if table.name in follower.options.topic_tables:
+                problem = "is filled from Kafka: restart the leader's nodes without its topic first"
             elif table.name in engine.tables.damaged:
                 problem = "is damaged in the leader cluster"
             elif table.meta.upstream is not None:

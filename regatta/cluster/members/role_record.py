@@ -40,3 +40,8 @@ def replace_command(before: RoleRecord, role: ClusterRole) -> Command:
     encoded = role.SerializeToString()
     value = INDEX.pack(before.index) + CHECKSUM.pack(zlib.crc32(encoded)) + encoded
     return Command(type=Command.SET_ROLE, kv=KeyValue(value=value))
+
+
+def applied(command: Command, index: int) -> RoleRecord:
+    """Return the record that a command has stored as the log entry *index*."""
+    return read(INDEX.pack(index) + command.kv.value[INDEX.size :])

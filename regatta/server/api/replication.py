@@ -9,7 +9,7 @@ from regatta.pb.regatta_pb2 import DESCRIPTOR, ReplicationStatusRequest, Replica
 from regatta.replication.follower_node import Follower
 from regatta.replication.health import FollowerHealth, delay_of, health_of, state_of
 from regatta.replication.offers import Offers
-from regatta.replication.reports import label_of, merged
+from regatta.replication.reports import Line, label_of, merged
 from regatta.replication.successors import STEPPED_DOWN, Successors
 from regatta.replication.switchover import Switchovers
 from regatta.server.api import response_sizes
@@ -40,8 +40,11 @@ class Replication:
         self.leader = Leader(engine, follower, offers, self.successors, self.switchovers, token)
         engine.peers.reports = self._encoded_reports
 
+    def _own_lines(self) -> list[Line]:
+        return self.leader.reports.lines(self.follower.origin)
+
     def _encoded_reports(self) -> bytes:
-        return ReplicationStatusResponse(followers=self.leader.reports.lines()).SerializeToString()
+        return ReplicationStatusResponse(followers=self._own_lines()).SerializeToString()
 
     @property
     def following(self) -> Follower | None:
@@ -92,7 +95,7 @@ class Replication:
             else:
                 lists.append(list(ReplicationStatusResponse.FromString(encoded).followers))
         own = label_of(self._engine.tables.cluster_id)
-        response.followers.extend(merged([self.leader.reports.lines(), *lists], own))
+        response.followers.extend(merged([self._own_lines(), *lists], own))
 
 
 async def add_tables(

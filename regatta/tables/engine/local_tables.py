@@ -218,9 +218,7 @@ class Tables:
                 if command.kv.key == members_key:
                     are_members_new = True
                 elif command.type == Command.SET_ROLE:
-                    role = command.kv.value[role_record.INDEX.size :]
-                    stored = role_record.INDEX.pack(entry.index) + role
-                    self.role_record, is_role_new = role_record.read(stored), True
+                    self.role_record, is_role_new = role_record.applied(command, entry.index), True
                 elif command.type == Command.DELETE:
                     self._close(command.kv.key, Deletion.unpack(command.kv.value)[0])
                 elif command.kv.key == cluster_id_key:

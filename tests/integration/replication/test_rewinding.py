@@ -124,6 +124,28 @@ def test_rewind_keeps_ttls_and_handles_tables_without_shared_history(site):
     assert [table.name for table in split.there.tables.list()] == ["table", "ttls"]
 
 
+def test_follower_keeps_tables_that_were_created_after_the_last_shared_write(site):
+    split = Split(site)
+    split.edge.flags = (*site.following(split.hub, split.eu), *site.membership(split.edge))
+    split.edge.restart()
+    split.cut_off()
+    split.there.tables.delete("table")
+    for name in "both", "new", "table":
+        split.there.table(name).put("lost", "1")
+        wait_until_equal(split.there, split.below, name)
+    split.hub.kill_9()
+    split.eu.start()
+    split.here.promote()
+    split.here.table("both").put("other", "1")
+    for name in "both", "new", "table":
+        wait_for_state(split.below, name, "run `regatta replication rewind`")
+    saved = [(one["table"], one["key"]) for one in split.rewind(split.edge)]
+    assert saved == [("both", "lost"), ("new", "lost"), ("table", "lost")]
+    for name in "both", "table":
+        wait_until_equal(split.here, split.below, name)
+    assert [table.name for table in split.below.tables.list()] == ["both", "table"]
+
+
 def test_nothing_is_discarded_unless_it_is_saved_and_confirmed(site):
     split = Split(site)
     split.cut_off()

@@ -12,6 +12,7 @@ from testing.network import Line, Network
 from testing.nodes import make_nodes, running
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.auth import files
+from tests.integration.kafka.mock_cluster import MockCluster
 from tests.integration.replication.clusters import (
     content,
     problem_of,
@@ -73,7 +74,8 @@ def test_writes_move_around_the_tree_without_loss_failure_or_copy(site):
 
 def test_roles_survive_restarts_and_successor_takes_over_all_duties(site):
     hub = site.member("hub", "--replication.local-tables=private", "--tables.names=table")
-    site.start(hub, eu := site.member("eu", "--replication.local-tables=own", leaders=(hub,)))
+    flags = "--replication.local-tables=own", "--replication.tables=table,deleted,new"
+    site.start(hub, eu := site.member("eu", *flags, leaders=(hub,)))
     there, here = site.client(hub), site.client(eu)
     for name in "table", "private", "deleted":
         there.table(name).put("key", "1")
@@ -101,6 +103,43 @@ def test_roles_survive_restarts_and_successor_takes_over_all_duties(site):
         there.tables.create("other")
     history = [change.key for change in there.table("table").history()]
     assert history[-2:] == [b"ends", b"key"]
+
+
+def test_successor_must_not_lose_a_local_table_of_the_leader(site):
+    hub = site.member("hub", "--replication.local-tables=private")
+    site.start(hub, eu := site.member("eu", leaders=(hub,)))
+    site.client(hub).table("private").put("key", "1")
+    wait_until_followed(here := site.client(eu), "private")
+    with pytest.raises(FailedPrecondition, match="would lose table private"):
+        here.switchover()
+
+
+def test_kafka_topic_moves_with_restarts_before_and_after_a_switchover(site):
+    broker = MockCluster()
+    kafka = f"--kafka.brokers={broker.address}", "--kafka.topics=orders"
+    hub = site.member("hub")
+    site.start(hub, eu := site.member("eu", leaders=(hub,)))
+    for turn, (leader, successor) in enumerate([(hub, eu), (eu, hub), (hub, eu)]):
+        flags, leader.flags = leader.flags, (*leader.flags, *kafka, f"--kafka.group-id={turn}")
+        leader.restart()
+        broker.produce("orders", [(b"%d" % turn, b"1"), (b"turn", b"%d" % turn)])
+        here = site.client(successor)
+        expected = {b"%d" % one: b"1" for one in range(turn + 1)} | {b"turn": b"%d" % turn}
+        wait_until(
+            lambda here=here, expected=expected: (
+                {pair.key: pair.value for pair in content(here, "orders") or ()} == expected
+            ),
+            "the records at the follower",
+        )
+        wait_until_followed(here, "orders")
+        with pytest.raises(FailedPrecondition, match="without its topic"):
+            here.switchover()
+        leader.flags = flags
+        leader.restart()
+        site.client(leader).table("orders").put("turn", "none")
+        wait_until_equal(site.client(leader), here, "orders")
+        assert here.switchover().table_count == 1
+    assert copy_count(hub, eu) == 1
 
 
 def test_clusters_of_three_nodes_switch_over_under_load(site):

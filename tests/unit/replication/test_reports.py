@@ -71,3 +71,10 @@ def test_outdated_reports_neither_list_the_own_cluster_nor_hide_a_cycle() -> Non
     assert shape([line("eu", 1), line("hub", 2)]) == [("eu", 1, 1, "edge")]
     cycle = [line("a", 1, silent_ms=9000), line("b", 2), line("a", 3)]
     assert sorted(name for name, *_ in shape(cycle)) == ["a", "b"]
+
+
+def test_lags_that_count_from_a_replaced_cluster_are_unknown() -> None:
+    reports = FollowerReports()
+    reports.add("address", ReportRequest(own=Line(), below=[Line(depth=1)], origin=b"old"))
+    assert all(one.lag_ms < limits.unknown_lag_ms for one in reports.lines(b"old"))
+    assert [one.lag_ms for one in reports.lines(b"new")] == [limits.unknown_lag_ms] * 2
