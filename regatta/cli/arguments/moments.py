@@ -7,8 +7,8 @@ from typing import Any
 
 from regatta.base import clock
 from regatta.base.errors import StartError
-from regatta.cli.arguments.parser import ungrouped
 from regatta.cli.arguments.times import span_s
+from regatta.cli.formats.grouped_digits import ungrouped
 from regatta.cli.output.text import time_text
 
 Moment = int | datetime

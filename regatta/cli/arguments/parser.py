@@ -15,10 +15,10 @@ from regatta.base.errors import StartError
 from regatta.cli.arguments.examples import EXAMPLES
 from regatta.cli.arguments.flag_names import DASHES, name_of
 from regatta.cli.exits import Misread
+from regatta.cli.formats.grouped_digits import ungrouped
 
 PLAIN = "\0"  # prefix that marks an argument as not a flag; real arguments cannot contain NUL
 NUMBER = re.compile(r"-\d*\.?\d+")
-GROUPED = re.compile(r"[1-9][0-9]{0,2}(,[0-9]{3})+")
 SWITCHED = {"true": True, "1": True, "false": False, "0": False}  # as in --insecure=true
 
 
@@ -165,11 +165,6 @@ class Parser(argparse.ArgumentParser):
         """Raise Misread for an error that argparse detects."""
         message = message.replace(PLAIN, "")
         raise Misread(message, f"Run `{self.prog} --help` for usage.")
-
-
-def ungrouped(text: str) -> str:
-    """Remove the commas from a number as the commands print it, such as 1,204; keep other text."""
-    return text.replace(",", "") if GROUPED.fullmatch(text) else text
 
 
 def revision(text: str) -> int:

@@ -17,8 +17,8 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from regatta.cli.arguments.parser import ungrouped
 from regatta.cli.formats.encoding import DOUBLE_QUOTES, SINGLE_QUOTES, Decode, from_text, unescape
+from regatta.cli.formats.grouped_digits import ungrouped
 
 WORD = re.compile(
     rf"""\s*(?:

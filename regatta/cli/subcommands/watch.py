@@ -9,12 +9,13 @@ from collections.abc import Sequence
 from regatta.base.errors import StartError
 from regatta.cli.arguments import ranges
 from regatta.cli.arguments.command_words import check_there, split
-from regatta.cli.arguments.parser import Parser, ungrouped
+from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import target
 from regatta.cli.client.connection import async_client_of, create_client, errors_explained
 from regatta.cli.client.target import Target
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats import encoding
+from regatta.cli.formats.grouped_digits import ungrouped
 
 FORMATS = ("text", "json", "jsonl")
 POSITION = re.compile(r"[1-9][0-9]{0,18}(-[0-9a-f]{32})?")
