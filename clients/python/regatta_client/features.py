@@ -45,9 +45,10 @@ KEEP_TTL = Feature("keeping a TTL (keep_ttl)")
 REVISIONS = Feature("conditions on revisions (mod_revision, create_revision)")
 RESTORED_TTLS = Feature("the TTLs of the keys in this backup")
 MAX_AGE_READS = Feature("a maximum age of reads (regatta-max-age)", supported_s=1.0, missing_s=1.0)
-# The probe finds the nodes that would ignore the header. Later ones reject its parameter.
+# The probe finds the nodes that would ignore the header. Later ones reject its parameter, except in
+# a linearizable transaction; but their response to that lacks the revision.
 END_TO_END_READS = MAX_AGE_READS._replace(
-    name="an end-to-end maximum age (end_to_end)", version="", refusal="must be a number of seconds"
+    name="an end-to-end maximum age (end_to_end)", version="", refusal="regatta-max-age must be"
 )
 # Older nodes reject these on their own: they lack the method, or find no TTL in the request.
 COUNTER_TTL = Feature("a TTL for a counter (ttl_ms)", 60.0, version="0.8", refusal="unknown method")

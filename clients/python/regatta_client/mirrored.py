@@ -41,9 +41,7 @@ class Mirrored(Mapping[bytes, bytes]):
         self._reports_load = False  # the listener also gets the initial state
         self._keys: SortedKeys | None = None  # of _by_key; None while a draft changes them
         self._current_s = -math.inf  # the mirror has all writes from before this time
-        self._caught_up_s = (
-            -math.inf
-        )  # likewise, of the writes that its cluster had received
+        self._caught_up_s = -math.inf  # likewise, of the writes that its cluster had received
         # Data from the current call that is not yet visible to readers.
         self._incarnation = b""
         self._state: Draft | None = None

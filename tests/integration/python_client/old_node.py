@@ -57,6 +57,10 @@ class OldNode(grpc.GenericRpcHandler):
         return pb.TxnResponse(succeeded=True).SerializeToString()
 
     def _range(self, request: bytes, context: Any) -> bytes:
+        max_age = dict(context.invocation_metadata()).get("regatta-max-age", "")
+        if self.has_watches and ";" in max_age:
+            text = f"regatta-max-age must be seconds, such as 5 or 0.5, got {max_age!r}"
+            context.abort(grpc.StatusCode.INVALID_ARGUMENT, text)
         response = pb.RangeResponse(count=1)
         is_fresh = pb.RangeRequest.FromString(request).linearizable
         response.kvs.add(key=b"a", value=b"fresh" if is_fresh else b"stale")

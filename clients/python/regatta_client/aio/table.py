@@ -440,16 +440,17 @@ class AsyncTable(AsyncPast):
         needs_revision: bool,
     ) -> bytes:
         """Return the response of a node that meets the freshness requirements in *needs*."""
+        feature = feature_of(needs)
         call = partial(
             self._nodes.exchange,
             path,
             is_read=True,
-            needs_revision=needs_revision,
+            needs_revision=needs_revision or feature is features.END_TO_END_READS,
             affinity=affinity,
         )
         if not needs:
             return await call(request)
-        feature, has_revision = feature_of(needs), needs[0][0] == MIN_REVISION
+        has_revision = needs[0][0] == MIN_REVISION
         timeout_s = self._settings.timeout_s
         until_s = clock.monotonic() + timeout_s
         try:

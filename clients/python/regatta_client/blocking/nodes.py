@@ -14,7 +14,7 @@ from regatta_client.address import Address
 from regatta_client.arguments import check_seconds
 from regatta_client.blocking.probe import require
 from regatta_client.errors import RegattaError
-from regatta_client.features import READS_AT, Feature, explained
+from regatta_client.features import END_TO_END_READS, READS_AT, Feature, explained
 from regatta_client.messages import Answer, decode
 from regatta_client.proxies import proxy_variable
 from regatta_client.settings import Metadata, Settings
@@ -129,7 +129,8 @@ class Nodes:
                 if found is None:
                     found = self._grpc().call(node, path, request, tries.until_s, needs)
                 if needs_revision and not compiled.codec.decode_revision(found):
-                    raise READS_AT.missing_at(node.address.url)
+                    missing = END_TO_END_READS if feature is END_TO_END_READS else READS_AT
+                    raise missing.missing_at(node.address.url)
                 if affinity is not None:
                     affinity.node = node
                 return found
