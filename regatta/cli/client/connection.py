@@ -39,6 +39,8 @@ REMEDIES = {
 FLAGS_OF = {
     "time (at)": "time (--at, --revision-file)",
     "watch (previous, every_key)": "watch (--previous, --every-key)",
+    "age (end_to_end)": "age (--end-to-end)",
+    "raise regatta-max-age": "raise --max-age",
     "prev_kv: the table's history": "--previous: the table's history",
     "every_key: the table's history": "--every-key: the table's history",
 }
@@ -136,7 +138,7 @@ def explained(error: "RegattaError", table: str = "", found: Target | None = Non
 
     *table* and *found* are the table and the nodes that the request was sent to.
     """
-    from regatta_client import NoConnection
+    from regatta_client.errors import AT_FOLLOWER, NoConnection
 
     is_list = found is not None and bool(found.others)
     if found is not None and is_list and EXIT_CODES.get(error.code) == NO_ANSWER:
@@ -169,8 +171,9 @@ def explained(error: "RegattaError", table: str = "", found: Target | None = Non
         if not problem:
             return CommandError(remedy)
         return CommandError(problem, f"{remedy.capitalize()}.")
-    remedy = as_flags(error.remedy) or REMEDIES.get(error.code, "")
-    text = error.text
+    text, remedy = error.text, as_flags(error.remedy)
+    if not remedy and AT_FOLLOWER not in text:  # a follower's text has its own remedy
+        remedy = REMEDIES.get(error.code, "")
     for names, flags in FLAGS_OF.items():
         text = text.replace(names, flags)
     if is_list and error.address:

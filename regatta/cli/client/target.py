@@ -101,13 +101,26 @@ def add_connection_flags(
 
 
 def add_max_age(parser: argparse.ArgumentParser) -> None:
-    """Add --max-age, for commands that can tolerate bounded staleness."""
+    """Add --max-age and --end-to-end, for commands that can tolerate bounded staleness."""
     parser.add_argument(
         "--max-age",
         type=seconds,
         metavar="SECONDS",
         help="read from the node's local replica if it is at most this stale, such as 5 or 300ms",
     )
+    parser.add_argument(
+        "--end-to-end",
+        action="store_true",
+        help="at a follower cluster, count --max-age from the cluster that accepts the writes",
+    )
+
+
+def max_age_of(options: argparse.Namespace) -> dict[str, Any]:
+    """Return the arguments of a read for --max-age and --end-to-end. Raises StartError."""
+    if options.end_to_end and options.max_age is None:
+        remedy = "For example: --max-age=5 --end-to-end"
+        raise StartError("--end-to-end needs --max-age", remedy, usage=True)
+    return {"max_age_s": options.max_age, "end_to_end": options.end_to_end}
 
 
 def find(options: argparse.Namespace) -> Target:

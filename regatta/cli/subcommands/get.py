@@ -1,9 +1,9 @@
 """`regatta get`: prints the values of keys."""
 
 import os
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from regatta.cli.arguments import moments, past_reads
 from regatta.cli.arguments.parser import Parser
@@ -28,8 +28,8 @@ shown_max = 10  # missing keys named in the error
 class Reader:
     """Reads keys in batches, and records the missing ones."""
 
-    def __init__(self, table: "Table", at: "Snapshot | None", max_age_s: float | None) -> None:
-        self._table, self._at, self._max_age_s = table, at, max_age_s
+    def __init__(self, table: "Table", at: "Snapshot | None", max_age: Mapping[str, Any]) -> None:
+        self._table, self._at, self._max_age = table, at, max_age
         self._batch_keys_max = batch_keys_max
         self.missing: list[str] = []  # at most `shown_max` of them
         self.missing_count = 0
@@ -53,9 +53,9 @@ class Reader:
         from regatta_client import InvalidArgument, PermissionDenied, ResourceExhausted
 
         if len(keys) == 1:
-            return [self._table.get(keys[0], at=self._at, max_age_s=self._max_age_s)]
+            return [self._table.get(keys[0], at=self._at, **self._max_age)]
         try:
-            return self._table.get_many(keys, at=self._at, max_age_s=self._max_age_s)
+            return self._table.get_many(keys, at=self._at, **self._max_age)
         except (InvalidArgument, PermissionDenied, ResourceExhausted):
             return None  # stay within transaction limits, and print the keys before a denied one
 
@@ -66,7 +66,7 @@ def run(arguments: Sequence[str]) -> int:
     options = reads.parse_args(arguments)
     if not options.keys and options.keys_from is None:
         reads.error("the following arguments are required: KEY")
-    decode = encoding.decoder(options)
+    decode, max_age = encoding.decoder(options), target.max_age_of(options)
     keys: Iterable[bytes] = [decode(key) for key in options.keys]
     if options.keys_from is not None:
         from regatta.cli.formats.input_files import words_in
@@ -74,7 +74,7 @@ def run(arguments: Sequence[str]) -> int:
         keys = chain(keys, map(decode, words_in(options.keys_from)))
     is_one = len(options.keys) == 1 and options.keys_from is None
     with connected(options, only_gets=True) as client, past_reads.snapshot_of(options) as at:
-        reader = Reader(client.table(os.fsencode(options.table)), at, options.max_age)
+        reader = Reader(client.table(os.fsencode(options.table)), at, max_age)
         print_pairs(reader.pairs(keys), options.format, VALUE if is_one else PAIRS)
     if reader.missing:
         more = reader.missing_count - len(reader.missing)

@@ -22,10 +22,11 @@ def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     chosen = ranges.chosen(options, encoding.decoder(options))
+    max_age = target.max_age_of(options)
     with connected(options) as client, past_reads.snapshot_of(options) as at:
         table = client.table(os.fsencode(options.table))
         if options.count:
-            count = table.count(**chosen, at=at, max_age_s=options.max_age)
+            count = table.count(**chosen, at=at, **max_age)
             print_text(str(min(count, options.limit or count)))
             return SUCCESS
         pairs = table.scan(
@@ -33,7 +34,7 @@ def run(arguments: Sequence[str]) -> int:
             limit=options.limit or 0,
             keys_only=options.keys,
             at=at,
-            max_age_s=options.max_age,
+            **max_age,
         )
         print_pairs(pairs, options.format, KEYS if options.keys else PAIRS)
     return SUCCESS

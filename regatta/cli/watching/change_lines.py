@@ -1,5 +1,6 @@
 """Formats changes as text lines for people and simple scripts, or as JSON with all fields."""
 
+import math
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
@@ -54,7 +55,14 @@ def as_json(update: "Update", *, keys_only: bool) -> Iterator[bytes]:
         facts["revision"] = change.revision
         yield as_line(facts | position_field(change.position))
     if update.kind in ("state-begin", "state-end", "progress"):
-        yield as_line({"event": update.kind} | position_field(update.position))
+        yield as_line({"event": update.kind} | position_field(update.position) | lag_field(update))
+
+
+def lag_field(update: "Update") -> dict[str, object]:
+    """Return the lag field of a progress report that has one; its value is null if unknown."""
+    if update.lag_s is None:
+        return {}
+    return {"lag_ms": round(update.lag_s * 1000) if update.lag_s < math.inf else None}
 
 
 def position_field(position: "Position") -> dict[str, object]:

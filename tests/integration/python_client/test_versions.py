@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from regatta.cli.client.connection import explained
 from regatta_client import (
     AsyncClient,
     Client,
@@ -18,6 +19,7 @@ from regatta_client import (
     Table,
     Unimplemented,
 )
+from regatta_client.errors import error_for
 from regatta_client.pb.mvcc_pb2 import Command
 from regatta_client.records import records_in
 from testing.daemon import Certificate, Daemon, free_port
@@ -136,6 +138,36 @@ def test_max_age_read_is_linearizable_at_old_node(certificate: Certificate, old:
         assert table.get("a", linearizable=False).value == b"stale"
         assert table.get("a", max_age_s=5).value == b"fresh"
         assert [pair.value for pair in table.scan(max_age_s=5)] == [b"fresh"]
+
+
+@pytest.mark.parametrize("has_max_age", [False, True])
+def test_old_node_serves_no_end_to_end_read(
+    certificate: Certificate, old: OldNode, node: Daemon, db: Client, has_max_age: bool
+) -> None:
+    old.passes_probes = old.has_watches = has_max_age
+    db.table("bounded").put("a", "new")
+    for read in (
+        lambda table, **age: table.get("a", **age),
+        lambda table, **age: list(table.scan(**age)),
+        lambda table, **age: table.get_many(["a"], linearizable=True, **age),
+    ):
+        with client(certificate, old) as older, pytest.raises(Unimplemented, match="end-to-end"):
+            read(older.table("bounded"), max_age_s=5, end_to_end=True)
+        with client(certificate, old, node) as mixed:
+            found = read(mixed.table("bounded"), max_age_s=5, end_to_end=True)
+        assert found == read(db.table("bounded"))
+
+
+@pytest.mark.parametrize("max_age_s", [None, -1, float("nan")])
+def test_invalid_end_to_end_age_is_not_blamed_on_node(db: Client, max_age_s: float | None) -> None:
+    with pytest.raises(ValueError, match="max_age_s"):
+        db.table("bounded").get("a", max_age_s=max_age_s, end_to_end=True)
+
+
+def test_old_follower_refers_to_leader_cluster() -> None:
+    error = error_for("UNIMPLEMENTED", "method Create not implemented for follower", "")
+    assert isinstance(error, Unimplemented)
+    assert explained(error).remedy == "Create and delete tables on the leader cluster."
 
 
 def test_old_node_restores_only_backups_without_ttls(
