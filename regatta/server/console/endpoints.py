@@ -49,9 +49,9 @@ from regatta.server.api.call_context import Context
 from regatta.server.api.cluster import visible_tables
 from regatta.server.api.event_stream import end_of_prefix
 from regatta.server.api.json_codec import PLAIN
-from regatta.server.console import health, key_browser as keys, versions
+from regatta.server.console import following, health, key_browser as keys, versions
 from regatta.server.console.fields import Fields, Json, bytes_in, encoded, number_in, revision_in
-from regatta.tables.engine import TableFigures
+from regatta.tables.engine import TableFigures, newest_revision
 
 tables_max = 1_000  # per response
 partitions_max = 1_000  # per topic
@@ -79,7 +79,7 @@ class Endpoints:
     """Handles the routes below /console/api, each with the method of the same name."""
 
     routes = (
-        *("health", "overview", "rates", "tables", "revision"),
+        *("health", "overview", "rates", "tables", "revision", "following"),
         *("keys", "search", "pair", "changes", "members", "topics", "replication", "settings"),
         *("put", "delete", "history", "version", "preview", "restore"),
     )
@@ -103,8 +103,9 @@ class Endpoints:
     # The node.
 
     async def health(self, fields: Fields, context: Context) -> Json:
-        """Return this node's identity, and any problems with it or with other members."""
-        return await asyncio.to_thread(health.describe, self._status, self._node, self._settings)
+        """Return this node's identity and role, and any problems with it or with other members."""
+        arguments = self._status, self._node, self._settings, context
+        return await asyncio.to_thread(health.describe, *arguments)
 
     async def overview(self, fields: Fields, context: Context) -> Json:
         """Return the node's resource usage and request counts."""
@@ -211,17 +212,27 @@ class Endpoints:
         return {"group": consumer.group_id, "is_connected": is_connected, "topics": found}
 
     async def replication(self, fields: Fields, context: Context) -> Json:
-        """Return the leader cluster, the most delayed tables, and the nodes following this one."""
+        """Return the clusters above and below this one, and the tables that lag the most."""
         found = await self._call("Replication/Status", ReplicationStatusRequest(), context)
         tables = sorted(found.tables, key=lambda one: (not one.waits_for, -(one.lag_ms // 5000)))
+        states = following.states_of(self._node.replication, found)
         return {
+            "name": found.name,
             "leader": found.leader,
+            "ancestors": list(found.ancestors),
             "problem": found.problem,
             "is_promoted": found.is_promoted,
-            "lag_ms": found.lag_ms,
+            "is_replaced": found.is_replaced,
+            "lag_ms": max([found.lag_ms, *(one.lag_ms for one in tables)]),
+            "delay_ms": max([found.delay_ms, *(one.delay_ms for one in tables)]),
+            **following.count_states(states),
             "count": len(tables),
-            "tables": [as_json(one) for one in tables[:tables_max]],
+            "tables": [
+                as_json(one) | {"state": states.get(one.name, "")} for one in tables[:tables_max]
+            ],
             "followers": [as_json(one) for one in found.followers],
+            "may_see_followers": context.is_administrator,
+            "unreachable_nodes": list(found.unreachable_nodes),
         }
 
     # Tables.
@@ -267,7 +278,15 @@ class Endpoints:
             "failure": table.failure,
             "is_read_only": table.name.decode(errors="replace") in self._settings.kafka.topics,
             "behind": self._node.engine.status.followers(table.name),
+            "following": following.describe_table(self._node.replication, table.name),
         }
+
+    async def following(self, fields: Fields, context: Context) -> Json:
+        """Return how a table is replicated to this node, and what prevents writes to it."""
+        table = bytes_in(fields, "table")
+        if not context.may_see(table) or table not in self._node.engine.tables:
+            raise NotFound(TABLE_NOT_FOUND)
+        return {"following": following.describe_table(self._node.replication, table)}
 
     async def keys(self, fields: Fields, context: Context) -> Json:
         """Return a page of the keys and folders directly below a prefix."""
@@ -306,14 +325,18 @@ class Endpoints:
         }
 
     async def revision(self, fields: Fields, context: Context) -> Json:
-        """Return a table's revision, from which the pages detect changes."""
-        return {"revision": self._applied(bytes_in(fields, "table"), context)}
+        """Return a table's revision, and its applied index, from which the pages detect changes."""
+        revision, applied = self._position(bytes_in(fields, "table"), context)
+        return {"revision": revision, "applied": applied}
 
-    def _applied(self, table: bytes, context: Context) -> int:
-        replica = self._node.engine.tables.intact.get(table) if context.may_see(table) else None
-        if replica is None:
-            raise NotFound(TABLE_NOT_FOUND)
-        return replica.applied
+    def _position(self, name: bytes, context: Context) -> tuple[int, int]:
+        """Return a table's revision and applied index, which differ if it was ever followed."""
+        engine = self._node.engine
+        if context.may_see(name) and name in engine.tables.intact:
+            with engine.snapshot() as snapshot:
+                if (table := snapshot.find(name)) is not None:
+                    return newest_revision(table), table.applied_index
+        raise NotFound(TABLE_NOT_FOUND)
 
     async def pair(self, fields: Fields, context: Context) -> Json:
         """Return one key and its value; for a long value, one chunk starting at *offset*."""
@@ -323,8 +346,8 @@ class Endpoints:
         if not response.kvs:
             raise NotFound("key not found")
         (pair,) = response.kvs
-        applied = self._applied(request.table, context)
-        return versions.describe_pair(pair, offset) | {"table_revision": applied}
+        revision, _ = self._position(request.table, context)
+        return versions.describe_pair(pair, offset) | {"table_revision": revision}
 
     async def changes(self, fields: Fields, context: Context) -> Events:
         """Stream the changes of keys with a prefix as server-sent events."""

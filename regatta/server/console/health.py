@@ -11,11 +11,15 @@ from regatta.config.endpoint import Endpoint
 from regatta.config.flags import Address, parse_address
 from regatta.config.settings import OperatorsSettings
 from regatta.server.admin import NodeParts, NodeStatus
+from regatta.server.api.call_context import Context
+from regatta.server.console.following import describe_follower
 
 NO_BROKER = "no Kafka broker is connected: topic tables are not receiving records"
 
 
-def describe(status: NodeStatus, node: NodeParts, settings: Settings) -> dict[str, Any]:
+def describe(
+    status: NodeStatus, node: NodeParts, settings: Settings, context: Context
+) -> dict[str, Any]:
     """Return the health summary that every page shows. Safe to call from any thread."""
     problem = status.problem()
     return {
@@ -29,6 +33,8 @@ def describe(status: NodeStatus, node: NodeParts, settings: Settings) -> dict[st
         "warnings": warnings_of(status, node),
         "certificate_end_s": node.expiry.end_s if node.expiry else None,
         "members": members_of(node, settings, problem),
+        "follower": describe_follower(node, context),
+        "is_replaced": bool(node.replication.replacement),
     }
 
 

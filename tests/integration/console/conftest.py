@@ -6,8 +6,9 @@ import pytest
 from playwright.sync_api import Browser, expect
 
 from testing import fixtures
-from testing.browser import browser_path, running_browser
+from testing.browser import axe_source, browser_path, running_browser
 from testing.daemon import KV, Certificate, Daemon
+from testing.program import ProgramError
 
 certificate, stopped_daemon = fixtures.certificate, fixtures.stopped_daemon
 shared_broker, broker = fixtures.shared_broker, fixtures.broker
@@ -22,6 +23,15 @@ def browser() -> Iterator[Browser]:
         pytest.skip("needs Chromium")
     with running_browser() as found:
         yield found
+
+
+@pytest.fixture(scope="module")
+def axe() -> str:
+    """The source of axe-core, the accessibility checker."""
+    try:
+        return axe_source()
+    except ProgramError as error:
+        pytest.skip(f"axe-core: {error}")
 
 
 @pytest.fixture(scope="module")

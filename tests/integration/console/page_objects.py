@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Literal
 from urllib.parse import urlsplit
 
 from playwright.sync_api import Browser, ConsoleMessage, Page, Route
@@ -12,9 +13,35 @@ from regatta.pb.regatta_pb2 import TxnRequest
 from testing.daemon import KV, Daemon
 
 PICTURES = Path(__file__).parents[3] / "build/console"
-WIDTHS = {"desktop": (1280, 800), "phone": (390, 844)}
+WIDTHS = {"desktop": (1280, 800), "phone": (360, 780)}
 # A page that deletes the displayed key may be notified of the delete before it has navigated away.
 NO_KEY = "404 (Not Found) /console/api/pair"
+SCHEMES: tuple[Literal["light", "dark"], ...] = ("light", "dark")
+
+# Returns the controls whose border has too little contrast: axe checks only the contrast of text.
+FAINT = """() => {
+  const rgb = (color) => color.match(/[\\d.]+/g).map(Number);
+  const light = (color) => {
+    const [r, g, b] = rgb(color).map((part) => part / 255)
+      .map((part) => (part <= 0.04045 ? part / 12.92 : ((part + 0.055) / 1.055) ** 2.4));
+    return 0.2126 * r + 0.7152 * g + 0.0722 * b;
+  };
+  const ratio = (one, other) => {
+    const [low, high] = [light(one), light(other)].sort((a, b) => a - b);
+    return (high + 0.05) / (low + 0.05);
+  };
+  const isClear = (color) => rgb(color)[3] === 0;
+  const behind = (element) => {
+    const color = getComputedStyle(element).backgroundColor;
+    return isClear(color) && element.parentElement ? behind(element.parentElement) : color;
+  };
+  const kinds = "input:not([type=checkbox]), select, textarea, button";
+  const all = [...document.querySelectorAll(kinds)];
+  return all.filter((element) => element.checkVisibility())
+    .map((element) => [element.outerHTML, getComputedStyle(element).borderTopColor, element])
+    .filter(([, edge, element]) => !isClear(edge) && ratio(edge, behind(element.parentElement)) < 3)
+    .map(([html]) => html);
+}"""
 
 
 @contextmanager
@@ -60,6 +87,17 @@ def keep_picture(page: Page, name: str) -> None:
     """Save a screenshot in build/console."""
     PICTURES.mkdir(parents=True, exist_ok=True)
     page.screenshot(path=PICTURES / f"{name}.png")
+
+
+def check(page: Page, axe: str, name: str) -> None:
+    """Check a page's accessibility in both colour schemes, and save screenshots."""
+    page.evaluate(axe)
+    for scheme in SCHEMES:
+        page.emulate_media(color_scheme=scheme)
+        keep_picture(page, f"{name}-{scheme}")
+        found = page.evaluate("axe.run()")["violations"]
+        assert [(one["id"], [at["html"] for at in one["nodes"]]) for one in found] == []
+        assert page.evaluate(FAINT) == []
 
 
 def fill(kv: KV, table: bytes, pairs: Mapping[str, str]) -> None:

@@ -71,14 +71,14 @@ def test_replication_page_shows_tables_and_followers(
             there.table(name).put("key", "1")
             wait_until_equal(there, here, name)
         with opened(browser, core, "replication") as page:
-            cells = page.get_by_role("row").last.get_by_role("cell")
-            expected = [r"127\.0\.0\.1:\d+", "[0-9a-f]{8}", "2", ".*s", "following"]
-            expect(cells).to_have_text([re.compile(f"^{one}$") for one in expected])
+            expected = r"^[0-9a-f]{8} edge following lag\s.*s"  # a cluster without a name
+            expect(page.locator(".card").last).to_have_text(re.compile(expected))
+            expect(page.get_by_role("list", name="Nodes")).to_contain_text("127.0.0.1:")
         here.hold("first")
         with opened(browser, region, "replication") as page:
             rows = page.get_by_role("row")
             expect(rows.nth(1)).to_have_text(re.compile("^first.*is held"))
-            expect(rows.nth(2)).to_have_text(re.compile("^<b>second.*replicating$"))
+            expect(rows.nth(2)).to_have_text(re.compile("^<b>second.*followed$"))
             keep_picture(page, "follower")
             core.kill_9()
             expect(page.locator("main .warning")).to_contain_text("Not connected")

@@ -11,23 +11,21 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import Literal
 from urllib.parse import quote
 
 import pytest
-from playwright.sync_api import Browser, Page, Route, expect
+from playwright.sync_api import Browser, Route, expect
 
 from regatta.pb.regatta_pb2 import PutRequest, RangeRequest
-from testing.browser import axe_source
 from testing.daemon import KV, Certificate, Daemon
 from testing.prerequisites import grpcurl_path, needs_curl
-from testing.program import ProgramError
 from testing.waiting import TIMEOUT_S
 from tests.integration.auth import files
 from tests.integration.console.page_objects import (
     NO_KEY,
     WIDTHS,
     Work,
+    check,
     fill,
     keep_picture,
     opened,
@@ -37,7 +35,6 @@ from tests.integration.console.requests import ask, b64
 from tests.integration.daemon.scrape import fetch
 
 ROOT = Path(__file__).parents[3]
-SCHEMES: tuple[Literal["light", "dark"], ...] = ("light", "dark")
 SCRIPT = "<script>alert(1)</script>"
 IMAGE = "<img src=x onerror=alert(1)>"
 ORDER = {
@@ -46,31 +43,6 @@ ORDER = {
     "lines": [{"sku": "A-1", "count": 2, "price": 12.25}],
     "is_paid": True,
 }
-
-# Returns the controls whose border has too little contrast: axe checks only the contrast of text.
-FAINT = """() => {
-  const rgb = (color) => color.match(/[\\d.]+/g).map(Number);
-  const light = (color) => {
-    const [r, g, b] = rgb(color).map((part) => part / 255)
-      .map((part) => (part <= 0.04045 ? part / 12.92 : ((part + 0.055) / 1.055) ** 2.4));
-    return 0.2126 * r + 0.7152 * g + 0.0722 * b;
-  };
-  const ratio = (one, other) => {
-    const [low, high] = [light(one), light(other)].sort((a, b) => a - b);
-    return (high + 0.05) / (low + 0.05);
-  };
-  const isClear = (color) => rgb(color)[3] === 0;
-  const behind = (element) => {
-    const color = getComputedStyle(element).backgroundColor;
-    return isClear(color) && element.parentElement ? behind(element.parentElement) : color;
-  };
-  const kinds = "input:not([type=checkbox]), select, textarea, button";
-  const all = [...document.querySelectorAll(kinds)];
-  return all.filter((element) => element.checkVisibility())
-    .map((element) => [element.outerHTML, getComputedStyle(element).borderTopColor, element])
-    .filter(([, edge, element]) => !isClear(edge) && ratio(edge, behind(element.parentElement)) < 3)
-    .map(([html]) => html);
-}"""
 
 # Scrolls through a list of keys in small steps.
 STEPS = """() => {
@@ -119,15 +91,6 @@ def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> 
         yield node
 
 
-@pytest.fixture(scope="module")
-def axe() -> str:
-    """The source of axe-core, the accessibility checker."""
-    try:
-        return axe_source()
-    except ProgramError as error:
-        pytest.skip(f"axe-core: {error}")
-
-
 @pytest.mark.parametrize("width", WIDTHS)
 @pytest.mark.parametrize("name", PAGES)
 def test_every_page_is_accessible(
@@ -157,17 +120,6 @@ def test_restore_dialog_is_accessible(browser: Browser, node: Daemon, axe: str, 
         page.get_by_role("button", name="Restore this version").click()
         expect(page.get_by_role("dialog")).to_be_visible()
         check(page, axe, f"restore-{width}")
-
-
-def check(page: Page, axe: str, name: str) -> None:
-    """Check a page's accessibility in both colour schemes, and save screenshots."""
-    page.evaluate(axe)
-    for scheme in SCHEMES:
-        page.emulate_media(color_scheme=scheme)
-        keep_picture(page, f"{name}-{scheme}")
-        found = page.evaluate("axe.run()")["violations"]
-        assert [(one["id"], [at["html"] for at in one["nodes"]]) for one in found] == []
-        assert page.evaluate(FAINT) == []
 
 
 @pytest.mark.long

@@ -1,8 +1,11 @@
 // The Browse page: tables, keys and one value side by side; on a phone, one pane at a time.
 
 import { call, contact } from "./api.js";
-import { fill, h, note, repeat } from "./dom.js";
+import { fill, h, note, renew, repeat } from "./dom.js";
+import { selectedTable } from "./edit.js";
+import { tableStatus } from "./following.js";
 import { address, fromPath, same, toBase64 } from "./format.js";
+import { health } from "./health.js";
 import { openHistory } from "./history.js";
 import { listKeys } from "./keys.js";
 import { Live, isOf } from "./live.js";
@@ -22,6 +25,7 @@ export async function show(place, path, signal) {
   };
   place.append(h("h1", { class: "unseen" }, "Browse"), panes.tables, panes.keys, panes.value);
   const state = { node, panes, place, table: undefined, key: null, history: null };
+  state.status = h("div", { class: "table-status" }); // of the selected table, in the value pane
   // Navigates to a key, or reloads it if it is already shown.
   state.open = (table, key) => {
     if (key && same(table, state.table) && same(key, state.key) && !state.history) openKey(state, key);
@@ -33,14 +37,25 @@ export async function show(place, path, signal) {
   go(state, path);
   // When contact returns, reload whatever could not be read while the node was down.
   const readAgain = () => {
-    state.tableRevision = 0;
+    state.tableRevision = state.tableApplied = 0;
     state.live.forget();
   };
   contact.addEventListener("change", readAgain, { signal });
+  let isFollower = health.now && Boolean(health.now.follower);
+  const checkRole = async () => {
+    const wasFollower = isFollower;
+    isFollower = health.now && Boolean(health.now.follower);
+    state.drawCreation();
+    if (isFollower === wasFollower || (wasFollower === null && !isFollower)) return;
+    await state.refreshTables().catch(() => {}); // the list is also refreshed periodically
+    drawControls(state);
+  };
+  health.addEventListener("change", checkRole, { signal });
   let looks = 0;
   const look = async () => {
     const pages = Math.ceil((state.tables.length + 1) / 1000);
     if (++looks % (tables_every * pages) === 0) await state.refreshTables();
+    await refreshFollowing(state);
     await refresh(state);
     if (state.deadline_ms && state.deadline_ms <= Date.now()) await refreshValue(state);
   };
@@ -66,17 +81,35 @@ function paced(act, every_ms) {
   };
 }
 
+// Updates the replication state of the selected table, which decides whether it can be changed.
+async function refreshFollowing(state) {
+  const table = selectedTable(state);
+  if (table?.following) {
+    const before = table.following.state;
+    Object.assign(table, await call("following", { table: table.name }).catch(() => null));
+    if (table.following?.state !== before) state.drawTables();
+  }
+  drawControls(state);
+}
+
+function drawControls(state) {
+  renew(state.status, tableStatus(selectedTable(state)?.following));
+  state.drawKeyControls?.();
+  state.drawValueControls?.();
+}
+
 // Shows the table's changes, if there are any.
 async function refresh(state) {
   const { table, live, tableRevision: since } = state;
   if (!table || !live.isBehind(state.key)) return;
   const changes = live.take();
-  const { revision } = await call("revision", { table: toBase64(table) }).catch((error) => {
-    if (error.status === 404) return { revision: null }; // the table was deleted
+  const { revision, applied } = await call("revision", { table: toBase64(table) }).catch((error) => {
+    if (error.status === 404) return { revision: null, applied: null }; // the table was deleted
     live.forget();
     throw error;
   });
-  if (!same(table, state.table) || revision === since) return;
+  // A table that was rewound may have other contents at the same revision.
+  if (!same(table, state.table) || applied === state.tableApplied) return;
   if (revision === null) state.reload?.();
   const isChanged = !changes || !live.covers(state.key) || changes.some((one) => isOf(one, state.key));
   const [isDone] = await Promise.all([
@@ -84,7 +117,7 @@ async function refresh(state) {
     state.history ? (isChanged || !state.key) && state.history.check() : isChanged && refreshValue(state),
   ]);
   if (!same(table, state.table)) return;
-  if (isDone) state.tableRevision = revision;
+  if (isDone) Object.assign(state, { tableRevision: revision, tableApplied: applied });
   else live.forget();
 }
 
@@ -96,13 +129,15 @@ function go(state, [table, key, view]) {
   if (!same(wanted, state.table)) {
     state.table = wanted;
     state.seek = state.refreshKeys = state.reload = null; // until the keys have loaded
-    state.tableRevision = 0;
+    state.tableRevision = state.tableApplied = 0;
     state.live.follow(null);
     state.prefix = new Uint8Array();
+    renew(state.status, tableStatus(selectedTable(state)?.following));
     open(state, wantedKey);
     if (wanted) listKeys(state);
     else fill(state.panes.keys, note("Choose a table."));
     state.markTable();
+    refreshFollowing(state);
   } else if (!same(wantedKey, state.key) || isHistory !== Boolean(state.history)) {
     const { keys, value } = state.panes;
     // The focused element in the value pane is about to be removed.

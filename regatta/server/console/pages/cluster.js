@@ -2,6 +2,7 @@
 
 import { call, identify } from "./api.js";
 import { h, note, renew, repeat, table } from "./dom.js";
+import { tableMarks } from "./following.js";
 import { address, count, few, fromBase64, size } from "./format.js";
 import { nodeLink, nodeState } from "./health.js";
 import { name } from "./marks.js";
@@ -80,10 +81,14 @@ function listMembers({ own, members }, tables, isAlone) {
   return table("Nodes of the cluster", columns, rows);
 }
 
+const isFollowed = ({ following }) => following?.is_local === false;
+
 function describe({ count: all, tables }, isAlone) {
   const facts = [
     all > tables.length && `Showing ${count(tables.length)} of ${count(all)}, tables with problems first.`,
     !isAlone && "The lag of other nodes is known only for the tables that this node leads.",
+    tables.some(isFollowed) &&
+      "Revisions are those of the leader cluster. The other columns describe this cluster's own Raft log.",
   ];
   const failures = tables
     .filter((one) => one.failure)
@@ -103,6 +108,7 @@ function listTables(tables, isAlone, nameOf, text) {
   if (!tables.length) return note(text ? "No tables match the filter." : "There are no tables yet.");
   const columns = [
     ["Table", "code"],
+    tables.some(isFollowed) && ["Revision", "number"],
     ["Leader", ""],
     ["Term", "number"],
     ["Last entry", "number"],
@@ -110,7 +116,8 @@ function listTables(tables, isAlone, nameOf, text) {
     !isAlone && ["Follower lag", "number"],
   ];
   const rows = tables.map((one) => [
-    h("a", { href: address(fromBase64(one.name)) }, name(fromBase64(one.name))),
+    [h("a", { href: address(fromBase64(one.name)) }, name(fromBase64(one.name))), tableMarks(one.following)],
+    one.following?.revision ? count(one.following.revision) : "–",
     one.leader ? nameOf(one.leader) : h("span", { class: "badge bad" }, "none"),
     count(one.term),
     count(one.committed),

@@ -3,15 +3,20 @@
 import { call } from "./api.js";
 import { drawDiff } from "./diff.js";
 import { facts, focusLike, h, note, renew } from "./dom.js";
-import { count, fromText, isText, same, time, toBase64 } from "./format.js";
+import { count, fromBase64, fromText, isText, nameText, same, time, toBase64 } from "./format.js";
 import { health } from "./health.js";
 import { flawOf } from "./json.js";
 import { marked, name } from "./marks.js";
 
+// Returns the selected table's entry in the list of tables, if it has one.
+export const selectedTable = (state) => state.tables.find((one) => same(one.key, state.table));
+
 // Returns why the table's keys cannot be changed here, or "" if they can.
 export function whyReadOnly(state) {
   if (!state.node.can_write) return "read-only without --console.write";
-  return state.tables.find((one) => same(one.key, state.table))?.is_read_only ? "written by Kafka" : "";
+  const table = selectedTable(state);
+  if (!table) return health.now?.follower ? "this follower cluster does not have the table" : "";
+  return table.is_read_only ? "written by Kafka" : (table.following?.obstacle ?? "");
 }
 
 // Returns the line ending of a text, or undefined for mixed endings, which a browser would normalize.
@@ -22,13 +27,23 @@ export const canEdit = (text) => isText(text) && Boolean(lineEndOf(text));
 
 // Prompts for a value, and for its table and key unless they are given, and stores it.
 export function edit(state, { table, key, text = "", revision = 0 } = {}) {
-  const tableInput = h("input", { class: "code", required: true, autocomplete: "off" });
+  const local = health.now?.follower?.missing_local_tables.map((one) => nameText(fromBase64(one)));
+  const tableInput = local
+    ? h(
+        "select",
+        { class: "code" },
+        local.map((value) => h("option", { value }, value)),
+      )
+    : h("input", { class: "code", required: true, autocomplete: "off" });
   const keyInput = h("input", { class: "code", required: true, autocomplete: "off" });
   const value = h("textarea", { class: "code", rows: "12", spellcheck: "false", dir: "auto" });
   value.value = text;
   const title = key ? "Edit the value" : table ? ["New key in ", name(table)] : "New table";
   const contents = [
-    !table && [note("A table is created with its first key."), h("label", null, "Table ", tableInput)],
+    !table && [
+      note("A table is created with its first key."),
+      h("label", null, local ? "Local table " : "Table ", tableInput),
+    ],
     key ? h("p", { class: "code" }, name(key)) : h("label", null, "Key ", keyInput),
     h("label", null, "Value ", value),
     marked(text).some((piece) => piece instanceof Node) &&
@@ -40,11 +55,12 @@ export function edit(state, { table, key, text = "", revision = 0 } = {}) {
     await call("put", { ...inBase64(place), value: toBase64(bytes), revision });
     await changed(state, place, !key);
   };
-  ask(state, title, contents, "Store", store, () => flawOf(value.value, text));
+  ask(state, title, [table && forwarding(state), contents], "Store", store, () => flawOf(value.value, text));
 }
 
 export function remove(state, { table, key, revision }) {
-  ask(state, "Delete this key?", h("p", { class: "code" }, name(key)), "Delete", async () => {
+  const contents = [forwarding(state), h("p", { class: "code" }, name(key))];
+  ask(state, "Delete this key?", contents, "Delete", async () => {
     await call("delete", { ...inBase64({ table, key }), revision });
     await changed(state, { table }, true);
   });
@@ -55,6 +71,7 @@ export function restore(state, { table, key }, version, preview) {
   const { current, restored, revision } = preview;
   const effect = current ? "replaces the current value" : "creates the key again";
   const contents = [
+    forwarding(state),
     h("p", { class: "code" }, name(key)),
     h("p", null, `The value of revision ${count(version.revision)} ${effect}, as a new revision.`),
     drawDiff(current, restored),
@@ -67,6 +84,11 @@ export function restore(state, { table, key }, version, preview) {
     await changed(state, { table, key }, !current);
   });
 }
+
+// Returns a warning if a write to the selected table takes effect beyond this cluster.
+const forwarding = (state) =>
+  selectedTable(state)?.following?.is_local === false &&
+  note("This change is forwarded to the leader cluster, and reaches all of its followers.", "warning");
 
 const inBase64 = ({ table, key }) => ({ table: toBase64(table), key: toBase64(key) });
 

@@ -25,6 +25,23 @@ export function duration(seconds) {
   return `${Math.round(seconds / 86400)} days`;
 }
 
+const unknown_lag_ms = 1e12;
+const lagUnits = [
+  ["days", 86_400_000, 2],
+  ["h", 3_600_000, 2],
+  ["min", 60_000, 2],
+  ["s", 1000, 0],
+];
+
+export const isKnown = (lag_ms) => lag_ms < unknown_lag_ms;
+
+// Formats a replication lag or delay. It is rounded up, so that data never looks newer than it is.
+export function lag(lag_ms) {
+  if (!isKnown(lag_ms)) return "unknown";
+  const [unit, unit_ms] = lagUnits.find(([, unit_ms, count_min]) => lag_ms >= count_min * unit_ms);
+  return `${count(Math.ceil((lag_ms * 10) / unit_ms) / 10)} ${unit}`;
+}
+
 const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const day = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium" });
 

@@ -2,6 +2,7 @@
 
 import { call, contact } from "./api.js";
 import { h, note, renew, repeat } from "./dom.js";
+import { describeRole } from "./following.js";
 import { duration, time } from "./format.js";
 
 const every_ms = 2000;
@@ -40,7 +41,10 @@ export function watch() {
 function drawHeader() {
   const { now, refusal } = health;
   const isLost = Boolean(contact.problem);
-  document.getElementById("page").classList.toggle("old", isLost);
+  const role = document.getElementById("role");
+  renew(role, now && describeRole(now));
+  role.hidden = !role.hasChildNodes();
+  for (const place of [role, document.getElementById("page")]) place.classList.toggle("old", isLost);
   const seen = time(contact.heard);
   const lost = `This node ${contact.problem}. The data shown is from ${seen}.`;
   const isNew = now && now.version !== (version ??= now.version);

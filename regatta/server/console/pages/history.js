@@ -2,6 +2,7 @@
 
 import { call } from "./api.js";
 import { facts, fill, h, note } from "./dom.js";
+import { selectedTable } from "./edit.js";
 import { address, count, duration, fromBase64, historyAddress, time, toBase64 } from "./format.js";
 import { marked, name } from "./marks.js";
 import { showVersion } from "./version.js";
@@ -23,6 +24,7 @@ const gap = "The table was copied from the leader cluster; the changes before th
 export function openHistory(state, key) {
   state.key = key;
   state.deadline_ms = 0;
+  state.drawValueControls = null;
   state.history = new History(state, key);
 }
 
@@ -47,7 +49,7 @@ class History {
       key && h("a", { href: address(table, key) }, "Current value"),
     );
     const body = h("div", { class: "history" }, this.extent, this.list, this.end, key && this.detail);
-    fill(state.panes.value, bar, body, this.news);
+    fill(state.panes.value, bar, state.status, body, this.news);
     this.loading = this.load("");
   }
 
@@ -70,7 +72,7 @@ class History {
     this.changes.push(...page.changes);
     if (this.key) this.addVersions(page);
     else this.list.append(...page.changes.map((change) => h("li", null, this.link(change))));
-    fill(this.extent, describeExtent(page));
+    fill(this.extent, describeExtent(page, selectedTable(this.state)?.following));
     const older = ({ currentTarget }) => {
       currentTarget.onclick = null;
       this.load(page.after);
@@ -134,8 +136,10 @@ class History {
   }
 }
 
-function describeExtent({ retention_ms, oldest_revision, oldest_time_ms }) {
-  if (retention_ms === 0) return note("This table's history is off. `regatta tables` can switch it on.");
+function describeExtent({ retention_ms, oldest_revision, oldest_time_ms }, following) {
+  const where = following?.is_local === false ? " in the leader cluster" : "";
+  if (retention_ms === 0)
+    return note(`This table's history is off. \`regatta tables\` can switch it on${where}.`);
   return facts(
     `History since revision ${count(oldest_revision)}`,
     oldest_time_ms > 0 && time(new Date(oldest_time_ms)),

@@ -1,7 +1,8 @@
 // The keys of a table, as a tree or a flat list, with the controls that filter them.
 
 import { fill, h, markChange, note, renew } from "./dom.js";
-import { edit, whyReadOnly } from "./edit.js";
+import { edit, selectedTable, whyReadOnly } from "./edit.js";
+import { tableStatus } from "./following.js";
 import { address, count, fromText, historyAddress, nameText, same } from "./format.js";
 import { openHistory } from "./history.js";
 import { List } from "./list.js";
@@ -28,8 +29,18 @@ export async function listKeys(state) {
     placeholder: "Search key names",
     "aria-label": "Search key names",
   });
-  const reason = whyReadOnly(state);
+  const reason = h("small");
   const add = h("button", { type: "button", onclick: () => edit(state, { table }) }, "New key");
+  const status = h("div", { class: "table-status" });
+  state.drawKeyControls = () => {
+    const why = whyReadOnly(state);
+    const { following } = selectedTable(state) ?? {};
+    add.hidden = Boolean(why);
+    reason.hidden = !why || why === following?.obstacle; // the status gives that reason
+    reason.textContent = why;
+    renew(status, tableStatus(following));
+  };
+  state.drawKeyControls();
   const place = h("div", { class: "fills" });
   fill(
     panes.keys,
@@ -39,7 +50,9 @@ export async function listKeys(state) {
       h("a", { class: "back", href: "#browse" }, "‹ Tables"),
       h("h2", null, name(table)),
       h("a", { href: historyAddress(table) }, "Recent changes"),
-      reason ? h("small", null, reason) : add,
+      reason,
+      state.node.can_write && add,
+      status,
       h("div", { class: "fields" }, prefix, separator),
       h("div", { class: "fields" }, text),
     ),
@@ -71,7 +84,7 @@ export async function listKeys(state) {
 
 function drawFound(state, prefix, text) {
   const { table } = state;
-  const all = prefix.length ? 0 : (state.tables.find((one) => same(one.key, table))?.key_count ?? 0);
+  const all = prefix.length ? 0 : (selectedTable(state)?.key_count ?? 0);
   state.seek = null;
   const onopen = (key) => (location.hash = address(table, key));
   const found = search({ table, prefix, text, all, onlook: lookSoon(state), onopen });

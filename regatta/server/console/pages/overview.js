@@ -3,6 +3,7 @@
 import { call } from "./api.js";
 import { chart } from "./chart.js";
 import { choose, facts, h, note, renew, repeat, table, whole } from "./dom.js";
+import { tableMarks } from "./following.js";
 import { address, count, duration, fromBase64, plural, rate, size } from "./format.js";
 import { badge, health, nodeLink, nodeState, warnings } from "./health.js";
 import { name } from "./marks.js";
@@ -155,7 +156,7 @@ function listCalls({ elapsed_s, calls }, bounds_s) {
 function listTables(found) {
   if (!found.tables.length) return note("There are no tables yet.");
   const rows = found.tables.map((one) => [
-    h("a", { href: address(fromBase64(one.name)) }, name(fromBase64(one.name))),
+    [h("a", { href: address(fromBase64(one.name)) }, name(fromBase64(one.name))), tableMarks(one.following)],
     one.has_sizes ? count(one.key_count) : "",
     one.has_sizes ? size(one.data_bytes) : "",
   ]);

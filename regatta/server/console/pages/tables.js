@@ -3,7 +3,9 @@
 import { call } from "./api.js";
 import { h, note, renew } from "./dom.js";
 import { edit } from "./edit.js";
+import { tableMarks } from "./following.js";
 import { address, count, fromBase64, nameText, same } from "./format.js";
+import { health } from "./health.js";
 import { List } from "./list.js";
 import { name } from "./marks.js";
 
@@ -20,6 +22,7 @@ export async function listTables(state) {
         "div",
         { class: "row" },
         h("span", { class: "name" }, name(shown[index].key)),
+        tableMarks(shown[index].following).slice(0, 1), // a second mark would leave no space for the name
         h("small", null, shown[index].has_sizes ? count(shown[index].key_count) : ""),
       ),
     onopen: (index) => (location.hash = address(shown[index].key)),
@@ -35,12 +38,15 @@ export async function listTables(state) {
   });
   const notice = h("div");
   const { can_write, writes_make_tables } = state.node;
-  const add =
-    can_write &&
-    writes_make_tables &&
-    h("button", { type: "button", onclick: () => edit(state) }, "New table");
+  const add = h("button", { type: "button", hidden: true, onclick: () => edit(state) }, "New table");
   state.panes.tables.append(
-    h("div", { class: "bar" }, h("h2", null, "Tables"), add, h("div", { class: "fields" }, filter)),
+    h(
+      "div",
+      { class: "bar" },
+      h("h2", null, "Tables"),
+      can_write && add,
+      h("div", { class: "fields" }, filter),
+    ),
     notice,
     list.element,
   );
@@ -50,10 +56,18 @@ export async function listTables(state) {
     shown = state.tables.filter((one) => one.label.toLowerCase().includes(words));
     list.active = shown.findIndex((one) => same(one.key, state.table));
     list.update(shown.length);
-    const how = writes_make_tables ? "The first put creates one." : "Use `regatta tables create`.";
-    const missing = words ? "No tables match the filter." : `There are no tables yet. ${how}`;
-    renew(notice, !shown.length && note(missing));
+    state.drawCreation();
   }
+  // A follower cluster can create only its local tables.
+  state.drawCreation = () => {
+    const follower = health.now?.follower;
+    add.hidden = !writes_make_tables || !health.now || follower?.missing_local_tables.length === 0;
+    const here = writes_make_tables ? "The first put creates one." : "Use `regatta tables create`.";
+    const how = follower ? "Create them in the leader cluster." : here;
+    const missing = filter.value ? "No tables match the filter." : `There are no tables yet. ${how}`;
+    renew(notice, !shown.length && note(missing));
+  };
+  state.drawTables = draw;
   state.markTable = () => {
     draw();
     list.reveal(list.active);

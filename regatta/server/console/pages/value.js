@@ -29,6 +29,7 @@ export function openKey(state, key) {
   state.news.replaceChildren();
   state.end ??= h("span");
   showEnd(state, 0);
+  state.drawValueControls = null;
   state.revision = 0; // of the displayed value
   state.chosen = {}; // the selected view in each group of buttons, by the group's label
   if (key) showValue(state, key);
@@ -48,7 +49,7 @@ async function showValue(state, key) {
     if (state.key !== key || state.history || isOld) return;
     showEnd(state, 0);
     if (error.status === 404 && isRead(state)) tellNews(state, "was deleted");
-    else fill(panes.value, bar(table, key), note(error.message, "problem"));
+    else fill(panes.value, bar(table, key), state.status, note(error.message, "problem"));
     return;
   }
   if (state.key !== key || state.history) return; // something else was selected in the meantime
@@ -69,6 +70,7 @@ async function showValue(state, key) {
   fill(
     panes.value,
     bar(state.table, key, actions(state, key, pair, isCut ? null : toText(value))),
+    state.status,
     known,
     isCut &&
       note(`Only the first ${size(value.length)} are shown. Copy and Save use the whole value.`, "warning"),
@@ -163,11 +165,16 @@ function choice(state, label, views, ...others) {
 }
 
 function actions(state, key, pair, text) {
-  if (whyReadOnly(state)) return [];
+  if (!state.node.can_write) return [];
   const { table } = state;
   const old = { table, key, text, revision: pair.mod_revision };
-  return [
+  const buttons = [
     canEdit(text) && h("button", { type: "button", onclick: () => edit(state, old) }, "Edit"),
     h("button", { type: "button", onclick: () => remove(state, old) }, "Delete"),
-  ];
+  ].filter(Boolean);
+  state.drawValueControls = () => {
+    for (const button of buttons) button.hidden = Boolean(whyReadOnly(state));
+  };
+  state.drawValueControls();
+  return buttons;
 }

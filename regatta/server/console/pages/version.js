@@ -45,16 +45,22 @@ export function showVersion(state, { table, key, versions, detail }, version) {
   // Offers the button if a dry run succeeds. A click repeats that, so that the dialog is up to date.
   async function offer(isClicked) {
     const preview = await ask("preview", version).catch((error) => ({ obstacle: error.message }));
-    if (!action.isConnected || document.querySelector("dialog[open]")) return;
+    if (!action.isConnected || reason || (isClicked && document.querySelector("dialog[open]"))) return;
     if (preview.obstacle) fill(action, h("small", null, `Cannot be restored: ${preview.obstacle}.`));
     else if (isClicked) restore(state, { table, key }, version, preview);
     else fill(action, h("button", { type: "button", onclick: () => offer(true) }, "Restore this version"));
   }
 
+  let reason = null; // why the table is read-only, as last drawn
+  state.drawValueControls = () => {
+    if (reason === whyReadOnly(state)) return;
+    reason = whyReadOnly(state);
+    const say = (text) => fill(action, h("small", null, text));
+    if (!version.exists) say("The key does not exist at this revision.");
+    else if (version === versions[0]) say("This is the newest version in the list.");
+    else if (reason) say(`Cannot be restored: ${reason}.`);
+    else offer(false);
+  };
   compare();
-  const reason = whyReadOnly(state);
-  if (!version.exists) fill(action, h("small", null, "The key does not exist at this revision."));
-  else if (version === versions[0]) fill(action, h("small", null, "This is the newest version in the list."));
-  else if (reason) fill(action, h("small", null, `Cannot be restored: ${reason}.`));
-  else offer(false);
+  state.drawValueControls();
 }
