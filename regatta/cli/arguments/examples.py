@@ -118,7 +118,6 @@ EXAMPLES = {
     "replication": (
         ("show the lag of a follower cluster", "regatta replication status"),
         ("pause replication of a table", "regatta replication hold prices"),
-        ("resume replication of a table", "regatta replication release prices"),
         ("move the writes to a follower cluster", "regatta replication switchover"),
     ),
     "members": (
