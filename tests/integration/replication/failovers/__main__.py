@@ -9,6 +9,7 @@ import argparse
 import re
 import shutil
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
@@ -55,14 +56,15 @@ def say(text: str) -> None:
 
 def print_pauses(record: Record) -> None:
     print("longest time between two writes of a client, per switchover:")
-    for kind in dict.fromkeys(SWITCHOVER_KINDS):
-        if pauses_s := [one.pause_s for one in record.switchovers if one.kind == kind]:
+    for kind in *dict.fromkeys(SWITCHOVER_KINDS), "all":
+        if pauses_s := [one.pause_s for one in record.switchovers if kind in (one.kind, "all")]:
             median_s, max_s = statistics.median(pauses_s), max(pauses_s)
             print(f"{len(pauses_s):9,}  {kind}: median {median_s:.2f} s, max {max_s:.2f} s")
 
 
 def print_errors(record: Record) -> None:
-    errors = Counter(re.sub(r"[0-9][0-9.]*", "N", one.error) for one in record.writes if one.error)
+    causes = (one.error.rpartition("desc = ")[2] for one in record.writes if one.error)
+    errors = Counter(re.sub(r"[0-9][0-9.]*", "N", one) for one in causes)
     print("failed writes:")
     for error, count in errors.most_common():
         print(f"{count:9,}  {error}")
@@ -81,7 +83,7 @@ def main() -> int:
         scenario = Scenario(tree, plan, say)
         try:
             counts = scenario.run()
-        except (AssertionError, TimeoutError) as error:
+        except (AssertionError, TimeoutError, subprocess.TimeoutExpired) as error:
             say(f"FAILED: {error}\nThe logs and the saved files remain in {place}")
             return 1
     shutil.rmtree(place)

@@ -22,13 +22,14 @@ EXPIRY_SLACK_S = 0.5  # a cluster's clock is not the monotonic clock
 
 
 class Checker:
-    """Each check yields a description of each violation."""
+    """Compares the observations with each other. Each check yields descriptions of violations."""
 
-    def __init__(self, record: Record) -> None:
-        """Take what has been recorded so far. No promotion may be in progress."""
+    def __init__(self, record: Record, since_s: float = -math.inf) -> None:
+        """Check the responses from *since_s* until now. No promotion may be in progress."""
         # A write is recorded before it is sent, so this order includes all that were read.
-        self._claims, self._reads = record.claims.copy(), record.reads.copy()
-        self._record, self.writes = record, record.writes.copy()
+        self._claims = [one for one in record.claims if one.read.answered_s >= since_s]
+        self._reads = [one for one in record.reads if one.answered_s >= since_s]
+        self._record, self.writes, self._since_s = record, record.writes.copy(), since_s
         self._by_key: dict[tuple[str, str], list[Write]] = defaultdict(list)
         self._changes: dict[str, list[Write]] = defaultdict(list)
         for write in self.writes:
@@ -59,21 +60,24 @@ class Checker:
 
     def _possible(self, table: str, key: str, revision: int, time_s: float) -> set[str | None]:
         """Return the values that a key may have at a revision that was read before *time_s*."""
-        branch, values = self._discarded_by(table, revision), {None}
-        for write in self._by_key.get((table, key), ()):
+        branch, values = self._discarded_by(table, revision), set()
+        for write in reversed(self._by_key.get((table, key), ())):
+            if write.revision > revision:
+                continue
             may_expire = write.sent_s + write.ttl_s - EXPIRY_SLACK_S < time_s
             own = {write.value, None} if may_expire else {write.value}
             if not write.revision:
                 values |= own
-            elif write.is_change and write.revision <= revision:
+            elif write.is_change:
                 discarded_by = self._discarded_by(table, write.revision)
-                values = own if discarded_by is None or discarded_by is branch else values
-        return values
+                if discarded_by is None or discarded_by is branch:
+                    return values | own
+        return values | {None}
 
     def check_values(self) -> Iterator[str]:
         """Check the value that each read returned, and that each write replaced."""
         for write in self.writes:
-            if write.has_previous and write.revision:
+            if write.has_previous and write.revision and write.acknowledged_s >= self._since_s:
                 before = write.revision - write.is_change
                 values = self._possible(write.table, write.key, before, write.acknowledged_s)
                 if write.previous not in values:
@@ -106,6 +110,7 @@ class Checker:
                 for write in lost:
                     revision = reached.get(write.table, 0)
                     had = write.revision <= revision and promotion.discards(write.table, revision)
+                    had |= cluster == promotion.former  # even if it wrote after stepping down
                     if had and (write.table, write.revision, write.key, write.value) not in saved:
                         yield f"{where} did not save a lost write: {write}"
 
@@ -143,21 +148,17 @@ class Checker:
                 one.begun_s < claim.asked_s - claim.lag_s < one.stepped_down_s
                 and (is_old_side or answered_s > one.healed_s)
                 and claim.origin != one.successor
-                and claim.revision <= one.reached[one.former][table]
+                and claim.revision < one.end(table)
             ):
                 split = number
         self.split_count += split >= 0
         if (table, lost_from, split) not in self._newest:
-            end = (
-                promotions[split].reached[promotions[split].former][table]
-                if split >= 0
-                else math.inf
-            )
+            end = promotions[split].end(table) if split >= 0 else math.inf
 
             def newer(newest: Write | None, write: Write) -> Write | None:
                 is_lost = any(one.discards(table, write.revision) for one in promotions[:lost_from])
                 is_newer = newest is None or write.revision > newest.revision
-                return write if is_newer and write.revision <= end and not is_lost else newest
+                return write if is_newer and write.revision < end and not is_lost else newest
 
             found = list(accumulate([None, *self._changes[table]], newer))
             self._newest[table, lost_from, split] = found

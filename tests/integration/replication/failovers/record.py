@@ -9,6 +9,8 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
+REVISION_JUMP = 10**13  # a promotion continues above a higher multiple of this
+
 
 def time_of_day(time_s: float) -> str:
     """Return a monotonic time as the logs of the nodes show it."""
@@ -85,9 +87,13 @@ class Promotion:
     reached: dict[str, dict[str, int]] = field(default_factory=dict)  # by each cluster
     saved: dict[str, list[dict[str, Any]]] = field(default_factory=dict)  # by each cluster
 
+    def end(self, table: str) -> int:
+        """Return the revision between those of the former leader and those of the successor."""
+        return (self.reached[self.former][table] // REVISION_JUMP + 1) * REVISION_JUMP
+
     def discards(self, table: str, revision: int) -> bool:
         """Return whether a revision is among those that the successor never received."""
-        return self.kept[table] < revision <= self.reached[self.former][table]
+        return self.kept[table] < revision < self.end(table)
 
 
 class Record:

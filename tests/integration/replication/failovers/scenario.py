@@ -1,11 +1,13 @@
 """Runs switchovers and promotions in a tree under load, as an operator would."""
 
+import itertools
 import json
 import random
 import threading
 import time
 from collections import Counter
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 from functools import partial
 from typing import NamedTuple
@@ -29,6 +31,7 @@ PLAIN, MISSED, INTERRUPTED = "no partition", "others cut off", "interrupted"
 SWITCHOVER_KINDS = PLAIN, MISSED, INTERRUPTED, PLAIN, MISSED
 BEHIND, KILLED, CUT_OFF = "successor behind", "leader killed", "successor cut off"
 PROMOTION_KINDS = BEHIND, KILLED, CUT_OFF
+rewinds_together_max = 3
 shown_violations_max = 8
 
 
@@ -49,6 +52,7 @@ class Scenario:
         self.contents: dict[str, dict[str, str]] = {}  # of each table in the end
         self._tree, self._plan, self._draw, self._say = tree, plan, random.Random(plan.seed), say
         self._load = Load(tree, self.record, plan.seed, plan.rate)
+        self._file_numbers = itertools.count(1)
 
     def run(self) -> Counter[str]:
         """Run the steps in a random order, and return the counts."""
@@ -61,9 +65,11 @@ class Scenario:
         tree.wait("the initial copies in the logs", lambda: len(tree.logged(COPIED)) < count)
         with under_load(self._load.workers()):
             for step in steps:
+                begun_s = time.monotonic()
                 time.sleep(self._draw.uniform(0.5, 2.0))
                 step()
-                self._require(Checker(self.record).violations() + tree.logged(*BROKEN))
+                # To stop early. The whole record is checked in the end, without slowing the load.
+                self._require(Checker(self.record, begun_s).violations() + tree.logged(*BROKEN))
         self._wait_until_equal()
         checker = Checker(self.record)
         violations = checker.violations() + tree.logged(*BROKEN)
@@ -99,6 +105,8 @@ class Scenario:
         if away := draw.sample(bystanders, min(draw.randint(1, 2), len(bystanders))):
             tree.separate(away)
             time.sleep(draw.uniform(0.5, 3.0))
+        elif kind == MISSED:
+            kind = PLAIN
         self._wait_for_writers(LEADER, SUCCESSOR)
         begun_s = time.monotonic()
         interruption = under_load([partial(self._interrupt, former)])
@@ -160,7 +168,7 @@ class Scenario:
         promotion.stepped_down_s, tree.leader = time.monotonic(), successor
         promotion.reached[former.name] = former.revisions()
         self.record.promotions.append(promotion)
-        tree.wait_until_following(partial(self._rewind, promotion))
+        tree.wait_until_following(partial(self._rewind_all_ready, promotion))
         lost = Checker(self.record).lost_in(promotion)
         ahead = promotion.saved.keys() - {former.name}
         self._say(
@@ -191,21 +199,31 @@ class Scenario:
         tree.separate([leader])
         return [leader]
 
-    def _rewind(self, promotion: Promotion) -> None:
-        """Rewind each cluster that reports diverged tables, and is connected to the new leader."""
+    def _rewind_all_ready(self, promotion: Promotion) -> None:
+        """Rewind each cluster that reports diverged tables, unless one above it does, too."""
         tree = self._tree
-        for cluster in tree.others(tree.leader):
-            status = cluster.nodes[0].status()
-            is_connected = not status.problem and status.ancestors[:1] == [tree.leader.name]
-            if is_connected and any(table.has_diverged for table in status.tables):
-                above = (tree.clusters[name].nodes[0].status() for name in status.ancestors)
-                if not any(table.has_diverged for one in above for table in one.tables):
-                    self.record.count("rewinds")
-                    name = f"lost-{self.record.counts['rewinds']}-{cluster.name}.jsonl"
-                    path = tree.site.directory / name
-                    tree.command(cluster, "rewind", "--yes", "--save", path)
-                    lines = path.read_text().splitlines() if path.exists() else []
-                    promotion.saved.setdefault(cluster.name, []).extend(map(json.loads, lines))
+        statuses = {name: one.nodes[0].status() for name, one in tree.clusters.items()}
+        diverged = {
+            name for name, one in statuses.items() if any(t.has_diverged for t in one.tables)
+        }
+        ready = [
+            tree.clusters[name]
+            for name, one in statuses.items()
+            if name in diverged
+            and diverged.isdisjoint(one.ancestors)
+            and not one.problem
+            and one.ancestors[:1] == [tree.leader.name]
+        ]
+        with ThreadPoolExecutor(rewinds_together_max) as pool:
+            list(pool.map(partial(self._rewind, promotion), ready))
+
+    def _rewind(self, promotion: Promotion, cluster: Cluster) -> None:
+        path = self._tree.site.directory / f"lost-{next(self._file_numbers)}-{cluster.name}.jsonl"
+        self._tree.command(cluster, "rewind", "--yes", "--save", path)
+        if path.exists():
+            self.record.count("rewinds")
+            lines = path.read_text().splitlines()
+            promotion.saved.setdefault(cluster.name, []).extend(map(json.loads, lines))
 
     # The end.
 
