@@ -192,20 +192,22 @@ class DigestsResponse(_message.Message):
     def __init__(self, revision: _Optional[int] = ..., digests: _Optional[_Iterable[int]] = ..., last_key: _Optional[bytes] = ...) -> None: ...
 
 class ReportRequest(_message.Message):
-    __slots__ = ("node", "own", "below", "has_left", "successor", "origin")
+    __slots__ = ("node", "own", "below", "has_left", "successor", "origin", "origin_time_ms")
     NODE_FIELD_NUMBER: _ClassVar[int]
     OWN_FIELD_NUMBER: _ClassVar[int]
     BELOW_FIELD_NUMBER: _ClassVar[int]
     HAS_LEFT_FIELD_NUMBER: _ClassVar[int]
     SUCCESSOR_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_TIME_MS_FIELD_NUMBER: _ClassVar[int]
     node: int
     own: _regatta_pb2.ReplicationStatusResponse.Follower
     below: _containers.RepeatedCompositeFieldContainer[_regatta_pb2.ReplicationStatusResponse.Follower]
     has_left: bool
     successor: Successor
     origin: bytes
-    def __init__(self, node: _Optional[int] = ..., own: _Optional[_Union[_regatta_pb2.ReplicationStatusResponse.Follower, _Mapping]] = ..., below: _Optional[_Iterable[_Union[_regatta_pb2.ReplicationStatusResponse.Follower, _Mapping]]] = ..., has_left: _Optional[bool] = ..., successor: _Optional[_Union[Successor, _Mapping]] = ..., origin: _Optional[bytes] = ...) -> None: ...
+    origin_time_ms: int
+    def __init__(self, node: _Optional[int] = ..., own: _Optional[_Union[_regatta_pb2.ReplicationStatusResponse.Follower, _Mapping]] = ..., below: _Optional[_Iterable[_Union[_regatta_pb2.ReplicationStatusResponse.Follower, _Mapping]]] = ..., has_left: _Optional[bool] = ..., successor: _Optional[_Union[Successor, _Mapping]] = ..., origin: _Optional[bytes] = ..., origin_time_ms: _Optional[int] = ...) -> None: ...
 
 class ReportResponse(_message.Message):
     __slots__ = ()

@@ -140,7 +140,8 @@ class FollowedTable:
     @property
     def has_changed(self) -> bool:
         """Whether entries were applied to the table since the last `measure`."""
-        return self._replica is not None and self._replica.applied > self.applied_index
+        replica = self._engine.tables.intact.get(self.name)
+        return replica is not None and replica.applied > self.applied_index
 
     @property
     def is_held(self) -> bool:
@@ -158,6 +159,15 @@ class FollowedTable:
     def is_stopped(self) -> bool:
         """Whether the table needed an operator at the last `measure`."""
         return self.availability is Availability.STOPPED
+
+    @property
+    def hindrance(self) -> str:
+        """Why the table made no progress at the last `measure`, in brief; or an empty string."""
+        if self.upstream is not None and self.upstream.has_diverged:
+            return "must be rewound"
+        if self.is_stopped:
+            return "is held" if self.is_held else "is stopped"
+        return "is stalled" if self.is_stalled else ""
 
     def needs_operator(self, upstream: Upstream | None) -> bool:
         """Return whether following is stopped until an operator acts."""
@@ -189,7 +199,7 @@ class FollowedTable:
         if self.gone_s is not None:
             return f"{GONE}: it is kept for a day"
         if not self.lag.leader_revision:
-            return "the leader's node has no complete copy of it"
+            return self.above.problem or "the leader's node has no complete copy of it"
         if self._problem:
             return self._problem
         if self.is_stalled:

@@ -24,7 +24,7 @@ from regatta.replication.followed_table import GONE, INTERNAL_ERROR, UNSELECTED,
 from regatta.replication.go_regatta import PATH
 from regatta.replication.go_regatta.polling import Poller
 from regatta.replication.initial_copy import HistoryMismatch, TableCopy, predates
-from regatta.replication.lag import UNKNOWN, Lag, Shortfall, absolute_s
+from regatta.replication.lag import UNKNOWN, Lag, Shortfall, absolute_s, listed_s
 from regatta.replication.leader_connection import NO_ADDRESS, LeaderConnection
 from regatta.replication.offers import IS_OUTDATED
 from regatta.replication.promotion import followed_names, step_down
@@ -36,7 +36,7 @@ from regatta.replication.selection import TablePatterns
 from regatta.replication.table_states import Availability
 from regatta.replication.throttle import Throttle
 from regatta.tables.engine import Engine, Replica, is_table_name
-from regatta.tables.history.epochs import epoch_of, log_base, replaces
+from regatta.tables.history.epochs import are_rivals, epoch_of, log_base, replaces
 
 log = logging.getLogger("regatta.following")
 
@@ -48,6 +48,7 @@ CANNOT_DELAY = (
     "it cannot apply --replication.delay: it has not reached its own leader, or it or the cluster "
     "that accepts the writes must be upgraded"
 )
+NOT_TAKEN_OVER = "it has not heard from the cluster to which this one has handed over"
 NO_RESPONSE = "the leader has not responded yet"
 first_retry_s = 0.05  # after a stream has failed; doubles with each failure
 call_gap_s, call_gap_table_s = 0.02, 0.0002  # pause between two streams: fixed, and per table
@@ -89,6 +90,8 @@ class Follower:
         self._news = asyncio.Event()  # replaced after each heartbeat and each change of role
         self.heard_s = UNKNOWN  # when the revisions that the leader reported were current
         self.origin_offset_s: float | None = None  # the origin's time minus the monotonic clock
+        self._rival = UNKNOWN, b""  # when `note_rival` was called, and this cluster's ID then
+        self._following_since_s = clock.monotonic()  # the start of the node, or its hand-over
         self._newest_revision = 0  # among all tables of the leader
         self._is_complete = False  # this node has had all tables at some time since its start
         self.poller = Poller(engine, link)  # used if the leader is Go Regatta
@@ -163,6 +166,17 @@ class Follower:
         """The ID of the cluster that accepts the writes; empty if it is not known."""
         return self.identity if self.accepts_writes else b"".join(self.path[:1])
 
+    def note_rival(self) -> None:
+        """Record that another cluster was promoted in place of the same leader as this one."""
+        self._rival = clock.monotonic(), self.identity
+
+    @property
+    def has_rival(self) -> bool:
+        """Whether that was recently reported, and this cluster accepts writes. Thread-safe."""
+        noted_s, identity = self._rival
+        is_recent = clock.monotonic() < noted_s + limits.successor_claim_s
+        return is_recent and identity == self.identity and self.accepts_writes
+
     def _current_role(self) -> tuple[bool, bytes, tuple[str, ...]]:
         addresses = self._engine.tables.role_record.role.addresses
         return self.accepts_writes, self.identity, tuple(addresses)
@@ -171,6 +185,7 @@ class Follower:
         """Start or stop following after a switchover, a promotion, or the news of one."""
         before, self._role = self._role, self._current_role()
         role = self._engine.tables.role
+        self._measure_changed()
         if self._role == before or (not before[1] and role is None):  # or it has got its first ID
             return
         self.version += 1
@@ -180,7 +195,7 @@ class Follower:
             if before[0]:
                 has_all = role.kind == ClusterRole.FOLLOWER
                 self.heard_s = self._engine.status.as_of_s if has_all else UNKNOWN
-                self.origin_offset_s = None
+                self.origin_offset_s, self._following_since_s = None, clock.monotonic()
                 self._load_tables()
             self.problem = NO_RESPONSE
             self.connected.clear()
@@ -224,6 +239,11 @@ class Follower:
         """Return for how long this cluster delays the changes to a table."""
         return 0.0 if name in self.options.undelayed else self.options.delay_s
 
+    def origin_time_ms(self) -> int:
+        """Return the time by which the origin stamps its writes; 0 if that is not known."""
+        offset_s = self.origin_offset_s
+        return 0 if offset_s is None else math.floor((clock.monotonic() + offset_s) * 1000)
+
     def as_of(self, table: FollowedTable) -> float:
         """Return the last time at which a table was known to have all writes. Thread-safe."""
         own_s, offset_s = table.lag.as_of_s, self.origin_offset_s
@@ -242,6 +262,12 @@ class Follower:
         if table.measure(self.heard_s):
             self.lagging.add(table)
         return self.as_of(table)
+
+    def _measure_changed(self) -> None:
+        """Notice changes of which the leader says nothing, such as a hold."""
+        for table in self.tables.values():
+            if table.has_changed and table.measure(self.heard_s):
+                self.lagging.add(table)
 
     def _origin_of(self, replica: Replica) -> tuple[float, int] | None:
         name = self._engine.tables.name_of(replica.id)
@@ -268,9 +294,8 @@ class Follower:
         if table is None:
             return Shortfall(UNKNOWN)
         as_of_s, problem = self.as_of(table), table.above.problem
-        if table.is_stopped or table.is_stalled:
-            state = "held" if table.is_held else "stopped" if table.is_stopped else "stalled"
-            problem = f"it is {state} in cluster {self.name}"
+        if hindrance := table.hindrance:
+            problem = f"it {hindrance} in cluster {self.name}"
         delay_s = max(table.delay_s, table.above.delay_s)
         return Shortfall(as_of_s if as_of_s != self.heard_s else math.inf, problem, delay_s)
 
@@ -346,6 +371,7 @@ class Follower:
             log.warning("not following the leader cluster: %s", problem)
         self.problem = problem
         self.connected.clear()
+        self._measure_changed()
         for table in self.tables.values():
             table.on_reconnect()
 
@@ -401,13 +427,12 @@ class Follower:
 
     def _advance(self) -> None:
         """Let each table start or stop its work, and forget deleted tables."""
+        self._measure_changed()
         may_delete = self.is_current and any(one.gone_s is None for one in self.tables.values())
         # Without revision offsets, the indexes of a promoted log must be above the revisions.
         has_offsets = self._engine.peers.all_have(SWITCHOVERS)
         base = 0 if has_offsets else log_base(self._newest_revision, len(self.path))
         for table in list(self.tables.values()):
-            if table.has_changed:  # such as by a hold, of which the leader says nothing
-                self.lagging.add(table)
             table.advance(self._copy, may_delete=may_delete, log_base=base)
             if table.gone_s is not None and table.name not in self._engine.tables.followed:
                 self.lagging.discard(self.tables.pop(table.name))
@@ -456,11 +481,12 @@ class Follower:
         async with aclosing(responses):
             async for response in responses:
                 if response.path:
+                    self._check_takeover(response, begun_s)
                     await self._check_origin(response)
                     self._begin(response)
                 for batch in response.batches:
                     if table := self.tables.get(batch.table):
-                        table.apply(batch, self.path[0], self._proposals)
+                        table.apply(batch, self._source_of(table), self._proposals)
                 if response.HasField("as_of_ms"):
                     self._take_beat(response, begun_s)
                 for end in response.ends:
@@ -469,10 +495,32 @@ class Follower:
                         self.lagging.add(table)
                 await self._proposals.wait()
 
+    def _source_of(self, table: FollowedTable) -> bytes:
+        """Return the ID of the cluster that a table's next batch is known to come from.
+
+        After a promotion, a relay may still send writes that only the replaced leader had.
+        """
+        if table.upstream is None or min(self.heard_s, table.above.as_of_s) > UNKNOWN:
+            return self.path[0]
+        return table.upstream.cluster
+
+    def _check_takeover(self, first: FollowResponse, begun_s: float) -> None:
+        """Raise Unavailable for a relay whose tables may still come from this cluster.
+
+        The hand-over has given this cluster a new ID, so the path does not reveal that loop.
+        """
+        role, is_relay = self._engine.tables.role, len(first.path) > 1
+        has_handed_over = role and role.successor and role.origin == first.path[0]
+        if has_handed_over and is_relay and listed_s(first, begun_s) <= self._following_since_s:
+            raise Unavailable(NOT_TAKEN_OVER)
+
     async def _check_origin(self, first: FollowResponse) -> None:
         """Raise FailedPrecondition for the wrong cluster; step down for a promoted successor."""
         engine, origin, own = self._engine, first.path[0], self.identity
         known = own if self.accepts_writes else self._followed_cluster()
+        if self.accepts_writes and are_rivals(origin, own):
+            self.note_rival()
+            raise FailedPrecondition("it was promoted, too")
         if (self.accepts_writes or known not in (b"", origin)) and not replaces(origin, known):
             raise FailedPrecondition(IS_OUTDATED if replaces(known, origin) else OTHER_CLUSTER)
         if replaces(origin, own):
@@ -517,8 +565,7 @@ class Follower:
             elif table is not None:
                 self._note_gone(table)
         now_s = clock.monotonic()
-        listed_ms = response.listed_ms if response.HasField("listed_ms") else response.as_of_ms
-        self.heard_s = min(absolute_s(listed_ms, begun_s), now_s)
+        self.heard_s = min(listed_s(response, begun_s), now_s)
         if response.origin_time_ms:
             self.origin_offset_s = response.origin_time_ms / 1000 - begun_s
         self.lagging = {one for one in self.lagging if one.measure(self.heard_s)}

@@ -1,11 +1,14 @@
 """Summarizes the state of a follower's tables, for its status, its metrics and its reports."""
 
 import math
+from collections.abc import Collection
 from typing import NamedTuple
 
-from regatta.base import clock
+from regatta.base import clock, limits
+from regatta.base.printable import table_name
 from regatta.replication.followed_table import GONE, UNSELECTED, FollowedTable
 from regatta.replication.follower_node import Follower
+from regatta.replication.initial_copy import predates
 
 
 class FollowerHealth(NamedTuple):
@@ -70,3 +73,27 @@ def state_of(follower: Follower, table: FollowedTable) -> str:
     silence_s = clock.monotonic() - follower.heard_s
     since = f"for {silence_s:.0f} s" if silence_s < math.inf else "since its start"
     return f"the leader has had no updates from the cluster that accepts writes {since}"
+
+
+async def wait_until_compared(follower: Follower, names: Collection[bytes]) -> str:
+    """Wait briefly until it is known whether the named tables, or all, survived a promotion.
+
+    Return why that is not known of one of them, or an empty string.
+    """
+    end_s = clock.monotonic() + limits.revision_wait_s_max
+    while True:
+        tables = [one for one in follower.tables.values() if not names or one.name in names]
+        pending = [
+            one
+            for one in tables
+            if (one.gone_s is None or one.is_orphan) and predates(one.origin()[0], follower.origin)
+        ]
+        if not pending:
+            return ""
+        if clock.monotonic() > end_s:
+            break
+        await follower.wait_for_beat()
+    for table in pending:
+        if reason := state_of(follower, table):
+            return f"table {table_name(table.name)} cannot be compared with the leader's: {reason}"
+    return ""

@@ -8,6 +8,7 @@ from collections import deque
 from typing import NamedTuple
 
 from regatta.base import limits
+from regatta.pb.following_pb2 import FollowResponse
 
 UNKNOWN = -math.inf
 marks_max = 64  # revisions with their times; beyond this, the lag is slightly overestimated
@@ -29,6 +30,11 @@ def relative_ms(time_s: float, begun_s: float) -> int:
 def absolute_s(time_ms: int, begun_s: float) -> float:
     """Return the time that `relative_ms` has encoded."""
     return begun_s + time_ms / 1000 if time_ms > -limits.unknown_lag_ms else UNKNOWN
+
+
+def listed_s(beat: FollowResponse, begun_s: float) -> float:
+    """Return when the revisions in a heartbeat were current. Older nodes send no `listed_ms`."""
+    return absolute_s(beat.listed_ms if beat.HasField("listed_ms") else beat.as_of_ms, begun_s)
 
 
 class Lag:

@@ -236,7 +236,7 @@ class LeaderConnection:
                 request, timeout=timeout_s, metadata=[*self._metadata, *metadata]
             )
         except (grpc.RpcError, asyncio.CancelledError) as failure:
-            raise self._error_of(failure, is_write=True) from None
+            raise self._error_of(failure, is_write=not path.startswith(f"{SERVICE}/")) from None
         finally:
             calls.discard(ended)
             ended.set_result(None)
@@ -250,7 +250,7 @@ class LeaderConnection:
             if task is None or task.cancelling():
                 raise failure
             cause = SILENT if self._is_silent else "the connection was closed"
-            return Unavailable(f"{cause}: a write may still take effect")
+            return Unavailable(f"{cause}: a write may still take effect" if is_write else cause)
         found = client_errors.error_of(failure, self.address)
         if is_write:
             client_errors.with_outcome(found)

@@ -1,12 +1,11 @@
 """Decides which tables a node offers to follower clusters: its own, or those that it follows."""
 
-import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import NamedTuple, Protocol
 
-from regatta.base import clock, limits
+from regatta.base import limits
 from regatta.base.errors import DataLoss, FailedPrecondition, ResourceExhausted, Unavailable
 from regatta.pb.members_pb2 import HISTORY, ClusterRole
 from regatta.replication.go_regatta import PATH
@@ -29,7 +28,6 @@ class Ancestry(Protocol):
     name: str  # that of this cluster
     version: int  # increases when the path or the set of tables changes
     heard_s: float  # when the tables without a shortfall were last up to date
-    origin_offset_s: float | None  # the time of the first cluster minus the monotonic clock
 
     @property
     def accepts_writes(self) -> bool:
@@ -46,6 +44,9 @@ class Ancestry(Protocol):
     @property
     def lagging_names(self) -> set[bytes]:
         """The tables that may have a shortfall, other than their delay."""
+
+    def origin_time_ms(self) -> int:
+        """Return the time of the first cluster; 0 if that is not known."""
 
     def shortfall(self, name: bytes) -> Shortfall:
         """Return how a table differs from one that is up to date."""
@@ -135,8 +136,7 @@ class Offers:
     def origin_time_ms(self) -> int:
         """Return the time by which the origin stamps its writes; 0 if it does not, or unknown."""
         if self._upstream is not None:
-            offset_s = self._upstream.origin_offset_s
-            return 0 if offset_s is None else math.floor((clock.monotonic() + offset_s) * 1000)
+            return self._upstream.origin_time_ms()
         with suppress(FailedPrecondition, Unavailable):
             return self._engine.time_ms() if self._engine.peers.all_have(HISTORY) else 0
         return 0

@@ -65,6 +65,7 @@ class Checks:
 
     def _own_report(self) -> ReportRequest:
         follower, health = self._follower, health_of(self._follower)
+        origin_time_ms = follower.origin_time_ms()  # taken before the lags
         own = Line(
             cluster=label_of(self._engine.tables.cluster_id),
             name=follower.name,
@@ -83,6 +84,7 @@ class Checks:
             below=self._reports.lines(follower.origin),
             successor=self._successors.claim,
             origin=follower.origin,
+            origin_time_ms=origin_time_ms,
         )
 
     async def _compare_all(self, interval_s: float) -> None:

@@ -60,6 +60,13 @@ async def promote(engine: Engine, origin: bytes, *, has_leader: bool) -> dict[by
     return dict(zip(names, revisions, strict=True))
 
 
+async def prevail(engine: Engine, identity: bytes) -> None:
+    """Make this promoted cluster, known as *identity*, replace its rivals. Raises RegattaError."""
+    await engine.tables.change_cluster_id(engine.tables.cluster_id, next_id(identity))
+    for replica in list(engine.tables.intact.values()):  # followers learn that the table continues
+        await engine.change(replica, Command(type=Command.DUMMY))
+
+
 def followed_names(engine: Engine) -> list[bytes]:
     """Return the names of the followed tables."""
     return sorted(filter(engine.tables.is_followed, engine.tables.followed.copy()))

@@ -28,6 +28,12 @@ def fair_shares(wanted: Counter[str], total: int) -> dict[str, int]:
     return shares
 
 
+def add_to_lags(report: ReportRequest, age_ms: int) -> None:
+    """Add a report's age to all lags in it."""
+    for line in report.own, *report.below:
+        line.lag_ms = min(line.lag_ms + age_ms, limits.unknown_lag_ms)
+
+
 class FollowerReports:
     """The last report of each node that follows this one. Use it only on the event loop's thread.
 
@@ -38,12 +44,14 @@ class FollowerReports:
         # By cluster, node and subject, oldest first: arrival time, client address, and the report.
         self._newest: dict[tuple[str, int, str], tuple[float, str, bytes]] = {}
 
-    def add(self, client: str, report: ReportRequest, subject: str = "") -> None:
-        """Store a report, replacing the node's previous one."""
+    def add(self, client: str, report: ReportRequest, subject: str = "", time_ms: int = 0) -> None:
+        """Store a report, replacing the node's previous one. *time_ms* is the origin's time."""
         key = report.own.cluster[:8], report.node, subject
         self._newest.pop(key, None)
         if report.has_left:
             return
+        if 0 < report.origin_time_ms < time_ms:
+            add_to_lags(report, time_ms - report.origin_time_ms)  # its time in transit
         self._newest[key] = clock.monotonic(), client, report.SerializeToString()
         if len(self._newest) > limits.followers_max:
             [(busiest, _)] = Counter(one[2] for one in self._newest).most_common(1)
@@ -79,11 +87,8 @@ class FollowerReports:
             if age_s > 3 * limits.follower_report_s:  # the node is down, or follows another node
                 report.own.silent_ms = int(age_s * 1000)
                 del report.below[:]
-            added_ms = (
-                int(age_s * 1000) if report.origin in (b"", origin) else limits.unknown_lag_ms
-            )
-            for line in report.own, *report.below:  # all that they report is that much older
-                line.lag_ms = min(line.lag_ms + added_ms, limits.unknown_lag_ms)
+            is_comparable = report.origin in (b"", origin)
+            add_to_lags(report, int(age_s * 1000) if is_comparable else limits.unknown_lag_ms)
             report.own.client, report.own.depth = client, 0
             yield subject, report
 

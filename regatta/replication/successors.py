@@ -14,13 +14,17 @@ from regatta.pb.members_pb2 import SWITCHOVERS, ClusterRole
 from regatta.replication.follower_node import Follower
 from regatta.replication.roles import mark_replaced, settle
 from regatta.tables.engine import Engine
-from regatta.tables.history.epochs import replaces
+from regatta.tables.history.epochs import are_rivals, replaces
 
 log = logging.getLogger("regatta.following")
 
 HAS_SUCCESSOR = (
     "a follower was promoted to replace this cluster, and writes made here do not reach it: "
     "start all nodes here with its address as --replication.leader-address"
+)
+HAS_RIVAL = (
+    "another cluster was promoted too, and both accept writes: run `regatta replication promote "
+    "--force` at the one that is to continue, and then rewind the other"
 )
 STEPPED_DOWN = (
     "a follower was promoted to replace this cluster, which no longer accepts writes: "
@@ -44,26 +48,35 @@ class Successors:
 
     @property
     def claim(self) -> Successor | None:
-        """The cluster that was recently said to replace this node's origin. Thread-safe."""
+        """The cluster that was recently said to replace or rival the origin. Thread-safe."""
         is_recent = clock.monotonic() < self._claimed_s + limits.successor_claim_s
-        claim = self._claim
-        return claim if is_recent and replaces(claim.cluster, self._follower.origin) else None
+        claim, origin = self._claim, self._follower.origin
+        is_news = replaces(claim.cluster, origin) or are_rivals(claim.cluster, origin)
+        return claim if is_recent and is_news else None
 
     @property
     def notice(self) -> str:
         """A warning if this cluster accepts writes although another was promoted. Thread-safe."""
-        return HAS_SUCCESSOR if self.claim is not None and self._follower.accepts_writes else ""
+        claim, follower = self.claim, self._follower
+        if claim and follower.accepts_writes and replaces(claim.cluster, follower.origin):
+            return HAS_SUCCESSOR
+        return HAS_RIVAL if follower.has_rival else ""
 
     async def note(self, claim: Successor, caller: str, *, is_plausible: bool) -> None:
         """Handle a caller's claim. Unless it *is_plausible* or trusted, it is only logged."""
         follower, role = self._follower, self._engine.tables.role
-        if not replaces(claim.cluster, follower.origin):
+        if are_rivals(claim.cluster, follower.origin):
+            if claim.is_trusted or is_plausible:
+                self._claim, self._claimed_s = claim, clock.monotonic()
+                follower.note_rival()
+        elif not replaces(claim.cluster, follower.origin):
             is_replaced = role is not None and role.kind == ClusterRole.REPLACED
             if is_replaced and claim.cluster == follower.origin and follower.problem:
                 await self._step_down(claim)  # the first news may have had no addresses
         elif claim.is_trusted or is_plausible:
             was_known, known = bool(self.notice), self.claim
-            if claim.is_trusted or known is None or not known.is_trusted:
+            is_stronger = known is None or replaces(claim.cluster, known.cluster)
+            if claim.is_trusted or is_stronger or not (known and known.is_trusted):
                 self._claim, self._claimed_s = claim, clock.monotonic()
             if follower.accepts_writes and await self._step_down(claim):
                 log.error("%s (reported by %s)", STEPPED_DOWN, caller)

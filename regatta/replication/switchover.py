@@ -47,6 +47,8 @@ UNFINISHED = (
     "the switchover is unfinished, and no cluster accepts writes: run `regatta replication "
     "switchover` at the successor again, or `regatta replication promote` at the former leader"
 )
+NOT_READY = "is not ready"
+NOT_FOLLOWED = "is not followed by the successor: check its --replication.tables and permissions"
 OVERTAKEN = "another switchover or a promotion has come first"
 LEADER_TOO_OLD = "the leader cluster, or one in between, cannot switch over: upgrade it"
 drain_s = 0.02  # for the other nodes to learn the new role, and to propose their last writes
@@ -129,8 +131,7 @@ class Switchovers:
                 return SwitchoverResponse()
             request.resumes = False
             request.addresses.extend(addresses[: limits.successor_addresses_max])
-            request.tables.extend(self._ready_tables())
-            handed = await self._ask_leader(request, limits.switchover_wait_s)
+            handed = await self._ask_when_ready(request)
         begun_s = clock.monotonic()
         try:
             async with asyncio.timeout(limits.switchover_wait_s):
@@ -149,6 +150,19 @@ class Switchovers:
             former_leader=name, table_count=len(handed.positions), paused_ms=paused_ms
         )
 
+    async def _ask_when_ready(self, request: HandOverRequest) -> HandOverResponse:
+        """Ask the leader to hand over. Wait briefly for tables that it has just created."""
+        end_s = clock.monotonic() + limits.switchover_lag_s_max
+        while True:
+            try:
+                request.tables[:] = self._ready_tables()
+                return await self._ask_leader(request, limits.switchover_wait_s)
+            except FailedPrecondition as error:
+                may_pass = NOT_READY in str(error) or NOT_FOLLOWED in str(error)
+                if not may_pass or clock.monotonic() > end_s:
+                    raise
+            await self._follower.wait_for_beat()
+
     def _ready_tables(self) -> list[bytes]:
         """Return the followed tables. Raises FailedPrecondition if one could delay the takeover."""
         follower = self._follower
@@ -162,7 +176,7 @@ class Switchovers:
                 reason = f"it lags by more than {limits.switchover_lag_s_max:g} s"
             if reason:
                 name = table_name(table.name)
-                raise FailedPrecondition(f"{UNCHANGED}: table {name} is not ready: {reason}")
+                raise FailedPrecondition(f"{UNCHANGED}: table {name} {NOT_READY}: {reason}")
         return [table.name for table in tables]
 
     async def _ask_leader(self, request: HandOverRequest, timeout_s: float) -> HandOverResponse:
@@ -259,7 +273,7 @@ class Switchovers:
             elif table.meta.upstream is not None:
                 problem = "does not accept writes in the leader cluster: promote that cluster again"
             elif table.name not in followed and not table.closed_index:
-                problem = "is not followed by the successor: it must receive all tables"
+                problem = NOT_FOLLOWED
             if problem:
                 raise FailedPrecondition(f"{UNCHANGED}: table {table_name(table.name)} {problem}")
         return ClusterRole(

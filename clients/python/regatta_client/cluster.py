@@ -126,9 +126,7 @@ class ReplicationStatus(ReplicationStatusFields):
     """A node's leader cluster, and the followers of its cluster."""
 
     name: str = ""  # of the node's cluster
-    ancestors: tuple[
-        str, ...
-    ] = ()  # the clusters that it follows, from the one that accepts writes
+    ancestors: tuple[str, ...] = ()  # the clusters above it, from the one that accepts writes
     is_replaced: bool = False  # another cluster was promoted in its place, and it is not rewound
     unreachable_nodes: tuple[int, ...] = ()  # of this cluster; their followers may be missing
     delay_s: float = 0.0  # the node's --replication.delay

@@ -141,6 +141,8 @@ def wait_until_rewound(client: "Client", tables: Sequence["DivergedTable"]) -> N
             raise StartError(problem, "It continues by itself: see `regatta replication status`.")
         news = {f"{one.name}: {one.waits_for}" for one in waiting} - told
         if now_s > begun_s + 2 and len(told) < 2 * len(names):
+            if not told:
+                print_notice("regatta: the rewind continues if you interrupt this command")
             for text in sorted(news):
                 print_notice(printable(f"regatta: waiting for table {text}"))
             told |= news

@@ -129,7 +129,8 @@ class Leader:
 
     async def report(self, request: ReportRequest, context: Context) -> ReportResponse:
         """Record the status that a follower node reports."""
-        self.reports.add(client_name(context.peer), request, context.subject)
+        time_ms = self.offers.origin_time_ms()
+        self.reports.add(client_name(context.peer), request, context.subject, time_ms)
         if request.HasField("successor"):
             await self._note(request.successor, context)
         return ReportResponse()

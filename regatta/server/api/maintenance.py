@@ -27,7 +27,8 @@ from regatta.pb.regatta_pb2 import (
 )
 from regatta.replication import holding, rewinding
 from regatta.replication.follower_node import Follower
-from regatta.replication.promotion import promote
+from regatta.replication.health import wait_until_compared
+from regatta.replication.promotion import prevail, promote
 from regatta.server.api import response_sizes
 from regatta.server.api.call_context import Context
 from regatta.server.api.replication import Replication
@@ -128,9 +129,12 @@ class Maintenance:
 
     async def divergence(self, request: DivergenceRequest, context: Context) -> DivergenceResponse:
         """Return the tables that have writes which the leader cluster lacks."""
-        link, response = self._connected_follower().link, DivergenceResponse()
+        follower, response = self._connected_follower(), DivergenceResponse()
+        pending = await wait_until_compared(follower, request.tables)
         for name in await rewinding.diverged_names(self._engine, request.tables):
-            response.tables.append(await rewinding.describe(self._engine, link, name))
+            response.tables.append(await rewinding.describe(self._engine, follower.link, name))
+        if pending and not response.tables:
+            raise FailedPrecondition(pending)
         return response
 
     async def rewind(self, request: RewindRequest, context: Context) -> RewindResponse:
@@ -160,6 +164,10 @@ class Maintenance:
                     "this cluster selects its tables with --replication.tables, and its followers "
                     "would lose all others: promote another cluster, or use --force"
                 )
+        elif (
+            self._replication is not None and request.force and self._replication.follower.has_rival
+        ):
+            await prevail(self._engine, self._replication.follower.identity)
         revisions = await promote(self._engine, origin, has_leader=has_leader)
         log.warning("%s promoted this cluster: it now accepts writes", client_name(context.peer))
         response = PromoteResponse()

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from typing import ClassVar
 
 from regatta.base import limits
+from regatta.pb.members_pb2 import ClusterRole
 from regatta.pb.regatta_pb2 import DESCRIPTOR, ReplicationStatusRequest, ReplicationStatusResponse
 from regatta.replication.follower_node import Follower
 from regatta.replication.health import FollowerHealth, delay_of, health_of, state_of
@@ -61,7 +62,9 @@ class Replication:
         """What to do if another cluster was promoted in place of this one; else "". Thread-safe."""
         if (health := self.health) is None:
             return self.successors.notice
-        return STEPPED_DOWN if health.replaced_count else ""
+        role = self._engine.tables.role
+        is_stepping_down = role and role.kind == ClusterRole.REPLACED and not role.is_settled
+        return STEPPED_DOWN if is_stepping_down or health.replaced_count else ""
 
     @property
     def notice(self) -> str:

@@ -85,9 +85,7 @@ class TablesService:
         """Create a table, and return once this node can read and write it."""
         name = name_in(request)
         if self._follower is not None and not self._follower.is_local(name):
-            raise Unimplemented(
-                "method Create not implemented for follower: create the table on the leader cluster"
-            )
+            raise Unimplemented("method Create not implemented for follower")
         await self._engine.tables.refresh()
         if self._engine.tables.has(name):
             raise InvalidArgument("table already exists")
@@ -102,9 +100,7 @@ class TablesService:
         if name in self._read_only:
             raise InvalidArgument(TABLE_READ_ONLY)
         if self._follower is not None and not self._follower.may_delete(name):
-            raise Unimplemented(
-                "method Delete not implemented for follower: delete the table on the leader cluster"
-            )
+            raise Unimplemented("method Delete not implemented for follower")
         context.proposed = True
         try:
             await self._engine.tables.delete(name, context.peer, context.author())

@@ -34,6 +34,11 @@ def replaces(new: bytes, old: bytes) -> bool:
     return new[:12] == old[:12] and epoch_of(new) > epoch_of(old)
 
 
+def are_rivals(one: bytes, other: bytes) -> bool:
+    """Return whether two clusters were promoted, but neither replaces the other."""
+    return one != other and one[:12] == other[:12] and epoch_of(one) == epoch_of(other) > 0
+
+
 def block_of(revision: int) -> int:
     """Return the block of a revision or an index."""
     return revision // REVISION_BLOCK

@@ -93,8 +93,9 @@ def test_old_leader_and_follower_that_was_ahead_are_rewound_while_reads_continue
     with ThreadPoolExecutor() as pool:
         readers = [pool.submit(read, client) for client in (split.there, split.below)]
         try:
+            wait_for_state(split.below, "table", "must be rewound in cluster hub")
+            assert "must be rewound in cluster hub" in split.run(split.edge, "--yes").stderr
             assert summary(split.rewind(split.hub)) == expected
-            wait_for_state(split.below, "table", "run `regatta replication rewind`")
             assert summary(split.rewind(split.edge)) == expected
         finally:
             done.set()
@@ -144,6 +145,34 @@ def test_follower_keeps_tables_that_were_created_after_the_last_shared_write(sit
     for name in "both", "table":
         wait_until_equal(split.here, split.below, name)
     assert [table.name for table in split.below.tables.list()] == ["both", "table"]
+
+
+@pytest.mark.parametrize("winner", ["eu", "edge"])
+def test_one_of_two_promoted_clusters_is_rewound_to_the_other(site, winner):
+    split = Split(site)
+    split.cut_off()
+    split.table.put("only at edge", "1")
+    wait_until_followed(split.below, "table")
+    split.hub.kill_9()
+    split.eu.start()
+    nodes, clients = {"eu": split.eu, "edge": split.edge}, {"eu": split.here, "edge": split.below}
+    [loser] = nodes.keys() - {winner}
+    for name, client in clients.items():
+        client.promote(force=True)
+        client.table("table").put(name, "1")
+    nodes[loser].flags += site.following(nodes[winner])
+    nodes[loser].restart()
+    for client in clients.values():
+        wait_until(lambda client=client: "promoted too" in problem_of(client), "the warning")
+        assert client.status().errors
+    clients[winner].promote(force=True)
+    wait_for_state(clients[loser], "table", "run `regatta replication rewind`")
+    wait_until(lambda: not problem_of(clients[loser]), "the connection to the new leader")
+    saved = [one["key"] for one in split.rewind(nodes[loser])]
+    assert saved == (["eu"] if loser == "eu" else ["only at edge", "edge"])
+    clients[loser].table("table").put("last", "1")
+    wait_until_equal(clients[winner], clients[loser], "table")
+    assert clients[winner].status().errors == []
 
 
 def test_nothing_is_discarded_unless_it_is_saved_and_confirmed(site):

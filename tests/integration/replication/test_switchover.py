@@ -105,6 +105,14 @@ def test_roles_survive_restarts_and_successor_takes_over_all_duties(site):
     assert history[-2:] == [b"ends", b"key"]
 
 
+def test_switchover_waits_for_a_table_that_was_just_created(site):
+    site.start(hub := site.member("hub"), eu := site.member("eu", leaders=(hub,)))
+    clients = site.client(hub), site.client(eu)
+    for turn in range(4):
+        clients[turn % 2].table(f"table-{turn}").put("key", "1")
+        assert clients[1 - turn % 2].switchover().table_count == turn + 1
+
+
 def test_successor_must_not_lose_a_local_table_of_the_leader(site):
     hub = site.member("hub", "--replication.local-tables=private")
     site.start(hub, eu := site.member("eu", leaders=(hub,)))

@@ -78,3 +78,11 @@ def test_lags_that_count_from_a_replaced_cluster_are_unknown() -> None:
     reports.add("address", ReportRequest(own=Line(), below=[Line(depth=1)], origin=b"old"))
     assert all(one.lag_ms < limits.unknown_lag_ms for one in reports.lines(b"old"))
     assert [one.lag_ms for one in reports.lines(b"new")] == [limits.unknown_lag_ms] * 2
+
+
+@pytest.mark.usefixtures("frozen_time")
+def test_time_in_transit_counts_as_lag() -> None:
+    reports = FollowerReports()
+    report = ReportRequest(own=Line(lag_ms=10), below=[Line(lag_ms=20)], origin_time_ms=5000)
+    reports.add("address", report, time_ms=5300)
+    assert [one.lag_ms for one in reports.lines()] == [310, 320]
