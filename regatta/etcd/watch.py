@@ -17,7 +17,7 @@ from regatta.etcd.duplex import Duplex, QueueOutlet
 from regatta.etcd.key_space import KeySpace
 from regatta.etcd.pb.rpc_pb2 import WatchCreateRequest, WatchRequest, WatchResponse
 from regatta.etcd.validation import NO_END, decoded, make_storable
-from regatta.etcd.watch_hub import EventsLost, LaggingWatcher, WatchHub
+from regatta.etcd.watch_hub import EventsLost, LaggingWatcher, WatchHub, may_be_lost
 from regatta.tables.engine import newest_revision
 
 NO_ID = -1  # of a refused watch, and of progress for the whole stream
@@ -143,13 +143,14 @@ class WatchStream:
         watcher = LaggingWatcher(watch_id, request, self._outlet, self._fall_behind)
         watcher.start, watcher.compacted, watcher.watch = start, compacted, None
         # Revision 1 is that of an empty key space, so it has no events.
-        watcher.revision = max(start - 1, 1) if 0 < start <= changed else max(start - 1, newest)
+        is_behind = 0 < start <= changed or may_be_lost(table, start - 1)
+        watcher.revision = max(start - 1, 1) if is_behind else max(start - 1, newest)
         self._watchers[watch_id] = watcher
         self._service.watcher_count += 1
         if 0 < start < compacted:
             self._cancel_lost(watcher, compacted)
             return
-        if 0 < start <= changed or not self._hub.join(watcher, newest):
+        if is_behind or not self._hub.join(watcher, newest):
             self._behind[watch_id] = watcher
         if request.progress_notify:
             self._notified[watch_id] = watcher

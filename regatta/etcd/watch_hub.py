@@ -13,6 +13,7 @@ from regatta.pb.regatta_pb2 import WatchRequest
 from regatta.storage import TableState
 from regatta.tables.engine import TableWatch, Timeline, newest_revision
 from regatta.tables.history import wait_for_revision
+from regatta.tables.history.epochs import block_of
 from regatta.tables.history.revisions import history_begin, segment_after
 
 log = logging.getLogger("regatta.etcd")
@@ -26,6 +27,12 @@ class EventsLost(Exception):
     def __init__(self, revision: int) -> None:
         super().__init__(revision)
         self.revision = revision
+
+
+def may_be_lost(table: TableState, revision: int) -> bool:
+    """Return whether a revision after the last change may be one that a promotion has lost."""
+    changed, newest = table.meta.key_space.changed, newest_revision(table)
+    return changed < revision < newest and block_of(changed) < block_of(newest)
 
 
 class WatchHub:
@@ -127,10 +134,11 @@ class WatchHub:
         """
         await self._space.open()
         table = self._space.state()
-        newest = newest_revision(table)
+        changed, newest = table.meta.key_space.changed, newest_revision(table)
         if watcher.start - 1 != watcher.revision > newest:  # the table has lost revisions
-            raise EventsLost(table.meta.key_space.changed + 1)
-        if watcher.revision >= table.meta.key_space.changed:
+            raise EventsLost(changed + 1)
+        is_doubtful = may_be_lost(table, watcher.revision)
+        if watcher.revision >= changed and not is_doubtful:
             watcher.revision, watcher.watch = max(watcher.revision, newest), None
             return self.join(watcher, newest)
         alone = EtcdWatchers(watcher.revision, compacted=watcher.compacted, is_shared=False)
@@ -143,7 +151,8 @@ class WatchHub:
                 if not await self._step(watch, alone):
                     raise EventsLost(alone.revision + 1)
         except OutOfRange:
-            raise EventsLost(max(self._oldest_start(), watcher.revision + 2)) from None
+            start = changed + 1 if is_doubtful else max(self._oldest_start(), watcher.revision + 2)
+            raise EventsLost(start) from None
         finally:
             alone.remove(watcher)
         if not (watch.is_current and self.join(watcher, watch.revision)):

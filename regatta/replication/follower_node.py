@@ -605,9 +605,9 @@ class Follower:
         self.lagging.add(table)
 
     def _note_gone(self, table: FollowedTable) -> None:
+        upstream, is_selected = table.origin()[0], self.options.selected.selects(table.name)
+        table.is_orphan = is_selected and predates(upstream, self.origin)
         if table.gone_s is None:
-            upstream, is_selected = table.origin()[0], self.options.selected.selects(table.name)
-            table.is_orphan = is_selected and predates(upstream, self.origin)
             if not (table.is_orphan or table.needs_operator(upstream)):
                 reason = GONE if is_selected else UNSELECTED
                 name = table_name(table.name)

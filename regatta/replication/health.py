@@ -72,6 +72,8 @@ def state_of(follower: Follower, table: FollowedTable) -> str:
         return reason
     silence_s = clock.monotonic() - follower.heard_s
     since = f"for {silence_s:.0f} s" if silence_s < math.inf else "since its start"
+    if len(follower.path) == 1:
+        return f"the leader has not confirmed its revisions {since}"
     return f"the leader has had no updates from the cluster that accepts writes {since}"
 
 

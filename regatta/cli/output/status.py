@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 def as_text(status: "Status") -> str:
     """Format a node's status as human-readable lines."""
     head = f"node {status.id}, version {status.version}"
-    lines = [head, *(f"DAMAGED: {printable(error)}" for error in status.errors)]
+    lines = [head, *(f"{label_of(error)}: {printable(error)}" for error in status.errors)]
     return "\n".join([*lines, *aligned(rows(status))])
 
 
@@ -34,3 +34,8 @@ def size(count: int) -> str:
             return f"{count:,} {unit}"
         count >>= 10
     return f"{count:,} TiB"
+
+
+def label_of(error: str) -> str:
+    """Return the word that introduces an error: all are about damage or about a promotion."""
+    return "UNHEALTHY" if " was promoted " in error else "DAMAGED"

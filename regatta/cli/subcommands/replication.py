@@ -90,6 +90,12 @@ def switchover(client: "Client", options: argparse.Namespace) -> int:
 
 def promote(client: "Client", options: argparse.Namespace) -> int:
     """Promote the cluster, and print the last replicated revision of each table."""
+    for table in client.replication().tables:
+        if table.revision < table.leader_revision:
+            lost = f"from revision {table.revision:,} to {table.leader_revision:,}"
+            print_notice(
+                printable(f"regatta: warning: table {table.name} lacks the changes {lost}")
+            )
     if options.yes or is_confirmed(QUESTION):
         revisions = client.promote(force=options.force)
         print_text("this cluster now accepts writes")

@@ -295,6 +295,28 @@ def test_promotion_keeps_versions_leases_and_watches(site: EtcdSite) -> None:
         assert next_events(resumed, 4) == events
 
 
+def test_watch_that_has_seen_a_lost_write_is_cancelled(site: EtcdSite) -> None:
+    core = site.started("core")
+    region = site.started("region", leaders=(core,))
+    edge = site.started("edge", leaders=(core, region))
+    there, here, below = map(site.etcd, (core, region, edge))
+    there.put(key=b"shared", value=b"1")
+    assert once_available(state_of, here) == once_available(state_of, below)
+    region.kill_9()
+    with watching(below, **EVERYTHING) as running:
+        lost = there.put(key=b"lost", value=b"1").header.revision
+        assert changes(next_events(running, 1)) == [(b"lost", b"1")]
+        core.kill_9()
+        region.start()
+        site.client(region).promote()
+        operator = site.client(edge)
+        wait_until(lambda: operator.replication().tables[0].has_diverged, "the divergence")
+        operator.rewind(TABLE)
+        assert running.receive().compact_revision
+    with watching(site.etcd(region), **EVERYTHING, start_revision=lost + 1) as resumed:
+        assert resumed.receive().compact_revision
+
+
 def test_follower_gets_leases_of_restored_table(site: EtcdSite) -> None:
     core = site.started("core")
     there, here = site.etcd(core), site.etcd(site.started("region", leaders=(core,)))

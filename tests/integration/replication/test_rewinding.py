@@ -136,6 +136,7 @@ def test_follower_keeps_tables_that_were_created_after_the_last_shared_write(sit
         wait_until_equal(split.there, split.below, name)
     split.hub.kill_9()
     split.eu.start()
+    wait_for_state(split.below, "new", "kept for a day")  # it now follows eu, which is behind
     split.here.promote()
     split.here.table("both").put("other", "1")
     for name in "both", "new", "table":

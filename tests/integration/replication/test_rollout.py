@@ -62,7 +62,7 @@ def test_net_release_is_refused_below_a_held_table(site):
     here.table("prices").put("apple", "bad")
     here.hold()
     there.table("prices").put("apple", "1")
-    with pytest.raises(Unavailable, match="nothing was released.*held in cluster us"):
+    with pytest.raises(Unavailable, match=r"nothing was released.*held in cluster us"):
         site.client(edge, timeout_s=6).release(net=True)
     assert below.table("prices")["apple"] == b"1"
 
