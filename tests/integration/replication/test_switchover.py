@@ -268,3 +268,30 @@ def test_interrupted_switchover_loses_nothing(site, ending):
         client.table("table").put(f"key {number}", "1")
     assert len(wait_until_equal(there, here, "table")) == 3
     assert copy_count(hub, eu) == 1
+
+
+def test_former_leader_does_not_follow_a_cluster_below_its_unfinished_successor(site):
+    network = Network({})
+    site.stack.callback(network.close)
+    hub = site.member("hub")
+    port = network.add_line(1, 0, hub.port, 0)
+    eu = site.member("eu", f"--replication.leader-address=localhost:{port}")
+    site.start(hub, eu, edge := site.member("edge", leaders=(eu,)))
+    there, here = site.client(hub), site.client(eu)
+    there.table("table").put("key", "1")
+    wait_until_followed(site.client(edge), "table")
+    network.do(lambda line: setattr(line, "delay_s", 0.3))
+    with ThreadPoolExecutor() as pool:
+        pool.submit(here.switchover)
+        wait_until(lambda: "handing the writes over" in hub.stderr, "the hand-over")
+        network.do(Line.block)
+        eu.kill_9()
+    network.do(Line.cut)
+    network.heal()
+    hub.flags += site.following(edge)
+    hub.restart()
+    hub.wait_for_line("it has not heard from the cluster to which this one has handed over")
+    eu.start()
+    wait_until_followed(there, "table")
+    there.table("table").put("key", "2")
+    wait_until_equal(here, there, "table")
