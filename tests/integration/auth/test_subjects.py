@@ -9,7 +9,7 @@ from regatta.config.file_formats import FormatError
 from regatta.server.auth.subjects import subjects_in
 from regatta.tables.kv._permissions import RIGHTS
 
-READ, WRITE, ADMIN = RIGHTS.values()
+READ, WRITE, ADMIN = (RIGHTS[name] for name in ("read", "write", "admin"))
 HASH = sha256(b"token").hexdigest()
 
 GOOD = f"""

@@ -88,7 +88,8 @@ def test_every_command_works_without_first_node(
     asking = f"regatta: using node {url(nodes[1])}\n"
     for command in ("hash", "replication status", "status -o json"):
         done = user.run(*command.split())
-        assert (done.code, done.err) == (SUCCESS, asking)
+        silent = "regatta: node 1 did not respond, so its followers may be missing\n"
+        assert (done.code, done.err) == (SUCCESS, asking + silent * ("replication" in command))
     assert json.loads(done.out)["id"] == "2"
     done = user.run("bench", "read", "--keys=5", "--duration=100ms", "--streams=1")
     assert done.code == SUCCESS, done.err

@@ -82,9 +82,10 @@ class Upkeep:
     descriptor = regatta_pb2.DESCRIPTOR.services_by_name["Maintenance"]
     policies: ClassVar = {
         "Hash": Policy(limits.read_timeout_s),
-        "Hold": Policy(limits.write_timeout_s),
-        "Promote": Policy(limits.write_timeout_s),
-        "Reset": Policy(limits.write_timeout_s),
+        **dict.fromkeys(
+            ("Hold", "ReleaseNet", "Promote", "Switchover", "Divergence", "Rewind", "Reset"),
+            Policy(limits.write_timeout_s),
+        ),
     }
 
     def __init__(self) -> None:
@@ -99,7 +100,7 @@ class Upkeep:
         await asyncio.sleep(0)
         return regatta_pb2.ResetResponse(header=HEADER)
 
-    hold = promote = reset  # these have no REST routes
+    hold = release_net = promote = switchover = divergence = rewind = reset  # no REST routes
 
 
 class Names:

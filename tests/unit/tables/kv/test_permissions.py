@@ -12,7 +12,7 @@ from regatta.pb.regatta_pb2 import TxnRequest
 from regatta.tables.kv._permissions import RIGHTS, Access, Rights, end_of
 from testing.selection import examples
 
-READ, WRITE, ADMIN = RIGHTS.values()
+READ, WRITE, ADMIN = (RIGHTS[name] for name in ("read", "write", "admin"))
 ALPHABET = b"\x00a\xff"
 # The ranges and prefixes below are at most two bytes long, so any gap between them begins with one
 # of these keys.
