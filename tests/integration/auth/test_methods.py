@@ -38,12 +38,12 @@ SUBJECTS = {
     for right in ("read", "write", "read+write", "admin")
     for name, scope in SCOPES.items()
     if (right, name) != ("admin", "keys")  # not a valid grant
-}
+} | {"failover": [{"rights": "failover"}]}
 # The subjects that have a permission, as a pattern.
 HOLDERS = {
     "nothing": r".*",
     "any grant": r".+",
-    "any grant on the table": r".*-(keys|table|all)",
+    "any grant on the table": r".*-(keys|table|all)|failover",
     "`read` on the keys": r"read.*-(keys|table|all)",
     "`write` on the keys": r".*write-(keys|table|all)",
     "`read` and `write` on the keys": r"read\+write-(keys|table|all)",
@@ -52,6 +52,7 @@ HOLDERS = {
     "`read` on all tables": r"read.*-all",
     "`admin` on the table": r"admin-(table|all)",
     "`admin` on all tables": r"admin-all",
+    "`failover`, or `admin` on all tables": r"failover|admin-all",
 }
 
 

@@ -83,6 +83,7 @@ async def dial(n: Node, certificate: tuple[Path, Path]) -> grpc.aio.Channel:
     options = [
         ("grpc.ssl_target_name_override", "localhost"),
         ("grpc.max_receive_message_length", -1),
+        ("grpc.http2.bdp_probe", 0),  # or the client's window grows by an amount that varies
     ]
     return grpc.aio.secure_channel(f"127.0.0.1:{n.port}", credentials, options)
 
