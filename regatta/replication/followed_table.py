@@ -66,6 +66,7 @@ class FollowedTable:
         self.lag = Lag()
         self.above = Shortfall()  # of the table on the leader's node
         # As of the last `measure`:
+        self._measured_in: Replica | None = None
         self.availability = Availability.AWAITED
         self.upstream: Upstream | None = None
         self.revision = self.applied_index = 0
@@ -103,7 +104,8 @@ class FollowedTable:
 
     def measure(self, as_of_s: float) -> bool:
         """Update the lag and the availability; return whether they need further updates."""
-        self._read_state()
+        if self.has_changed:
+            self._read_state()
         upstream = self.upstream
         revision = upstream.revision if upstream else 0
         if self.needs_operator(upstream):
@@ -125,6 +127,7 @@ class FollowedTable:
         return self.lag.as_of_s is not None or self.is_stopped or is_behind_above
 
     def _read_state(self) -> None:
+        self._measured_in = self._engine.tables.intact.get(self.name)
         table = staged = None
         with suppress(DataLoss), self._engine.snapshot() as snapshot:
             table = snapshot.find(self.name)
@@ -139,9 +142,11 @@ class FollowedTable:
 
     @property
     def has_changed(self) -> bool:
-        """Whether entries were applied to the table since the last `measure`."""
+        """Whether the stored table may have changed since the last `measure`."""
         replica = self._engine.tables.intact.get(self.name)
-        return replica is not None and replica.applied > self.applied_index
+        if replica is None:  # missing or damaged
+            return self._measured_in is not None or self.name in self._engine.tables
+        return replica is not self._measured_in or replica.applied != self.applied_index
 
     @property
     def is_held(self) -> bool:
@@ -180,6 +185,8 @@ class FollowedTable:
     @property
     def _is_local(self) -> bool:
         tables = self._engine.tables
+        if self.name in tables.followed and self.upstream is not None and not self.has_changed:
+            return False
         if self.name not in tables.followed:
             tables.note_origin(self.name)  # it may have handed over or stepped down since
         return self.name in tables and not tables.is_followed(self.name)

@@ -132,7 +132,8 @@ class Follower:
 
     def _followed_cluster(self) -> bytes:
         """Return the ID of the cluster that the followed tables come from; empty without tables."""
-        origins = (table.origin()[0] for table in self.tables.values())
+        tables = self.tables.values()
+        origins = (one.origin()[0] if one.has_changed else one.upstream for one in tables)
         found = {one.cluster for one in origins if one is not None and one.cluster}
         if (role := self._engine.tables.role) is not None:
             found.add(role.origin)
