@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from regatta.base import limits
+from regatta.base.errors import StartError
 from regatta.config.endpoint import Endpoint, parse_endpoint
 from regatta.config.flags import Values, quoted
 from regatta.config.settings import ReplicationSettings
@@ -13,11 +14,14 @@ from regatta.config.usage import usage_error
 def replication_settings(values: Values) -> ReplicationSettings:
     """Return the validated replication.* flags."""
     leaders = tuple(leader(values, text) for text in values["replication.leader-address"])
-    ca, cert, key = (values[f"replication.{name}-filename"] for name in ("ca", "cert", "key"))
-    if bool(cert) != bool(key):
-        problem = "--replication.cert-filename and --replication.key-filename must be set together"
-        raise usage_error(problem, "`regatta cert client` creates both files.")
-    token = token_of(values, "replication")
+    ca = values["replication.ca-filename"]
+    try:
+        cert, key, token = credentials(values)
+    except StartError as error:
+        if leaders:
+            raise
+        values.warnings.append(f"{error}: this node has no credentials to follow a successor")
+        cert = key = token = ""
     for one in leaders:
         if token and not one.encrypted and not isinstance(one.where, Path):
             problem = f"cannot send the token to {one}: the connection is not encrypted"
@@ -44,6 +48,15 @@ def replication_settings(values: Values) -> ReplicationSettings:
         copy_bytes_per_s=values["replication.max-snapshot-recv-bytes-per-second"],
         token=token,
     )
+
+
+def credentials(values: Values) -> tuple[str, str, str]:
+    """Return the certificate's file name, the key's file name and the token. Raises StartError."""
+    cert, key = values["replication.cert-filename"], values["replication.key-filename"]
+    if bool(cert) != bool(key):
+        problem = "--replication.cert-filename and --replication.key-filename must be set together"
+        raise usage_error(problem, "`regatta cert client` creates both files.")
+    return cert, key, token_of(values, "replication")
 
 
 def patterns(values: Values, flag: str) -> tuple[bytes, ...]:

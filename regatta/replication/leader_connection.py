@@ -76,7 +76,7 @@ class LeaderConnection:
     """Sends RPCs to the leader cluster. Use it only on the event loop's thread."""
 
     def __init__(self, settings: ConnectionOptions) -> None:
-        """Raise StartError for unusable certificate files. The first RPC connects."""
+        """Raise StartError if there are addresses but unusable files. The first RPC connects."""
         self._settings = settings
         self._addresses = [parse_address(address) for address in settings.addresses]
         self.is_configured = bool(self._addresses)
@@ -91,7 +91,8 @@ class LeaderConnection:
         self._is_silent = False  # the node gets no further RPCs
         self.responsive = asyncio.Event()  # not set while the node is suspected of being silent
         self.responsive.set()
-        self._read_files()
+        if self.is_configured:  # a leader cluster needs the files only for a switchover
+            self._read_files()
 
     @property
     def address(self) -> str:

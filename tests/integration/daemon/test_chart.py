@@ -156,7 +156,7 @@ def test_pod_honors_chart_flags(make_pods: Callable[[int], list[Pod]]) -> None:
     assert (pod.directory / "state-machine-1-1").is_dir()
     assert pod.stop() == 0
     warnings = [line for line in pod.stderr.splitlines() if "no effect" in line]
-    assert len(warnings) == len(set(warnings)) == 6
+    assert len(warnings) == len(set(warnings)) == 5
     assert '"level":"debug"' not in pod.stderr
 
 

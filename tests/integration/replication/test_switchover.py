@@ -208,6 +208,19 @@ def test_unfit_successor_changes_nothing(site, flag, reason):
     there.table("table").put("key", "2")
 
 
+def test_leader_needs_its_replication_files_only_for_a_switchover(site):
+    hub = site.member("hub")
+    ca = site.directory / "later.crt"
+    hub.flags += (f"--replication.ca-filename={ca}",)
+    site.start(hub, eu := site.member("eu", leaders=(hub,)))
+    site.client(hub).table("table").put("key", "1")
+    wait_until_followed(here := site.client(eu), "table")
+    with pytest.raises(FailedPrecondition, match=r"nothing was changed: .*cannot read .*later.crt"):
+        here.switchover()
+    ca.write_bytes(eu.certificate.certificate_path.read_bytes())
+    assert here.switchover().former_leader == "hub"
+
+
 def test_switchover_needs_permissions_in_both_clusters(site):
     def acl(name, subject, *rights):
         subjects = {subject: files.subject([{"rights": one} for one in rights], subject)}

@@ -403,6 +403,21 @@ def test_invalid_leader_connection_settings_are_rejected(
     assert words in str(refusal(f"--replication.leader-address={address}", more))
 
 
+@pytest.mark.parametrize(
+    ("flags", "words"),
+    [
+        (["--replication.cert-filename=client.crt"], "must be set together"),
+        (["--replication.token-filename=/missing"], "cannot read /missing"),
+        (["--replication.token-filename=/missing", "--replication.token=a"], "cannot both be set"),
+    ],
+)
+def test_invalid_credentials_only_warn_without_leader_address(flags: list[str], words: str) -> None:
+    node = settings(*flags)
+    (warning,) = node.warnings
+    assert words in warning
+    assert (node.replication.cert_filename, node.replication.token) == (None, "")
+
+
 def test_leader_command_listens_on_all_interfaces_by_default() -> None:
     node = load({}, LEADER_DEFAULTS)
     assert (node.api.reflection_api, node.tables.auto_create) == (True, False)
