@@ -307,6 +307,13 @@ class Follower:
         """Whether the leader is Go Regatta."""
         return self.path == PATH
 
+    @property
+    def missing_names(self) -> set[bytes]:
+        """The leader's tables that this cluster has yet to create."""
+        tables = self._engine.tables
+        names = self.tables.keys() - tables.intact.keys() - tables.damaged.keys()
+        return {one for one in names if not self.is_gone(one)}
+
     def is_gone(self, name: bytes) -> bool:
         """Return whether the leader no longer has a table."""
         return name in self.tables and self.tables[name].gone_s is not None

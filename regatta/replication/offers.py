@@ -55,6 +55,10 @@ class Ancestry(Protocol):
     def lack(self) -> str:
         """What is missing until this node first has all of their tables; then empty."""
 
+    @property
+    def missing_names(self) -> set[bytes]:
+        """Their tables that this cluster has yet to create."""
+
     def is_gone(self, name: bytes) -> bool:
         """Return whether they no longer have a table."""
 
@@ -128,6 +132,11 @@ class Offers:
     def lagging_names(self) -> set[bytes]:
         """The tables that may have a shortfall, other than their delay."""
         return self._upstream.lagging_names if self._upstream else set()
+
+    @property
+    def missing_names(self) -> set[bytes]:
+        """The tables that the origin has, and that this cluster has yet to create."""
+        return self._upstream.missing_names if self._upstream else set()
 
     def shortfall(self, name: bytes) -> Shortfall:
         """Return how a listed table differs from one that is up to date."""

@@ -69,6 +69,7 @@ class ChangeStream:
         self._listed: dict[bytes, tuple[Replica, Listener]] = {}
         self._changed: set[bytes] = set()  # since the last heartbeat
         self._unready: set[bytes] = set()  # listed without a revision: the follower waits for them
+        self._missing: set[bytes] = set()  # likewise, but not even created here
         self._due: dict[bytes, None] = {}  # requested tables that may have entries to send
         self._beat_s = 0.0  # when the next heartbeat is due
         self._table_count = -1  # at the last listing; -1 forces a new listing
@@ -178,25 +179,29 @@ class ChangeStream:
         """Subscribe to new tables, and add the deleted ones to the response."""
         tables = self._engine.tables.intact | self._engine.tables.damaged
         self._table_count = len(tables)
+        # Otherwise the follower would conclude that the origin lacks these tables.
+        missing = set(filter(self._is_permitted, self._offers.missing_names))
+        for name in missing - self._missing:
+            response.tables.add(name=name)
+        self._missing = missing
         for name in [
             name for name, (old, _) in self._listed.items() if tables.get(name) is not old
         ]:
             if name in self.wanted:
                 response.ends.add(table=name, reason="it was deleted")
-            if name not in tables:
+            if name not in tables and name not in missing:
                 response.tables.add(name=name, is_deleted=True)
             self._forget(name)
         for count, name in enumerate(tables.keys() - self._listed.keys(), 1):
-            if (
-                self._selected.selects(name)
-                and self._offers.is_listed(name)
-                and self._may_read(name)
-            ):
+            if self._offers.is_listed(name) and self._is_permitted(name):
                 self._listed[name] = tables[name], partial(self._note_change, name)
                 tables[name].listeners.append(self._listed[name][1])
                 self._note_change(name)
             if count % limits.follower_slice_tables == 0:
                 await asyncio.sleep(0)
+
+    def _is_permitted(self, name: bytes) -> bool:
+        return self._selected.selects(name) and self._may_read(name)
 
     def _forget(self, name: bytes) -> None:
         if listed := self._listed.pop(name, None):
