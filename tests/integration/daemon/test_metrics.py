@@ -300,7 +300,7 @@ def test_every_metric_is_documented(stopped_daemon: Daemon) -> None:
     explained = {
         name
         for line in METRICS_PAGE.read_text().splitlines()
-        if line.startswith("| `")
+        if line.startswith("| `") and not line.startswith("| `Regatta")  # an alert
         for name in re.findall(r"`(\w+)`", line.split("|")[1])
     }
     assert names == explained
