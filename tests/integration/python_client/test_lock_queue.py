@@ -98,8 +98,12 @@ def test_uncontended_lock_takes_two_writes(db: Client, table: Table) -> None:
 
 @pytest.mark.parametrize("count", [20, pytest.param(1200, marks=pytest.mark.long)])
 def test_handover_takes_four_writes_regardless_of_queue_length(
-    node: Daemon, db: Client, table: Table, count: int
+    node: Daemon, db: Client, table: Table, count: int, monkeypatch
 ) -> None:
+    # Otherwise a write is repeated if the machine stalls for a second.
+    monkeypatch.setattr("regatta_client.aio.claim.attempt_s_min", TIMEOUT_S)
+    monkeypatch.setattr("regatta_client.aio.leases.renewal_s_min", TIMEOUT_S)
+
     async def take_turn(client: AsyncClient) -> None:
         async with client.lock("job", table=table.name, ttl_s=HOUR_S):
             pass

@@ -119,6 +119,8 @@ def run(variables: dict[str, str], *parts: str) -> subprocess.CompletedProcess:
 @pytest.mark.parametrize("program", [COOPERATE, FORK], ids=["waits", "fork"])
 @pytest.mark.parametrize("library", PATCHES)
 def test_green_threads_work_or_fail_with_remedy(variables, library: str, program: str) -> None:
+    if library == "gevent" and program == FORK and not compiled.is_used:
+        pytest.skip("the gRPC library may crash in a child if a thread was using it at the fork")
     done = run(variables, PATCHES[library], CONNECT, program)
     if library == "eventlet" and not compiled.is_used:
         assert "use the compiled client" in done.stderr.splitlines()[-1]
