@@ -70,4 +70,4 @@ MUTANTS = {
 def test_fault_in_model_is_reported(etcd, monkeypatch, mutant):
     monkeypatch.setattr(*MUTANTS[mutant])
     with pytest.raises(Difference, match="Seed 1 differs at call"):
-        Run({"etcd": etcd}, seed=1, patience_s=5).make_calls(3000)
+        Run({"etcd": etcd}, seed=1, patience_s=5).make_calls(10_000)
