@@ -50,6 +50,15 @@ def stop_reason(upstream: Upstream | None) -> str:
     return DIVERGED if upstream.has_diverged else HELD if upstream.is_held else ""
 
 
+def divergence_command(upstream: Upstream, checksum: int) -> Command:
+    """Return the command that marks a table as diverged.
+
+    With a *checksum*, the table resumes if the leader turns out to have its last entry.
+    """
+    marked = Upstream(upstream.cluster, upstream.revision, checksum, has_diverged=True)
+    return upstream_command(Command.SET_UPSTREAM, marked, upstream.revision)
+
+
 class FollowedTable:
     """A table that the leader cluster has, or had. Use it only on the event loop's thread."""
 
@@ -263,9 +272,8 @@ class FollowedTable:
             self.is_orphan = False
             self._log_divergence("the promoted cluster does not have it")
             return
-        marked = Upstream(upstream.cluster, upstream.revision, upstream.checksum, has_diverged=True)
         with suppress(RegattaError):
-            command = upstream_command(Command.SET_UPSTREAM, marked, upstream.revision)
+            command = divergence_command(upstream, upstream.checksum)
             self._engine.change(replica, command).add_done_callback(asyncio.Future.exception)
 
     def set_retention(self, retention_ms: int) -> None:
@@ -345,9 +353,7 @@ class FollowedTable:
             self.difference = ""
         except HistoryMismatch as error:
             self._log_divergence(str(error))
-            marked = Upstream(upstream.cluster, upstream.revision, has_diverged=True)
-            command = upstream_command(Command.SET_UPSTREAM, marked, upstream.revision)
-            await self._engine.change(replica, command)
+            await self._engine.change(replica, divergence_command(upstream, checksum=0))
 
     def _log_divergence(self, reason: str) -> None:
         name = table_name(self.name)

@@ -180,7 +180,7 @@ class ChangeStream:
         tables = self._engine.tables.intact | self._engine.tables.damaged
         self._table_count = len(tables)
         # Otherwise the follower would conclude that the origin lacks these tables.
-        missing = set(filter(self._is_permitted, self._offers.missing_names))
+        missing = set(filter(self._is_visible, self._offers.missing_names))
         for name in missing - self._missing:
             response.tables.add(name=name)
         self._missing = missing
@@ -193,14 +193,15 @@ class ChangeStream:
                 response.tables.add(name=name, is_deleted=True)
             self._forget(name)
         for count, name in enumerate(tables.keys() - self._listed.keys(), 1):
-            if self._offers.is_listed(name) and self._is_permitted(name):
+            if self._offers.is_listed(name) and self._is_visible(name):
                 self._listed[name] = tables[name], partial(self._note_change, name)
                 tables[name].listeners.append(self._listed[name][1])
                 self._note_change(name)
             if count % limits.follower_slice_tables == 0:
                 await asyncio.sleep(0)
 
-    def _is_permitted(self, name: bytes) -> bool:
+    def _is_visible(self, name: bytes) -> bool:
+        """Return whether the follower selects a table, and may read it."""
         return self._selected.selects(name) and self._may_read(name)
 
     def _forget(self, name: bytes) -> None:

@@ -75,8 +75,12 @@ class Successors:
                 await self._step_down(claim)  # the first news may have had no addresses
         elif claim.is_trusted or is_plausible:
             was_known, known = bool(self.notice), self.claim
-            is_stronger = known is None or replaces(claim.cluster, known.cluster)
-            if claim.is_trusted or is_stronger or not (known and known.is_trusted):
+            is_outranked = (
+                known is not None
+                and known.is_trusted
+                and not replaces(claim.cluster, known.cluster)
+            )
+            if claim.is_trusted or not is_outranked:
                 self._claim, self._claimed_s = claim, clock.monotonic()
             if follower.accepts_writes and await self._step_down(claim):
                 log.error("%s (reported by %s)", STEPPED_DOWN, caller)
