@@ -21,6 +21,9 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     HISTORY: _ClassVar[Feature]
     KEY_SPACES: _ClassVar[Feature]
     SWITCHOVERS: _ClassVar[Feature]
+    DECODED_TOPICS: _ClassVar[Feature]
+    QUOTAS: _ClassVar[Feature]
+    REPLACEMENTS: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -33,6 +36,9 @@ REVISION_FLOORS: Feature
 HISTORY: Feature
 KEY_SPACES: Feature
 SWITCHOVERS: Feature
+DECODED_TOPICS: Feature
+QUOTAS: Feature
+REPLACEMENTS: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained", "etcd_url", "etcd_table")

@@ -16,10 +16,13 @@ from regatta.pb.members_pb2 import (
     ADDED_TTLS,
     ANSWER_BOUNDS,
     DEADLINES,
+    DECODED_TOPICS,
     FOLLOWING,
     HISTORY,
     KEY_SPACES,
     MEMBERS,
+    QUOTAS,
+    REPLACEMENTS,
     REVISION_FLOORS,
     SWITCHOVERS,
     TABLE_META,
@@ -32,6 +35,7 @@ protocol_version = 1
 # The features that this version supports.
 features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING | TABLE_META
 features |= ADDED_TTLS | REVISION_FLOORS | HISTORY | KEY_SPACES | SWITCHOVERS
+features |= DECODED_TOPICS | QUOTAS | REPLACEMENTS
 id_bytes = 16  # length of directory ids and run ids
 # Version 0.6 sends no rejection kind, so its rejections are recognized by these phrases.
 old_refusals = {
