@@ -64,32 +64,36 @@ def missing_programs() -> list[str]:
     return [words for name, words in PROGRAMS.items() if shutil.which(name) is None]
 
 
-def class_path() -> str:
-    """Return the class path of the broker, downloading it on first use."""
-    with locked(CLASS_PATH_PATH.parent):
-        if not _is_fetched():
-            _fetch()
-    return CLASS_PATH_PATH.read_text().strip()
+def class_path(pom_path: Path = POM_PATH, path: Path = CLASS_PATH_PATH) -> str:
+    """Return the class path of the broker or of another project, downloading it on first use.
+
+    It is cached in the file *path*.
+    """
+    with locked(path.parent):
+        if not _is_fetched(pom_path, path):
+            maven("-f", pom_path, "dependency:build-classpath", f"-Dmdep.outputFile={path}")
+            path.touch()  # Maven does not rewrite an unchanged file
+    return path.read_text().strip()
 
 
-def _fetch() -> None:
-    goal = ("dependency:build-classpath", f"-Dmdep.outputFile={CLASS_PATH_PATH}")
+def maven(*arguments: str | Path) -> None:
+    """Run Maven. Raises ProgramError."""
     done = subprocess.run(
-        ["mvn", "-q", "-B", "-f", POM_PATH, *goal],
+        ["mvn", "-q", "-B", *arguments],
         env=os.environ | java.MAVEN,
         capture_output=True,
         text=True,
         timeout=BUILD_S_MAX,
     )
     if done.returncode != 0:
-        raise ProgramError(f"Maven cannot fetch the broker:\n{done.stdout}{done.stderr}")
+        raise ProgramError(f"Maven failed:\n{done.stdout}{done.stderr}")
 
 
-def _is_fetched() -> bool:
-    if not CLASS_PATH_PATH.exists():
+def _is_fetched(pom_path: Path, path: Path) -> bool:
+    if not path.exists():
         return False
-    is_newest = CLASS_PATH_PATH.stat().st_mtime >= POM_PATH.stat().st_mtime
-    return is_newest and all(map(os.path.exists, CLASS_PATH_PATH.read_text().strip().split(":")))
+    is_newest = path.stat().st_mtime >= pom_path.stat().st_mtime
+    return is_newest and all(map(os.path.exists, path.read_text().strip().split(":")))
 
 
 class Broker(Program):

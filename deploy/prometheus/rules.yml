@@ -210,6 +210,14 @@ groups:
           summary: "No node of {{ $labels.job }} is consuming {{ $labels.topic }}"
           description: The topic does not exist, or its brokers are unreachable or deny access. See the logs.
 
+      - alert: RegattaTopicBlocked
+        expr: max by (job, topic, reason) (regatta_kafka_blocked) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Topic {{ $labels.topic }} waits or has stopped: {{ $labels.reason }}"
+          description: Its table is becoming stale. The log and the console give the record and the remedy.
+
       - alert: RegattaTopicBehind
         expr: sum by (job, topic) (kafka_reader_lag) > 100000
         for: 15m

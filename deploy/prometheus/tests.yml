@@ -289,6 +289,16 @@ tests:
       - expr: *firing
         eval_time: 27m
         exp_samples: [{labels: '{alertname="RegattaTopicUnread"}', value: 1}]
+  - name: a topic waits for the Schema Registry
+    interval: 1m
+    input_series:
+      - {series: 'regatta_kafka_blocked{job="regatta", instance="a", topic="orders", reason="registry"}', values: 0x10 1x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 14m
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="RegattaTopicBlocked"}', value: 1}]
   - name: the consumer lag is a million records
     interval: 1m
     input_series:

@@ -168,6 +168,8 @@ relayed_calls_max = 16_384  # of one process
 relayed_bytes_max = 4 * MIB  # of one client
 relay_connect_timeout_s = 5.0
 worker_start_timeout_s = 30.0  # for a reader process to start serving
+decoder_timeout_s = 60.0  # for the process that decodes Kafka records to start, or to respond
+decoder_bytes_max = 1024 * MIB  # its memory
 worker_start_failures_max = 5  # in a row, before the process is no longer restarted
 # A reader process that sends no heartbeats is killed, since new connections would wait for it.
 worker_heartbeat_interval_s = 5.0

@@ -7,6 +7,7 @@ from pathlib import Path
 from regatta.base import limits
 from regatta.config.endpoint import Endpoint
 from regatta.config.flags import Address, Values, quoted
+from regatta.config.kafka_topics import topic_tables
 from regatta.config.settings import (
     ApiSettings,
     MaintenanceSettings,
@@ -147,7 +148,7 @@ def tables_settings(values: Values) -> TablesSettings:
     if values["tables.max-made-per-second"] == 0:
         place = values.place("tables.max-made-per-second")
         raise usage_error(f"{place} must not be 0", "To prevent new tables, use --tables.max=0.")
-    kept = {*values["tables.names"], *values["kafka.topics"]}
+    kept = {*values["tables.names"], *topic_tables(values)}
     if both := sorted(kept.intersection(values["tables.delete"])):
         problem = (
             f"{values.place('tables.delete')}: table {quoted(both[0])} is also listed in "

@@ -169,11 +169,12 @@ def texts_of(flag: Flag, entry: str, value: Any, path: Path) -> list[str]:
         if entry:
             return [f"{entry}={text}"]
         return kind.split(text) if kind.repeatable else [text]
-    if entry or not kind.repeatable:
+    if (entry and not kind.has_lists) or not kind.repeatable:
         raise wrong_shape(flag, "a list", path)
     if any(isinstance(part, list | Mapping) for part in value):
         raise wrong_shape(flag, "a list of lists or maps", path)
-    return [text_of(part) for part in value]
+    texts = [text_of(part) for part in value]
+    return [f"{entry}={','.join(texts)}"] if entry else texts
 
 
 def text_of(value: Any) -> str:

@@ -5,6 +5,7 @@ from dataclasses import replace
 from regatta.base import limits
 from regatta.config.endpoint import Endpoint, parse_endpoint
 from regatta.config.flags import Values
+from regatta.config.kafka_topics import topic_tables
 from regatta.config.settings import EtcdSettings
 from regatta.config.usage import usage_error
 
@@ -39,7 +40,7 @@ def etcd_settings(values: Values) -> EtcdSettings | None:
         address=address,
         advertise_address=endpoint_of(values, "etcd.advertise-address"),
         table=table,
-        is_topic=values["etcd.table"] in values["kafka.topics"],
+        is_topic=values["etcd.table"] in topic_tables(values),
         has_local_reads=values["etcd.local-reads"],
         progress_interval_s=values["etcd.progress-interval"],
     )

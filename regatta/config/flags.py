@@ -8,7 +8,7 @@ import json
 import re
 import textwrap
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import ip_address
 from typing import Any, NamedTuple
 
@@ -77,6 +77,8 @@ class Kind:
     one_by_one: bool = False
     # Whether the value may contain a secret, which errors must not show.
     secret: bool = False
+    # Whether a file may write the value of a map's entry as a list, which is joined by commas.
+    has_lists: bool = False
 
     def split(self, text: str) -> list[str]:
         """Split a string from the environment or a file into the values of a repeated flag."""
@@ -246,6 +248,17 @@ PROPERTIES = Kind(
     one_by_one=True,
     secret=True,
 )
+TOPIC_SETTINGS = Kind(
+    "topic.key=value",
+    "topic.setting=value",
+    parse_property,
+    "orders.format=avro",
+    repeatable=True,
+    is_map=True,
+    one_by_one=True,
+    has_lists=True,
+)
+REGISTRY_PROPERTIES = replace(PROPERTIES, example="ssl.ca.location=ca.crt")
 
 
 class Flags:

@@ -7,6 +7,7 @@ from regatta.base import limits
 from regatta.config.definitions import FLAGS
 from regatta.config.flags import Address, Values, parse_address, quoted
 from regatta.config.kafka_properties import TlsFiles, remedy_for
+from regatta.config.kafka_topics import listed_topic, registry_properties, topic_settings
 from regatta.config.settings import KafkaSettings
 from regatta.config.usage import required, usage_error
 
@@ -20,15 +21,18 @@ def kafka_settings(values: Values) -> KafkaSettings:
     if values["kafka.timeout"] <= 0:
         place = values.place("kafka.timeout")
         raise usage_error(f"{place} must be positive", "Use a duration such as 10s.")
+    topics, settings = kafka_topics(values), topic_settings(values)
     return KafkaSettings(
         brokers=tuple(broker_address(values, text) for text in values["kafka.brokers"]),
         timeout_s=values["kafka.timeout"],
         group_id=kafka_group(values),
-        topics=kafka_topics(values),
+        topics=topics,
         ttls=kafka_ttls(values),
         check_topics=values["kafka.check-topics"],
         tls=kafka_tls(values) if values["kafka.tls"] else None,
         properties=kafka_properties(values),
+        topic_settings=settings,
+        registry=registry_properties(values, settings),
     )
 
 
@@ -59,12 +63,10 @@ def kafka_topics(values: Values) -> tuple[str, ...]:
 
 def kafka_ttls(values: Values) -> tuple[tuple[str, float], ...]:
     """Return the TTLs by topic. Raises StartError for an unknown topic or an invalid TTL."""
-    ttls: tuple[tuple[str, float], ...] = values["kafka.ttl"]
+    given = values["kafka.ttl"]
+    ttls = tuple((listed_topic(values, topic, "kafka.ttl"), ttl_s) for topic, ttl_s in given)
     place = values.place("kafka.ttl")
     for topic, ttl_s in ttls:
-        if topic not in values["kafka.topics"]:
-            problem = f"{place}: {quoted(topic)} is not listed in --kafka.topics"
-            raise usage_error(problem, "Add the topic to --kafka.topics, or remove its TTL.")
         if not 0.001 <= ttl_s <= limits.ttl_ms_max / 1000:
             problem = f"{place}: the TTL of {quoted(topic)} is out of range"
             raise usage_error(problem, "Use a duration from 1ms to 100 years, such as 24h.")

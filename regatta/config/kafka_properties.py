@@ -34,7 +34,9 @@ REMEDIES = {
     "on_delivery": CODE,
     "opaque": CODE,
 }
-SECRET = re.compile(r"password|passphrase|secret|\.key\.pem|oauthbearer\.config")
+SECRET = re.compile(
+    r"password|passphrase|secret|\.key\.pem|oauthbearer\.config|user\.info|token$|proxy"
+)
 hidden = "***"
 
 

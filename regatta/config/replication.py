@@ -6,6 +6,7 @@ from regatta.base import limits
 from regatta.base.errors import StartError
 from regatta.config.endpoint import Endpoint, parse_endpoint
 from regatta.config.flags import Values, quoted
+from regatta.config.kafka_topics import topic_tables
 from regatta.config.settings import ReplicationSettings
 from regatta.config.token import token_of
 from regatta.config.usage import usage_error
@@ -31,7 +32,7 @@ def replication_settings(values: Values) -> ReplicationSettings:
         raise usage_error(problem, "Use a duration such as 10m.")
     # Tables that a follower creates because of other settings are local too.
     private = values["replication.local-tables"]
-    local = (*private, *values["kafka.topics"], *(values["tables.names"] if leaders else ()))
+    local = (*private, *topic_tables(values), *(values["tables.names"] if leaders else ()))
     return ReplicationSettings(
         leaders=leaders,
         ca_filename=Path(ca) if ca else None,

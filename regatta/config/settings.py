@@ -11,6 +11,7 @@ from pathlib import Path
 from regatta.config.endpoint import Endpoint
 from regatta.config.flags import Address
 from regatta.config.kafka_properties import TlsFiles
+from regatta.config.topic_settings import TopicSettings
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,6 +118,14 @@ class KafkaSettings:
     tls: TlsFiles | None  # None for no TLS
     # Additional librdkafka properties. They may contain passwords, so they are never logged.
     properties: Mapping[str, str] = field(repr=False)
+    topic_settings: tuple[TopicSettings, ...]  # one for each topic
+    # The properties of the Schema Registry's client, with its URL; empty without a registry.
+    registry: Mapping[str, str] = field(repr=False)
+
+    @property
+    def tables(self) -> tuple[str, ...]:
+        """The tables that the topics fill."""
+        return tuple(one.table for one in self.topic_settings)
 
 
 @dataclass(frozen=True, slots=True)

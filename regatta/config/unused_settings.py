@@ -53,6 +53,11 @@ def without_others(values: Values) -> Iterator[str]:
         (etcd, not values["etcd.address"], "without --etcd.address"),
         (kafka, not values["kafka.topics"], "without --kafka.topics"),
         (KAFKA_FILES, values["kafka.topics"] and not values["kafka.tls"], "without --kafka.tls"),
+        (
+            ["kafka.registry-property"],
+            values["kafka.topics"] and not values["kafka.registry-url"],
+            "without --kafka.registry-url",
+        ),
         (["raft.node-host-dir"], values["raft.wal-dir"], "when --raft.wal-dir is set"),
         (
             ["api.cert-filename", "api.key-filename"],

@@ -12,10 +12,12 @@ class Cursor:
     # topic was recreated or has lost records.
     previous: int
     topic_id: bytes  # empty if unknown
+    table: bytes  # by default the topic's name
     leader_epoch: int  # of the last proposed record; -1 if unknown
     complete_ms: int  # when the table had all records, for the next batches; 0 if unknown
     ttl_ms: int  # TTL of the records, counted from their timestamps; 0 for no expiry
     stored_ttl_ms: int  # what the next batches store as Position.ttl_ms; 0 to leave it unchanged
+    settings: int  # the fingerprint of the topic's settings; 0 for the defaults
     def __init__(
         self, topic: str, partition: int, position: int = 0, topic_id: bytes = b""
     ) -> None: ...

@@ -8,6 +8,7 @@ every client is checked with check_brokers(), and replaced in that case.
 import asyncio
 import json
 import logging
+import re
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
@@ -28,6 +29,7 @@ ask_interval_s = 5.0  # between requests for missing topics
 ask_timeout_s_min, ask_timeout_s_max = 2.0, 30.0  # for one response
 silent_s_max = 600.0  # time without a response before the admin client is replaced
 admin_statistics_ms = 1_000
+metadata_timeout_s = 5.0
 
 # Defaults that --kafka.property can change.
 DEFAULTS = {
@@ -58,6 +60,8 @@ TLS_FLAGS = {
     "ssl.key.location": "--kafka.client-key-filename",
 }
 CREATION_FAILED = "Failed to create consumer: "
+NO_MECHANISM = re.compile(r"(?:No provider for|Unsupported) SASL mechanism:? ([^:]*)")
+MECHANISMS = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"
 # For clients whose errors are reported elsewhere, so that librdkafka logs nothing.
 QUIET = {"log_level": "0"}
 SILENT = logging.Logger("regatta.kafka.silent", logging.CRITICAL + 1)
@@ -120,12 +124,26 @@ def check_client(properties: Mapping[str, str], given: Mapping[str, str]) -> Non
     for name, flag in TLS_FLAGS.items():
         if text.startswith(f"{name} ") and name not in given:
             raise wrong_file(flag, Path(properties[name]), text)
+    if found := NO_MECHANISM.match(text):
+        raise wrong_mechanism(found[1], given)
     text = " ".join(without_secrets(text, given).split())
+    if "JAAS" in text:
+        remedy = f"Set sasl.username, sasl.password, and sasl.mechanism to {MECHANISMS}."
+        raise StartError("--kafka.property: sasl.jaas.config is only for Java", remedy, usage=True)
     raise StartError(
         f"--kafka.property: {text}" if given else f"cannot create the Kafka client: {text}",
         "librdkafka validates the properties; see docs/kafka.md for where they are listed.",
         usage=True,
     )
+
+
+def wrong_mechanism(name: str, given: Mapping[str, str]) -> StartError:
+    """Return a clear error for a SASL mechanism that librdkafka does not have."""
+    problem = f"the SASL mechanism {name} is not supported"
+    if not given.keys() & {"sasl.mechanism", "sasl.mechanisms"}:
+        problem = f"sasl.mechanism is not set, and its default {name} (Kerberos) is not supported"
+    remedy = f"Set sasl.mechanism to {MECHANISMS}, in capitals; see docs/kafka.md."
+    return StartError(f"--kafka.property: {problem}", remedy, usage=True)
 
 
 def wrong_file(flag: str, path: Path, text: str) -> StartError:
@@ -286,6 +304,15 @@ class ClientEvents:
     def on_statistics(self, text: str) -> None:
         """Store the statistics as JSON."""
         self.statistics = text
+
+
+def partitions_in(client: Consumer, topic: str) -> list[int]:
+    """Ask for all partitions of a topic. Raises KafkaException, or Unavailable if it has none."""
+    found = client.list_topics(topic, metadata_timeout_s).topics[topic]
+    if not found.partitions:
+        reason = found.error.str() if found.error else "it has no partitions"
+        raise Unavailable(f"topic {topic} cannot be read: {reason}")
+    return sorted(found.partitions)
 
 
 def check_brokers(statistics: Mapping[str, Any]) -> None:

@@ -22,20 +22,27 @@ from confluent_kafka import (
 )
 
 from regatta.base import clock
-from regatta.base.errors import Aborted, DataLoss, RegattaError, Unavailable
+from regatta.base.errors import Aborted, DataLoss, RegattaError, ResourceExhausted, Unavailable
+from regatta.config.topic_settings import TopicSettings
 from regatta.kafka import backlog, ordering
 from regatta.kafka._order import RecentKeys, split_by_topic
 from regatta.kafka._topic_batch import Cursor, Skip, encode
 from regatta.kafka.backlog import TopicBacklog
 from regatta.kafka.backoff import Backoff
 from regatta.kafka.catch_up import CatchUp, unknown
-from regatta.kafka.client import check_brokers
+from regatta.kafka.client import check_brokers, partitions_in
 from regatta.kafka.client_log import RepeatFilter, not_connected, repeat_s
+from regatta.kafka.decoder import Decoder, Piece, place_of
+from regatta.kafka.decoding.protocol import TRUNCATE
 from regatta.kafka.descriptions import Description, Descriptions, unix_ms
 from regatta.kafka.feed import Feed
+from regatta.kafka.hints import first_value, framing_hint
 from regatta.kafka.metrics import fetch_settings, measure
+from regatta.kafka.obstacles import SETTINGS, SPACE, UPGRADE, Obstacle, notices, obstacle_at
 from regatta.kafka.ordering import Ordering
-from regatta.kafka.refill import Refill
+from regatta.kafka.refill import Refilled
+from regatta.kafka.refills import Refills, settings_obstacle
+from regatta.kafka.skips import log_skips
 from regatta.kafka.topic import Topic
 from regatta.kafka.ttl import expiry_time_ms, mismatch_warning, stored_ttls
 from regatta.pb.members_pb2 import TOPIC_ENDS
@@ -54,9 +61,7 @@ watermark_timeout_s = 5.0
 coordinator_wait_s_max = 10.0  # time without a group coordinator before the client is recreated
 unreached_s_max = 30.0  # time without any broker connection before /readyz reports it
 settle_s = 5.0  # wait for batches in flight when partitions are revoked or the node stops
-skip_lines_max = 100  # log lines about skipped records, per poll
 seek_s_max, seek_retry_s = 2.0, 0.002  # until an assigned partition is being fetched
-refill_pause_s = 300.0  # between two refills of a table
 ordered_lag_min = 10_000  # records; a topic that falls further behind is read in timestamp order
 outage_failures_min = 6  # consecutive; a leader change causes fewer, and leaves no backlog
 ordering_shares_max = 16  # topics divide the memory for ordering into at most this many shares
@@ -65,7 +70,7 @@ truncation, truncated_at = "truncation", re.compile(r"broker end offset is (\d+)
 
 
 class Consumer:
-    """Consumes topics into the tables of the same names.
+    """Consumes each topic into its table.
 
     Positions are stored with the data. So no failure of the thread, the group or the brokers can
     lose a record or apply one twice: after each failure, reading continues from the stored
@@ -80,28 +85,36 @@ class Consumer:
         loop: asyncio.AbstractEventLoop,
         describe: Callable[[float], dict[str, Description]],
         ttls_ms: Mapping[str, int] | None = None,
+        settings: Sequence[TopicSettings] = (),
+        registry: Mapping[str, str] | None = None,
     ) -> None:
         """*describe* asks a broker for descriptions of the topics, with a timeout in seconds.
 
-        *ttls_ms* has the record TTLs, by topic.
+        *ttls_ms* has the record TTLs, by topic. Topics without *settings* have the defaults. For
+        *registry* see Decoder.
         """
         ttls_ms = ttls_ms or {}
-        self.topics = tuple(topics)
+        given = {one.topic: one for one in settings}
+        settings = [given.get(name) or TopicSettings(name, name) for name in topics]
+        self.tables = {one.topic: one.table.encode() for one in settings}
         self.group_id = str(properties["group.id"])
         self.settings = fetch_settings(properties)
         self._properties = properties
         self._engine = engine
         self._descriptions = Descriptions(describe, self._warn)
-        self._loop = loop
-        self._feed = Feed(engine, loop)
-        self._refills: dict[str, tuple[float, Refill]] = {}  # by topic, with their start time
+        self._feed = Feed(engine, loop, self.tables)
+        self._decoder = Decoder(settings, registry or {})
+        self._decoded = [one.topic for one in settings if one.formats]
+        self._unsampled = set(topics)  # topics that are not checked for framing yet
+        self._refills = Refills(engine, loop, properties, registry or {})
         self._undescribed: set[str] = set()  # topics whose configuration brokers don't return
         begin_s = clock.monotonic()
         self._topics = {
-            name: Topic(name, Backoff(random.Random()), CatchUp(begin_s), ttls_ms.get(name, 0))
-            for name in topics
+            name: Topic(one, Backoff(random.Random()), CatchUp(begin_s), ttls_ms.get(name, 0))
+            for name, one in zip(topics, settings, strict=True)
         }
         self._has_ttls = any(ttls_ms.values())
+        self._mixing: set[str] = set()  # topics whose next batch may mark the table's TTLs as mixed
         self._reached_s = begin_s  # time of the last connection to a broker
         self._flowing: dict[str, dict[int, Cursor]] = {}  # the cursors of topics that are not held
         self._orderings: dict[str, tuple[Ordering, RecentKeys]] = {}  # of topics that catch up
@@ -124,8 +137,18 @@ class Consumer:
         """Wait a few seconds for batches in flight, commit to the group, and leave it."""
         self._stopping.set()
         await asyncio.to_thread(self._thread.join)
-        for _, refill in self._refills.values():
-            await asyncio.to_thread(refill.stop)
+        await asyncio.to_thread(self._refills.stop)
+
+    async def refill(self, table: bytes) -> Refilled:
+        """Replace one of `tables` by what its topic has now. Raises RegattaError.
+
+        The refill continues if this is cancelled.
+        """
+        topic = next(one for one in self._topics.values() if one.table == table)
+        described = await asyncio.to_thread(self._descriptions.get)
+        topic_id = described.get(topic.name, Description()).id or topic.id
+        refill = await asyncio.to_thread(self._refills.start_confirmed, topic, topic_id)
+        return await asyncio.wrap_future(refill.result)
 
     @property
     def notice(self) -> str:
@@ -138,6 +161,7 @@ class Consumer:
         if count := sum(topic.ttl_differs for topic in self._topics.values()):
             tables = "1 table has" if count == 1 else f"{count} tables have"
             found.append(f"{tables} keys stored with a TTL other than --kafka.ttl: see the log")
+        found += notices(topic.obstacle for topic in self._topics.values())
         return "; ".join(found)
 
     @property
@@ -164,6 +188,7 @@ class Consumer:
                 text = "consumer failed: %s; restarting in %.1f s"
                 log.warning(text, error, wait_s, exc_info=trace)
                 self._stopping.wait(wait_s)
+        self._decoder.close()
 
     def _consume(self, backoff: Backoff) -> None:
         client = Client(
@@ -209,7 +234,12 @@ class Consumer:
             # applying them could skip earlier records.
             self._assign(client)
             return False
-        self._submit(client, self._submit_ordered(client, [first, *others]))
+        messages = self._submit_ordered(client, [first, *others])
+        if self._decoded:
+            by_topic, messages = split_by_topic(messages, self._decoded)
+            for name, some in by_topic.items():
+                self._submit_topic(client, self._topics[name], some)
+        self._submit(client, messages)
         return True
 
     def _submit_ordered(self, client: Client, messages: list[Message]) -> list[Message]:
@@ -227,8 +257,7 @@ class Consumer:
                     "partition may get an older value"
                 )
             for chunk in order.chunks():
-                superseded = keys.resolve(chunk)
-                self._submit(client, chunk, superseded)
+                self._submit_topic(client, self._topics[name], chunk, keys)
                 if self._feed.is_full or self._topics[name].held:
                     break
             if name not in self._disordered and (warning := order.disorder_warning):
@@ -238,12 +267,50 @@ class Consumer:
                 self._orderings.pop(name, None)
         return others
 
+    def _submit_topic(
+        self, client: Client, topic: Topic, messages: list[Message], keys: RecentKeys | None = None
+    ) -> None:
+        """Decode and submit the messages of one topic. *keys* are those of its ordering."""
+        if topic.name not in self._flowing:
+            return
+        for piece in self._decoder.pieces(topic.name, messages):
+            superseded = keys.resolve(piece.messages) if keys else frozenset()
+            self._submit(client, piece.messages, superseded, piece.skips)
+            if piece.end is not None and not topic.held:
+                self._end_piece(client, topic, piece, piece.end)
+            # Decoded records may be much larger than the poll.
+            while topic.settings.formats and self._feed.is_full and not self._stopping.is_set():
+                self._take_outcomes(client, poll_s)
+            if topic.held:
+                return
+
+    def _end_piece(self, client: Client, topic: Topic, piece: Piece, record: Message) -> None:
+        """Apply a truncate, or block the topic at a record that was not decoded."""
+        partition, offset = place_of(record)
+        cursor = topic.cursors.get(partition)
+        if cursor is None or offset < cursor.position:
+            return  # fetched before a seek
+        try:
+            if piece.cause != TRUNCATE or len(partitions_in(client, topic.name)) > 1:
+                self._block(client, topic, obstacle_at(piece))
+                return
+        except (KafkaException, Unavailable) as error:
+            self._hold(client, topic, Unavailable(f"cannot count its partitions: {error}"))
+            return
+        log.info("topic %s: emptying the table for the truncate at offset %d", topic.name, offset)
+        topic.in_flight += 1
+        topic.record_count += 1
+        self._feed.submit(topic.truncate_batch(cursor, offset, record.leader_epoch()))
+
     def _submit(
         self,
         client: Client,
         messages: list[Message],
         superseded: Set[tuple[int, int]] = frozenset(),
+        skip_reasons: Mapping[tuple[int, int], str] | None = None,
     ) -> None:
+        for name in self._mixing & self._flowing.keys():
+            self._set_stored_ttls(self._topics[name])
         now_ms = self._expiry_time_ms(client, messages)
         polled = encode(
             messages, self._flowing, batch_bytes_max, self._knows_ends, now_ms, superseded
@@ -254,7 +321,11 @@ class Consumer:
             topic.record_count += batch.record_count + batch.skipped_count + batch.superseded_count
             topic.byte_count += len(batch.command)
             self._feed.submit(batch)
-        self._note_skips(polled.skips)
+            if topic.name in self._unsampled and (record := first_value(messages, topic.name)):
+                self._unsampled.remove(topic.name)
+                if hint := framing_hint(topic.settings, record):
+                    log.warning("topic %s: %s", topic.name, hint)
+        self._note_skips(polled.skips, skip_reasons or {})
         for event in polled.events:
             self._on_event(client, event)
 
@@ -271,20 +342,35 @@ class Consumer:
                     self._hold(client, topic, error)
             return 0
 
-    def _note_skips(self, skips: Sequence[Skip]) -> None:
-        for skip in skips:
-            self._topics[skip.topic].skipped_count += 1
-        for skip in skips[:skip_lines_max]:
-            log.warning(
-                "skipped a record that cannot be stored: topic %s, partition %d, offset %d: %s",
-                *(skip.topic, skip.partition, skip.offset, skip.reason),
-            )
-        if len(skips) > skip_lines_max:
-            last = skips[-1]
-            log.warning(
-                "skipped %d more, up to topic %s, partition %d, offset %d",
-                *(len(skips) - skip_lines_max, last.topic, last.partition, last.offset),
-            )
+    def _note_skips(self, skips: Sequence[Skip], reasons: Mapping[tuple[int, int], str]) -> None:
+        lines = []
+        for one in skips:
+            self._topics[one.topic].skipped_count += 1
+            place = one.partition, one.offset
+            lines.append((one.topic, *place, reasons.get(place, one.reason)))
+        log_skips(lines)
+
+    # Obstacles.
+
+    def _block(self, client: Client, topic: Topic, obstacle: Obstacle) -> None:
+        """Hold a topic, and say why. It is retried from the stored positions."""
+        topic.error_count += topic.obstacle is None
+        topic.block(obstacle, clock.monotonic())
+        self._stop_flow(topic)
+        self._pause(client, topic)
+        self._warn(f"topic {topic.name}: {obstacle.text}")
+
+    def _unblock(self, topic: Topic) -> None:
+        topic.obstacle = None
+        log.info("topic %s resumed", topic.name)
+
+    def _check_settings(self, client: Client, topic: Topic) -> bool:
+        """Return whether records can be stored with the topic's settings; if not, block it."""
+        if obstacle := settings_obstacle(self._engine, topic):
+            self._block(client, topic, obstacle)
+        elif topic.obstacle and topic.obstacle.cause in (SETTINGS, UPGRADE):
+            self._unblock(topic)
+        return obstacle is None
 
     # Outcomes.
 
@@ -296,11 +382,16 @@ class Consumer:
                 if topic.failures:
                     log.info("topic %s resumed", topic.name)
                 topic.succeed(outcome.batch)
+                is_data = outcome.batch.record_count and not topic.held
+                if is_data and topic.obstacle and topic.obstacle.cause == SPACE:
+                    topic.obstacle = None
             elif not topic.held:
                 self._hold(client, topic, outcome.error)
 
     def _hold(self, client: Client, topic: Topic, error: RegattaError) -> None:
         is_conflict = isinstance(error, Aborted)
+        if isinstance(error, ResourceExhausted):
+            topic.obstacle = Obstacle(SPACE, f"waiting: {error}")
         wait_s = topic.fail(clock.monotonic(), retry_at_once=is_conflict)
         topic.may_have_backlog |= topic.failures >= outage_failures_min and not is_conflict
         self._stop_flow(topic)
@@ -326,6 +417,8 @@ class Consumer:
 
     def _resume(self, client: Client, topic: Topic) -> None:
         """Continue reading from the stored positions."""
+        if not self._check_settings(client, topic):
+            return
         self._feed.resume(topic.name)
         topic.note_stored(self._positions(topic))
         before = set(topic.cursors)
@@ -350,21 +443,29 @@ class Consumer:
         self._begin_ordering(client, topic)
 
     def _positions(self, topic: Topic) -> list[Position]:
-        found = self._engine.positions(topic.name.encode())
+        found = self._engine.positions(topic.table)
         return [position for position in found if position.topic == topic.name]
 
     def _set_cursors(self, topic: Topic, partitions: Sequence[int]) -> None:
         stored = {position.partition: position for position in self._positions(topic)}
-        ttls = stored_ttls(self._engine, topic.name, topic.ttl_ms)
         for partition in partitions:
-            cursor = topic.set_cursor(partition, stored.get(partition))
-            cursor.stored_ttl_ms = ttls.after_records(partition)
+            topic.set_cursor(partition, stored.get(partition))
             if topic.is_of_another(stored.get(partition)):
                 log.warning(
                     "topic %s was recreated: reading partition %d from the beginning, on top of "
                     "the table's existing data",
                     *(topic.name, partition),
                 )
+        self._set_stored_ttls(topic)
+
+    def _set_stored_ttls(self, topic: Topic) -> None:
+        """Set the TTL that the next batches store with their positions."""
+        ttls = stored_ttls(self._engine, topic.settings, topic.ttl_ms)
+        for partition, cursor in topic.cursors.items():
+            cursor.stored_ttl_ms = ttls.for_batches(partition)
+        self._mixing.discard(topic.name)
+        if ttls.differs:  # until a refill, which may end on any node at any time
+            self._mixing.add(topic.name)
 
     # Ordering across partitions.
 
@@ -430,6 +531,8 @@ class Consumer:
                 # _resume looks for a backlog. Here a request for metadata would abort the process,
                 # since confluent_kafka does not allow one in a callback.
                 topic.held = topic.may_have_backlog = True
+            if obstacle := settings_obstacle(self._engine, topic):
+                topic.block(obstacle, clock.monotonic())
         self._assign(client)
         for topic in self._topics.values():
             if not topic.held:
@@ -510,7 +613,7 @@ class Consumer:
         if topic is None or partition is None:
             self._warn(error.str())
         elif error.code() == KafkaError._PARTITION_EOF and offset is not None:
-            if partition in topic.cursors:
+            if partition in topic.cursors and not (topic.held and topic.obstacle):
                 topic.reach_end(partition, offset)
         elif error.code() == KafkaError._AUTO_OFFSET_RESET:
             self._reset_position(client, topic, partition, error.str())
@@ -565,6 +668,8 @@ class Consumer:
             is_due = not (topic.in_flight or topic.is_waiting) and now_s >= topic.resume_at_s
             if topic.held and is_due:
                 self._resume(client, topic)
+            if topic.is_past_obstacle():
+                self._unblock(topic)
         if now_s >= self._upkeep_at_s:
             self._upkeep_at_s = now_s + upkeep_s
             self._commit(client, asynchronous=True)
@@ -602,7 +707,7 @@ class Consumer:
     def _compare(self, client: Client) -> None:
         """Hold topics whose stored positions changed externally, to resume from the new ones."""
         for topic in self._topics.values():
-            if topic.held or not topic.cursors:
+            if topic.held or not self._check_settings(client, topic) or not topic.cursors:
                 continue
             positions = self._positions(topic)
             topic.note_stored(positions)
@@ -621,9 +726,9 @@ class Consumer:
         """Report tables with records that were stored with a TTL other than the configured one."""
         for topic in self._topics.values():
             with suppress(DataLoss):  # reported when the table is used
-                differs = stored_ttls(self._engine, topic.name, topic.ttl_ms).differs
+                differs = stored_ttls(self._engine, topic.settings, topic.ttl_ms).differs
                 if differs and not topic.ttl_differs:
-                    log.warning("%s", mismatch_warning(topic.name, topic.ttl_ms))
+                    log.warning("%s", mismatch_warning(topic.settings, topic.ttl_ms))
                 topic.ttl_differs = differs
 
     def _process_description(self, client: Client, topic: Topic, description: Description) -> None:
@@ -646,31 +751,8 @@ class Consumer:
             # A recreated topic may have fewer partitions than before.
             stored = [one for one in self._positions(topic) if one.partition in description.ends]
             topic.add_marks(description.asked_ms, description.ends, stored)
-            if stored and topic.cursors:
-                self._refill_incomplete(topic, stored)
-
-    def _refill_incomplete(self, topic: Topic, stored: list[Position]) -> None:
-        """Start a refill if the table may have keys that are deleted in the topic."""
-        now_s, now_ms = clock.monotonic(), unix_ms()
-        begun_s, refill = self._refills.get(topic.name, (-refill_pause_s, None))
-        if now_s - begun_s < refill_pause_s or (refill and not refill.is_over):
-            return
-        is_first = stored[0].partition in topic.cursors  # only one node runs the refill
-        if is_first and any(topic.has_missed(one.complete_ms, now_ms) for one in stored):
-            reason = "the table lagged for longer than the topic retains tombstones"
-        elif topic.has_lost:
-            reason = "the brokers lost records that the table has applied"
-        else:
-            return
-        log.warning("topic %s: refilling its table alongside the old one: %s", topic.name, reason)
-        topic.refill_count += 1
-        refill = Refill(
-            *(self._engine, self._loop, self._properties, stored, topic.id),
-            *(topic.incomplete_ms_max, topic.ttl_ms),
-            has_lost=topic.has_lost,
-        )
-        topic.has_lost = False
-        self._refills[topic.name] = now_s, refill
+            if stored and topic.cursors and not settings_obstacle(self._engine, topic):
+                self._refills.start_if_incomplete(topic, stored)
 
 
 def next_position(problem: str, position: int, oldest: int, end: int) -> tuple[int, str]:

@@ -62,6 +62,17 @@ class TopicContents:
                 puts.append(pair)
         return [*commands(Command.PUT_BATCH, puts), *commands(Command.DELETE_BATCH, deletes)]
 
+    def truncate(self, record: Message) -> Command:
+        """Advance past a truncate, and return the command that deletes all keys."""
+        partition, epoch = record.partition() or 0, record.leader_epoch()
+        position = self.positions[partition]
+        self.positions[partition] = position._replace(
+            next=(record.offset() or 0) + 1,
+            applied=position.applied + 1,
+            leader_epoch=-1 if epoch is None else epoch,
+        )
+        return Command(type=Command.DELETE, kv=KeyValue(key=b"\0"), range_end=b"\0")
+
     def _pair_of(self, record: Message, now_ms: int) -> KeyValue | None:
         if record.value() is None:
             return None

@@ -3,6 +3,7 @@
 import asyncio
 import logging
 from collections import deque
+from collections.abc import Mapping
 from functools import partial
 from queue import Empty, SimpleQueue
 from typing import NamedTuple
@@ -30,7 +31,11 @@ class Outcome(NamedTuple):
 class Feed:
     """The batches in flight. Public methods are for the consumer's thread."""
 
-    def __init__(self, engine: Engine, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(
+        self, engine: Engine, loop: asyncio.AbstractEventLoop, tables: Mapping[str, bytes]
+    ) -> None:
+        """*tables* has the names of the tables, by topic."""
+        self._tables = tables
         self._engine = engine
         self._loop = loop
         self._outcomes: SimpleQueue[Outcome] = SimpleQueue()
@@ -97,7 +102,7 @@ class Feed:
                 continue
             try:
                 applied = await self._engine.propose_batch(
-                    batch.topic.encode(), batch.command, has_deadlines=batch.has_deadlines
+                    self._tables[batch.topic], batch.command, has_deadlines=batch.has_deadlines
                 )
             except RegattaError as error:
                 self._refused[batch.topic] = error

@@ -21,6 +21,8 @@ class TopicMetrics:
     queue_length: int  # records fetched and not yet polled
     refill_count: int = 0  # number of refills of the table
     ttl_differs: bool = False  # the table has records that were stored with a different TTL
+    obstacle: str = ""  # the cause, if the topic waits or has stopped
+    problem: str = ""  # what has happened in that case, and what to do
 
 
 @dataclass(frozen=True)
@@ -81,6 +83,8 @@ def measure_topic(topic: Topic, statistics: Mapping[str, Any]) -> TopicMetrics:
         error_count=topic.error_count,
         refill_count=topic.refill_count,
         ttl_differs=topic.ttl_differs,
+        obstacle=topic.obstacle.cause if topic.obstacle else "",
+        problem=topic.obstacle.text if topic.obstacle else "",
         offset=sum(topic.applied.values()),
         lag=topic.lag,
         queue_length=sum(partition["fetchq_cnt"] for partition in partitions.values()),

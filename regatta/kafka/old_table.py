@@ -17,8 +17,9 @@ from regatta.tables.engine import Engine
 class OldTable:
     """A topic's table, which keeps applying records while it is read."""
 
-    def __init__(self, engine: Engine, topic: str, topic_id: bytes) -> None:
-        self._engine, self._name = engine, topic.encode()
+    def __init__(self, engine: Engine, topic: str, topic_id: bytes, name: bytes = b"") -> None:
+        """*name* is that of the table, if it differs from the topic's."""
+        self._engine, self._name = engine, name or topic.encode()
         with engine.snapshot() as snapshot:
             table = snapshot.find(self._name)
             stored = snapshot.positions(table.group) if table else []

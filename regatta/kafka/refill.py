@@ -1,7 +1,8 @@
 """Fills a new table with all records of a topic while the old table keeps serving.
 
 A compacted topic removes tombstones after a while. A table that missed a tombstone keeps the key
-forever, and only reading the whole topic shows which keys are affected.
+forever, and only reading the whole topic shows which keys are affected. Likewise, changed settings
+apply to old records only if those are read again.
 """
 
 import asyncio
@@ -9,9 +10,10 @@ import json
 import logging
 import secrets
 import threading
-from collections.abc import Coroutine, Mapping, Sequence
-from concurrent.futures import wait
-from typing import Any, TypeVar
+from collections.abc import Coroutine, Iterator, Mapping, Sequence
+from concurrent.futures import Future, wait
+from itertools import islice
+from typing import Any, NamedTuple, TypeVar
 
 from confluent_kafka import (
     OFFSET_BEGINNING,
@@ -21,15 +23,20 @@ from confluent_kafka import (
     TopicPartition,
 )
 
-from regatta.base import limits
-from regatta.base.errors import Aborted, RegattaError, Unavailable
+from regatta.base import clock, limits
+from regatta.base.errors import Aborted, FailedPrecondition, Internal, RegattaError, Unavailable
 from regatta.cluster.replica.table_commands import sources_of
+from regatta.config.topic_settings import TopicSettings
 from regatta.kafka.catch_up import duration
 from regatta.kafka.client import check_brokers
 from regatta.kafka.contents import TopicContents
+from regatta.kafka.decoder import Decoder, Piece
+from regatta.kafka.decoding.protocol import DECODER, REGISTRY, TRUNCATE
 from regatta.kafka.descriptions import unix_ms
+from regatta.kafka.obstacles import obstacle_at
 from regatta.kafka.old_table import OldTable
 from regatta.kafka.ordering import Ordering, is_failure
+from regatta.kafka.skips import log_skips
 from regatta.kafka.ttl import expiry_time_ms, stored_ttls
 from regatta.pb.maintenance_pb2 import RestoreInfo
 from regatta.pb.mvcc_pb2 import Command
@@ -44,9 +51,18 @@ poll_s = 0.2
 watermark_timeout_s = 5.0
 other_restore_s = 10.0  # another restore counts as running if it makes progress in this time
 near_misses_max = 100  # how often the old table may be a few records ahead
+schema_wait_s_max = 30.0  # for the registry or the decoding process, before the refill fails
 CLIENT = {"queued.max.messages.kbytes": "8192"}  # this client runs alongside the consumer's
 
 T = TypeVar("T")
+
+
+class Refilled(NamedTuple):
+    """The result of a refill."""
+
+    previous_key_count: int
+    key_count: int
+    skipped_count: int
 
 
 class Refill:
@@ -62,23 +78,33 @@ class Refill:
         incomplete_ms_max: float,
         ttl_ms: int = 0,
         *,
-        has_lost: bool = False,
+        distrusts_table: bool = False,
+        settings: TopicSettings | None = None,
+        registry: Mapping[str, str] | None = None,
     ) -> None:
         """Start reading the partitions in *positions*, using a client with these *properties*.
 
         *incomplete_ms_max* is how long the topic retains tombstones. For *ttl_ms* see Topic.
-        *has_lost* means that the old table has values that the brokers have lost.
+        With *distrusts_table* no value comes from the old table, for example because the brokers
+        have lost it. For *registry* see Decoder.
         """
         self._begun_ms = unix_ms()
         self._id = secrets.token_bytes(id_bytes)
         self._engine, self._loop, self._properties = engine, loop, properties
         self._topic = positions[0].topic
+        self._settings = settings or TopicSettings(self._topic, self._topic)
+        self._table, self._fingerprint = self._settings.table.encode(), self._settings.fingerprint
+        self._decoder = Decoder([self._settings], registry or {})
+        self.result: Future[Refilled] = Future()  # or a RegattaError
+        self.result.set_running_or_notify_cancel()
         self._incomplete_ms_max, self._ttl_ms = incomplete_ms_max, ttl_ms
         self._partitions = [one.partition for one in positions]
-        old_table = None if has_lost else OldTable(engine, self._topic, topic_id)
+        old_table = (
+            None if distrusts_table else OldTable(engine, self._topic, topic_id, self._table)
+        )
         self._applied_below = old_table.positions if old_table else {}
         self._contents = TopicContents(self._topic, self._partitions, topic_id, ttl_ms, old_table)
-        ttls = stored_ttls(engine, self._topic, ttl_ms)
+        ttls = stored_ttls(engine, self._settings, ttl_ms)
         self._stored_ttls_ms = {
             one: ttls.after_records(one) if old_table else ttls.configured
             for one in self._partitions
@@ -101,13 +127,20 @@ class Refill:
 
     def _run(self) -> None:
         try:
-            if not self._is_done_by_others():
-                self._fill()
+            if self._is_done_by_others():
+                raise Aborted("another node is refilling or restoring the table")
+            self.result.set_result(self._fill())
         except Exception as error:
             trace = None if isinstance(error, KafkaException | RegattaError) else error
             if not self._stopping.is_set():
                 text = "topic %s: cannot refill the table now: %s"
                 log.warning(text, self._topic, error, exc_info=trace)
+            kind = Internal if trace else Unavailable
+            self.result.set_exception(
+                error if isinstance(error, RegattaError) else kind(str(error))
+            )
+        finally:
+            self._decoder.close()
 
     def _is_done_by_others(self) -> bool:
         """Return whether another node is restoring the table, by waiting for signs of progress."""
@@ -119,10 +152,10 @@ class Refill:
 
     def _restored(self) -> object:
         with self._engine.snapshot() as snapshot:
-            table = snapshot.find(self._topic.encode())
+            table = snapshot.find(self._table)
             return table and snapshot.restoring(table.group)
 
-    def _fill(self) -> None:
+    def _fill(self) -> Refilled:
         statistics: dict[str, Any] = {}
         client = Client(
             dict(self._properties) | CLIENT,
@@ -139,18 +172,26 @@ class Refill:
             while not self._stopping.is_set():
                 check_brokers(statistics)
                 order.add(poll(client))
-                parts = [part for chunk in order.chunks() for part in self._parts(chunk)]
-                for begin in range(0, len(parts), limits.restore_commands_max):
-                    self._run_on_loop(
-                        incoming.add(parts[begin : begin + limits.restore_commands_max])
-                    )
-                if self._is_ready(ends) and self._run_on_loop(self._replace_table(incoming)):
+                parts = (part for chunk in order.chunks() for part in self._parts(chunk))
+                while some := list(islice(parts, limits.restore_commands_max)):
+                    self._run_on_loop(incoming.add(some))
+                if not self._is_ready(ends):
+                    continue
+                previous_count = self._key_count()
+                if self._run_on_loop(self._replace_table(incoming)):
                     if order.disorder_warning:
                         log.warning("%s", order.disorder_warning)
                     self._finish()
-                    return
+                    skipped_count = sum(one.skipped for one in self._contents.positions.values())
+                    return Refilled(previous_count, self._key_count(), skipped_count)
+            raise Unavailable("the node is stopping")
         finally:
             client.close()
+
+    def _key_count(self) -> int:
+        with self._engine.snapshot() as snapshot:
+            table = snapshot.find(self._table)
+            return table.key_count if table else 0
 
     def _end(self, client: Client, partition: int) -> int:
         topic_partition = TopicPartition(self._topic, partition)
@@ -179,16 +220,40 @@ class Refill:
                 raise Unavailable("the node is stopping")
         return future.result()
 
-    def _parts(self, messages: Sequence[Message]) -> list[RestoreStep]:
-        """Return parts of the restore with the changes of *messages*."""
-        parts = []
-        now_ms = expiry_time_ms(self._engine) if self._ttl_ms else 0
-        for command in self._contents.add(messages, now_ms):
+    def _pieces(self, messages: list[Message]) -> Iterator[Piece]:
+        """Decode all messages, and wait a while for their schemas."""
+        deadline_s = clock.monotonic() + schema_wait_s_max
+        pieces = self._decoder.pieces(self._topic, messages)
+        while piece := next(pieces, None):
+            if piece.cause not in (REGISTRY, DECODER):
+                yield piece
+                continue
+            yield piece._replace(end=None, cause="")
+            obstacle = obstacle_at(piece)
+            if self._stopping.wait(obstacle.retry_s) or clock.monotonic() > deadline_s:
+                raise Unavailable(f"gave up {obstacle.text}")
+            index = next(index for index, one in enumerate(messages) if one is piece.end)
+            pieces = self._decoder.pieces(self._topic, messages[index:])
+
+    def _commands(self, messages: list[Message]) -> Iterator[Command]:
+        """Yield the changes of *messages*. Raises FailedPrecondition at one that stops a topic."""
+        for piece in self._pieces(messages):
+            now_ms = expiry_time_ms(self._engine) if self._ttl_ms else 0
+            log_skips([(self._topic, *place, reason) for place, reason in piece.skips.items()])
+            yield from self._contents.add(piece.messages, now_ms)
+            if piece.end is None:
+                continue
+            if piece.cause != TRUNCATE or len(self._partitions) > 1:
+                raise FailedPrecondition(f"the refill {obstacle_at(piece).text}")
+            yield self._contents.truncate(piece.end)
+
+    def _parts(self, messages: list[Message]) -> Iterator[RestoreStep]:
+        """Yield parts of the restore with the changes of *messages*."""
+        for command in self._commands(messages):
             previous, self._part_count = self._part_count, self._part_count + 1
             restore = Command.Restore(id=self._id, previous=previous, next=self._part_count)
             command.restore.CopyFrom(restore)
-            parts.append(RestoreStep(previous, self._part_count, command.SerializeToString()))
-        return parts
+            yield RestoreStep(previous, self._part_count, command.SerializeToString())
 
     def _is_ready(self, ends: Mapping[int, int]) -> bool:
         """Return whether the new table includes *ends*, and is not behind the old one.
@@ -199,10 +264,15 @@ class Refill:
         new = self._contents.positions
         if any(new[partition].next < end for partition, end in ends.items()):
             return False
-        old = self._engine.positions(self._topic.encode())
+        old = [] if self._replaces_settings() else self._engine.positions(self._table)
         behind = [one.next - new[one.partition].next for one in old if one.partition in new]
         self._near_miss_count += 0 < max(behind, default=0) <= records_max
         return max(behind, default=0) <= (records_max if self._may_go_back else 0)
+
+    def _replaces_settings(self) -> bool:
+        """Return whether the old table has other settings, so that its positions don't matter."""
+        old = self._engine.positions(self._table)
+        return any(one.next and one.settings != self._fingerprint for one in old)
 
     @property
     def _may_go_back(self) -> bool:
@@ -213,8 +283,8 @@ class Refill:
     async def _begin(self) -> TableRestore:
         if self._ttl_ms:
             self._engine.time_ms()  # raises unless all nodes support TTLs
-        self._group = await self._engine.tables.for_restore(self._topic.encode(), "")
-        info = RestoreInfo(table=self._topic.encode(), id=self._id)
+        self._group = await self._engine.tables.for_restore(self._table, "")
+        info = RestoreInfo(table=self._table, id=self._id)
         return TableRestore(self._engine, self._group, info)
 
     async def _replace_table(self, incoming: TableRestore) -> bool:
@@ -225,10 +295,16 @@ class Refill:
         complete_ms = now_ms if is_late else self._begun_ms
         new = self._contents.positions.values()
         positions = [
-            one._replace(complete_ms=complete_ms, ttl_ms=self._stored_ttls_ms[one.partition])
+            one._replace(
+                complete_ms=complete_ms,
+                ttl_ms=self._stored_ttls_ms[one.partition],
+                settings=self._fingerprint,
+            )
             for one in new
         ]
-        sources = sources_of(positions, in_turn=not self._may_go_back)
+        sources = sources_of(
+            positions, in_turn=not (self._may_go_back or self._replaces_settings())
+        )
         last = Command(type=Command.FINISH_RESTORE, restore=restore, positions=sources)
         try:
             await self._engine.change(self._group, last)

@@ -4,11 +4,13 @@ import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
+from regatta.config.topic_settings import TopicSettings
 from regatta.kafka._topic_batch import Cursor, TopicBatch
 from regatta.kafka.backlog import TopicBacklog
 from regatta.kafka.backoff import Backoff
 from regatta.kafka.catch_up import CatchUp, unknown
-from regatta.pb.mvcc_pb2 import Command
+from regatta.kafka.obstacles import Obstacle
+from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.tables.engine import Position
 
 markers_s_min = 90.0  # shorter retention cannot be checked, since ends are requested every 30 s
@@ -19,7 +21,7 @@ completeness_interval_s = 600.0  # between updates of the stored completeness ti
 class Topic:
     """This node's partitions of a topic, and the batches in flight."""
 
-    name: str
+    settings: TopicSettings
     backoff: Backoff
     progress: CatchUp
     ttl_ms: int = 0  # TTL of its records, counted from their timestamps; 0 for no expiry
@@ -31,6 +33,7 @@ class Topic:
     held: bool = False
     resume_at_s: float = 0.0
     failures: int = 0  # consecutive
+    obstacle: Obstacle | None = None  # remains during retries, until one of them passes it
     # By partition: the offset up to which all records are applied, the offset committed to the
     # group, and the end offset when it was reached. Transaction markers can put the end offset
     # beyond the last record.
@@ -58,6 +61,10 @@ class Topic:
     error_count: int = 0
     refill_count: int = 0
 
+    def __post_init__(self) -> None:
+        self.name, self.table = self.settings.topic, self.settings.table.encode()
+        self.fingerprint = self.settings.fingerprint
+
     def set_cursor(self, partition: int, stored: Position | None) -> Cursor:
         """Set the partition's cursor to continue after the *stored* position, and return it.
 
@@ -67,6 +74,7 @@ class Topic:
         if cursor is None:
             cursor = self.cursors[partition] = Cursor(self.name, partition)
         cursor.topic_id, cursor.ttl_ms = self.id, self.ttl_ms
+        cursor.table, cursor.settings = self.table, self.fingerprint
         cursor.previous = stored.next if stored else 0
         cursor.complete_ms = self.proposed_complete_ms[partition] = (
             stored.complete_ms if stored else 0
@@ -87,6 +95,10 @@ class Topic:
         """Return whether the position belongs to an earlier topic with the same name."""
         return bool(stored and stored.topic_id and self.id and stored.topic_id != self.id)
 
+    def has_other_settings(self, stored: Iterable[Position]) -> bool:
+        """Return whether a table with these positions was filled with other settings."""
+        return any(one.next and one.settings != self.fingerprint for one in stored)
+
     def drop_partitions(self) -> None:
         """Remove all partitions, since other nodes may have them now."""
         self._remove(list(self.cursors))
@@ -103,6 +115,8 @@ class Topic:
         for partition in partitions:
             for known in (self.cursors, self.applied, self.committed, self.ends, self.marks):
                 known.pop(partition, None)
+            if self.obstacle and self.obstacle.partition == partition:
+                self.obstacle = None
 
     @property
     def is_waiting(self) -> bool:
@@ -135,6 +149,18 @@ class Topic:
         self.failures += 1
         self.held, self.resume_at_s = True, now_s + wait_s
         return wait_s
+
+    def block(self, obstacle: Obstacle, now_s: float) -> None:
+        """Hold the topic until the next attempt to pass an obstacle."""
+        self.obstacle, self.held, self.resume_at_s = obstacle, True, now_s + obstacle.retry_s
+
+    def is_past_obstacle(self) -> bool:
+        """Return whether the topic has been read beyond the record at which it was blocked."""
+        if self.obstacle is None or self.obstacle.partition not in self.cursors:
+            return False
+        partition = self.obstacle.partition
+        is_past = self.cursors[partition].position > self.obstacle.offset
+        return is_past or (partition in self.ends and not self.held)
 
     # Offsets.
 
@@ -209,6 +235,19 @@ class Topic:
 
     def position_batch(self, cursors: list[Cursor], *, with_epochs: bool) -> TopicBatch:
         """Return a batch without records that stores the positions of *cursors*."""
+        return self._batch(cursors, self._sources(cursors, with_epochs=with_epochs))
+
+    def truncate_batch(self, cursor: Cursor, offset: int, leader_epoch: int | None) -> TopicBatch:
+        """Return a batch that deletes all keys, and move the cursor past the record at *offset*."""
+        cursor.position = offset + 1
+        cursor.leader_epoch = -1 if leader_epoch is None else leader_epoch
+        (part,) = self._sources([cursor], with_epochs=True)
+        part.source.ttl_ms = cursor.stored_ttl_ms
+        # Deleting all keys drops the positions, and then the source stores its own again.
+        part.sequence.add(type=Command.DELETE, kv=KeyValue(key=b"\0"), range_end=b"\0")
+        return self._batch([cursor], [part])
+
+    def _sources(self, cursors: list[Cursor], *, with_epochs: bool) -> list[Command]:
         parts = []
         for cursor in cursors:
             epoch = cursor.leader_epoch if with_epochs and cursor.leader_epoch >= 0 else None
@@ -220,12 +259,16 @@ class Topic:
                 topic_id=cursor.topic_id,
                 leader_epoch=epoch,
                 complete_ms=cursor.complete_ms,
+                settings=cursor.settings,
             )
             parts.append(Command(type=Command.SEQUENCE, source=source))
             cursor.previous, self.proposed_complete_ms[cursor.partition] = (
                 cursor.position,
                 cursor.complete_ms,
             )
-        command = Command(table=self.name.encode(), type=Command.SEQUENCE, sequence=parts)
+        return parts
+
+    def _batch(self, cursors: list[Cursor], parts: list[Command]) -> TopicBatch:
+        command = Command(table=self.table, type=Command.SEQUENCE, sequence=parts)
         partitions = tuple((cursor.partition, cursor.position) for cursor in cursors)
         return TopicBatch(self.name, command.SerializeToString(), partitions)

@@ -5,7 +5,9 @@ records. Each position stores the TTL of the records before it.
 """
 
 from collections.abc import Sequence
+from shlex import quote
 
+from regatta.config.topic_settings import TopicSettings
 from regatta.kafka.descriptions import unix_ms
 from regatta.tables.engine import Engine, Position, due_keys
 
@@ -28,6 +30,7 @@ class StoredTtls:
             assumed = (ttl_ms or SEVERAL) if has_deadlines else NO_TTL
         filled = [one for one in positions if one.applied]
         self._stored = {one.partition: one.ttl_ms or assumed for one in filled}
+        self._mixed = {one.partition for one in filled if one.ttl_ms == SEVERAL}
         known = {one.ttl_ms for one in filled} - {UNKNOWN}
         self.differs = bool((known or set(self._stored.values())) - {self.configured})
 
@@ -36,28 +39,34 @@ class StoredTtls:
         is_same = self._stored.get(partition, self.configured) == self.configured
         return self.configured if is_same else SEVERAL
 
+    def for_batches(self, partition: int) -> int:
+        """Return the Source.ttl_ms of a partition's next batches.
 
-def stored_ttls(engine: Engine, topic: str, ttl_ms: int) -> StoredTtls:
+        A stored SEVERAL is not repeated, since that would mark a table that is refilled meanwhile.
+        """
+        return UNKNOWN if partition in self._mixed else self.after_records(partition)
+
+
+def stored_ttls(engine: Engine, settings: TopicSettings, ttl_ms: int) -> StoredTtls:
     """Read the TTLs of a topic's table. Raises DataLoss if it is damaged."""
     with engine.snapshot() as snapshot:
-        table = snapshot.find(topic.encode())
+        table = snapshot.find(settings.table.encode())
         if table is None:
             return StoredTtls([], ttl_ms, has_deadlines=None)
-        positions = [one for one in snapshot.positions(table.group) if one.topic == topic]
+        positions = [one for one in snapshot.positions(table.group) if one.topic == settings.topic]
         has_deadlines = bool(due_keys(snapshot, table.table_id, latest_ms, 1, 1))
     return StoredTtls(positions, ttl_ms, has_deadlines=has_deadlines if table.key_count else None)
 
 
-def mismatch_warning(topic: str, ttl_ms: int) -> str:
+def mismatch_warning(settings: TopicSettings, ttl_ms: int) -> str:
     """Return the log message for a table with records that were stored with a different TTL."""
     setting = f"is {ttl_ms / 1000:.15g}s" if ttl_ms else "is not set"
     return (
-        f"topic {topic}: --kafka.ttl {setting}, but earlier records were stored with a different "
-        "setting, and their keys keep their expiry time, or lack of one, until they are written "
-        "again. To apply the setting to all keys, give all nodes the same --kafka.ttl, start one "
-        "node without this topic in both --kafka.topics and --kafka.ttl, run "
-        f"`regatta tables delete {topic}` against it, and start it with the topic again. The table "
-        "is then read from the topic, and loses the keys that the topic no longer has"
+        f"topic {settings.topic}: --kafka.ttl {setting}, but earlier records were stored with a "
+        "different setting, and their keys keep their expiry time, or lack of one, until they are "
+        "written again. To apply the setting to all keys, give all nodes the same --kafka.ttl, and "
+        f"run `regatta tables refill {quote(settings.table)}`. The new table lacks the keys that "
+        "the topic no longer has"
     )
 
 

@@ -178,7 +178,7 @@ class Command(_message.Message):
     REQUIRE_COPY: Command.CommandType
     SET_ROLE: Command.CommandType
     class Source(_message.Message):
-        __slots__ = ("topic", "partition", "previous", "next", "skipped", "topic_id", "leader_epoch", "complete_ms", "ttl_ms", "applied")
+        __slots__ = ("topic", "partition", "previous", "next", "skipped", "topic_id", "leader_epoch", "complete_ms", "ttl_ms", "applied", "settings")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         PREVIOUS_FIELD_NUMBER: _ClassVar[int]
@@ -189,6 +189,7 @@ class Command(_message.Message):
         COMPLETE_MS_FIELD_NUMBER: _ClassVar[int]
         TTL_MS_FIELD_NUMBER: _ClassVar[int]
         APPLIED_FIELD_NUMBER: _ClassVar[int]
+        SETTINGS_FIELD_NUMBER: _ClassVar[int]
         topic: str
         partition: int
         previous: int
@@ -199,7 +200,8 @@ class Command(_message.Message):
         complete_ms: int
         ttl_ms: int
         applied: int
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., skipped: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., complete_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., applied: _Optional[int] = ...) -> None: ...
+        settings: int
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., skipped: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., complete_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., applied: _Optional[int] = ..., settings: _Optional[int] = ...) -> None: ...
     class Restore(_message.Message):
         __slots__ = ("id", "previous", "next", "incarnation")
         ID_FIELD_NUMBER: _ClassVar[int]

@@ -40,6 +40,7 @@ class Position(NamedTuple):
     leader_epoch: int = -1  # epoch of the last applied record; -1 if unknown
     complete_ms: int = 0  # Unix time at which the table last had all records; 0 if unknown
     ttl_ms: int = 0  # TTL of the applied records; -1 for none, -2 for mixed, 0 if unknown
+    settings: int = 0  # fingerprint of the topic's settings; 0 for the defaults
 
 class HistoryState(NamedTuple):
     """The indexes after which a table's log entries have known effects."""

@@ -13,6 +13,14 @@ class TableInfo(NamedTuple):
     id: str
 
 
+class Refilled(NamedTuple):
+    """The result of reading a table's Kafka topic again."""
+
+    previous_key_count: int
+    key_count: int
+    skipped_count: int  # records that cannot be decoded or stored
+
+
 class TableStatus(NamedTuple):
     """The status of one node's replica of a table."""
 

@@ -37,7 +37,7 @@ cdef enum:
     TYPE_BYTES = 2              # size of the field with a command's type
     HEAD_BYTES_MAX = 6          # tag and length of a nested message of up to 32 GiB
     EPOCH_TAG = 7 << 3
-    NUMBERS_BYTES_MAX = 72      # size of a source without its topic name and id
+    NUMBERS_BYTES_MAX = 96      # size of a source without its topic name and id
 
 cdef int NO_TIMESTAMP = TIMESTAMP_NOT_AVAILABLE
 cdef int64_t LATEST_MS = 1 << 62    # producers may send any number
@@ -81,6 +81,7 @@ cdef struct Piece:              # the records of one partition in a draft
     int32_t leader_epoch        # of the last record; -1 if unknown
     int64_t complete_ms         # 0 if unknown
     int64_t stored_ttl_ms
+    uint64_t settings
     size_t runs_bytes           # size of the finished runs
     size_t source_bytes         # this and *bytes* are set by piece_close
     size_t bytes
@@ -95,14 +96,16 @@ cdef class Cursor:
     cdef public int64_t position
     cdef public int64_t previous
     cdef public bytes topic_id
+    cdef public bytes table
     cdef public int32_t leader_epoch
     cdef public int64_t complete_ms
     cdef public int64_t ttl_ms
     cdef public int64_t stored_ttl_ms
+    cdef public uint64_t settings
 
     def __init__(self, str topic not None, int32_t partition, int64_t position=0,
                  bytes topic_id not None=b""):
-        self.topic = topic
+        self.topic, self.table = topic, topic.encode()
         self.partition = partition
         self.position = self.previous = position
         self.topic_id = topic_id
@@ -324,8 +327,9 @@ cdef Skip skip_of(Cursor cursor, const Record *record, bint is_key_null):
 cdef int make_batches(str topic, list partitions_records, size_t bytes_max, bint with_epochs,
                       list batches) except -1:
     """Append batches with all records of a topic to *batches*."""
-    cdef BatchBuilder draft = BatchBuilder(topic, len(partitions_records), with_epochs)
-    cdef PartitionRecords partition_records
+    cdef PartitionRecords partition_records = partitions_records[0]
+    cdef BatchBuilder draft = BatchBuilder(topic, partition_records.cursor.table,
+                                           len(partitions_records), with_epochs)
     cdef Record *record
     cdef int64_t previous
     for partition_records in partitions_records:
@@ -344,8 +348,8 @@ cdef class BatchBuilder:
     """An unfinished batch, with a Piece for each partition. After finish() it is empty again."""
 
     cdef str topic
-    cdef bytes name             # the encoded name of topic and table
-    cdef Slice table            # borrowed from *name*
+    cdef tuple names            # the encoded names of topic and table
+    cdef Slice name, table      # borrowed from *names*
     cdef Piece *pieces
     cdef Py_ssize_t piece_count
     cdef PartitionRecords partition_records     # of the last piece
@@ -356,9 +360,9 @@ cdef class BatchBuilder:
     cdef Py_ssize_t superseded_count
     cdef bint has_deadlines
 
-    def __cinit__(self, str topic, Py_ssize_t piece_count_max, bint with_epochs):
-        self.topic, self.name, self.with_epochs = topic, topic.encode(), with_epochs
-        self.table = borrow(self.name)
+    def __cinit__(self, str topic, bytes table, Py_ssize_t piece_count_max, bint with_epochs):
+        self.topic, self.names, self.with_epochs = topic, (topic.encode(), table), with_epochs
+        self.name, self.table = borrow(self.names[0]), borrow(table)
         self.pieces = <Piece *>calloc(<size_t>piece_count_max, sizeof(Piece))
         if self.pieces == NULL:
             raise MemoryError
@@ -388,7 +392,7 @@ cdef class BatchBuilder:
         if begins_run:
             more += HEAD_BYTES_MAX + TYPE_BYTES
         if begins_piece:
-            more += piece_bytes_max(partition_records, self.table.size)
+            more += piece_bytes_max(partition_records, self.name.size)
         if self.piece_count and self.size_max + more > bytes_max:
             return False
         self.size_max += more
@@ -406,6 +410,7 @@ cdef class BatchBuilder:
         piece.topic_id = borrow(partition_records.topic_id)
         piece.complete_ms = partition_records.cursor.complete_ms
         piece.stored_ttl_ms = partition_records.cursor.stored_ttl_ms
+        piece.settings = partition_records.cursor.settings
         self.piece_count += 1
         self.partition_records = partition_records
         return 0
@@ -435,7 +440,7 @@ cdef class BatchBuilder:
         cdef uint8_t *at
         for i in range(self.piece_count):
             self.pieces[i].leader_epoch = epoch_of(self.pieces[i].last) if self.with_epochs else -1
-            piece_close(&self.pieces[i], self.table.size)
+            piece_close(&self.pieces[i], self.name.size)
             size += message_field_size(self.pieces[i].bytes)
         batch.topic, batch.has_deadlines = self.topic, self.has_deadlines
         batch.record_count, batch.skipped_count = self.record_count, self.skipped_count
@@ -448,7 +453,7 @@ cdef class BatchBuilder:
             at = bytes_write(at, TABLE_FIELD, self.table.data, self.table.size)
             at = number_write(at, TYPE_FIELD, COMMAND_SEQUENCE)
             for i in range(self.piece_count):
-                at = piece_write(at, &self.pieces[i], self.table)
+                at = piece_write(at, &self.pieces[i], self.name)
         self.clear()
         return batch
 
@@ -472,7 +477,8 @@ cdef void piece_close(Piece *piece, size_t topic_bytes) noexcept nogil:
         bytes_size(topic_bytes) + number_size(<uint64_t>piece.partition)
         + number_size(<uint64_t>piece.previous) + number_size(<uint64_t>piece.next)
         + number_size(piece.skipped) + bytes_size(piece.topic_id.size)
-        + number_size(<uint64_t>piece.complete_ms) + number_size(<uint64_t>piece.stored_ttl_ms))
+        + number_size(<uint64_t>piece.complete_ms) + number_size(<uint64_t>piece.stored_ttl_ms)
+        + number_size(piece.settings))
     if piece.leader_epoch >= 0:
         piece.source_bytes += 1 + varint_size(<uint64_t>piece.leader_epoch)
     piece.bytes = (TYPE_BYTES + piece.runs_bytes + SOURCE_TAG_BYTES
@@ -512,4 +518,5 @@ cdef uint8_t *source_write(uint8_t *at, const Piece *piece, Slice topic) noexcep
         at = varint_write(at, EPOCH_TAG)
         at = varint_write(at, <uint64_t>piece.leader_epoch)
     at = number_write(at, 8, <uint64_t>piece.complete_ms)
-    return number_write(at, 9, <uint64_t>piece.stored_ttl_ms)
+    at = number_write(at, 9, <uint64_t>piece.stored_ttl_ms)
+    return number_write(at, 11, piece.settings)

@@ -27,10 +27,11 @@ cdef struct SourcePosition:
     int32_t leader_epoch        # epoch of the last applied record; -1 if unknown
     int64_t complete_ms         # when the table last had all records of the partition; 0 if unknown
     int64_t ttl_ms              # TTL of the applied records, as in Command.Source; 0 if unknown
+    uint64_t settings           # fingerprint of the topic's settings; 0 for the defaults
 
 # Load the stored position of *source* in the table of *group*, and check that the batch continues
-# it. Otherwise *status* is set: ABORTED if *source* begins elsewhere, DATA_LOSS if the position is
-# damaged, INTERNAL if *source* is malformed.
+# it. Otherwise *status* is set: ABORTED if *source* begins elsewhere or has other settings,
+# DATA_LOSS if the position is damaged, INTERNAL if *source* is malformed.
 cdef int position_claim(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Source *source,
                         SourcePosition *position, CommandStatus *status) noexcept nogil
 # Advance a claimed *position* after its batch, which put or deleted *record_count* records.

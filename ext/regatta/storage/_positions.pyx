@@ -30,11 +30,13 @@ cdef struct PositionRecord:     # little-endian; the topic's id follows, and an 
 cdef packed struct End:         # describes the applied records; omitted if all fields are unknown
     int64_t complete_ms
     int32_t leader_epoch
-    int64_t ttl_ms              # omitted if unknown
+    int64_t ttl_ms              # omitted if this and the next field are 0
+    uint64_t settings           # omitted if 0
 
 cdef enum:
     SHORT_END_SIZE = 12         # size of an End without its TTL
-    RECORD_SIZE_MAX = 32 + TOPIC_ID_SIZE_MAX + 20
+    TTL_END_SIZE = 20           # size of an End without its settings
+    RECORD_SIZE_MAX = 32 + TOPIC_ID_SIZE_MAX + 28
 
 
 # Checks and changes.
@@ -51,6 +53,8 @@ cdef int position_claim(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Source
         return 0
     if code == 0 and position.next != source.previous:
         status.code, status.text = ABORTED, b"another batch came first"
+    elif code == 0 and position.next and position.settings != source.settings:
+        status.code, status.text = ABORTED, b"the table was filled with other settings"
     return code
 
 
@@ -67,6 +71,7 @@ cdef int position_advance(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Sour
     position.complete_ms = max(position.complete_ms, source.complete_ms)
     if source.ttl_ms:
         position.ttl_ms = source.ttl_ms
+    position.settings = source.settings
     return _store(txn, meta, group, position)
 
 
@@ -168,10 +173,12 @@ cdef int _store(MDB_txn *txn, MDB_dbi meta, uint64_t group,
     cdef MDB_val key, value
     _key(room, group, position, &key)
     end.complete_ms, end.leader_epoch = position.complete_ms, position.leader_epoch
-    end.ttl_ms = position.ttl_ms
+    end.ttl_ms, end.settings = position.ttl_ms, position.settings
     record.checksum = 0
-    if end.ttl_ms:
+    if end.settings:
         record.end_size = sizeof(end)
+    elif end.ttl_ms:
+        record.end_size = TTL_END_SIZE
     else:
         record.end_size = SHORT_END_SIZE if end.complete_ms or end.leader_epoch >= 0 else 0
     record.rest_size = <uint16_t>(position.topic_id_size + record.end_size)
@@ -201,7 +208,7 @@ cdef int position_parse(const MDB_val *key, const MDB_val *value, uint64_t group
     if value.mv_size < sizeof(record) or not checksum_matches(key, value):
         return CATALOGUE_DAMAGED
     memcpy(&record, value.mv_data, sizeof(record))
-    if (record.end_size not in (0, SHORT_END_SIZE, sizeof(end))
+    if (record.end_size not in (0, SHORT_END_SIZE, TTL_END_SIZE, sizeof(end))
             or record.rest_size < record.end_size
             or record.rest_size - record.end_size > TOPIC_ID_SIZE_MAX
             or value.mv_size != sizeof(record) + record.rest_size):
@@ -215,10 +222,10 @@ cdef int position_parse(const MDB_val *key, const MDB_val *value, uint64_t group
     memcpy(position.topic, key_bytes + HEAD_KEY_SIZE, position.topic_size)
     position.topic_id_size = record.rest_size - record.end_size
     memcpy(position.topic_id, rest, position.topic_id_size)
-    end.complete_ms, end.leader_epoch, end.ttl_ms = 0, -1, 0
+    end.complete_ms, end.leader_epoch, end.ttl_ms, end.settings = 0, -1, 0, 0
     memcpy(&end, rest + position.topic_id_size, record.end_size)
     position.complete_ms, position.leader_epoch = end.complete_ms, end.leader_epoch
-    position.ttl_ms = end.ttl_ms
+    position.ttl_ms, position.settings = end.ttl_ms, end.settings
     return 0
 
 

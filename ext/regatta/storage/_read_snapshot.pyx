@@ -80,6 +80,7 @@ class Position(NamedTuple):
     leader_epoch: int = -1
     complete_ms: int = 0
     ttl_ms: int = 0
+    settings: int = 0
 
 
 class RestoreState(NamedTuple):
@@ -365,7 +366,7 @@ cdef object _position(const SourcePosition *position):
     topic_id = PyBytes_FromStringAndSize(<char *>position.topic_id, position.topic_id_size)
     return Position(topic.decode("ascii"), position.partition, position.next, position.applied,
                     position.skipped, topic_id, position.leader_epoch, position.complete_ms,
-                    position.ttl_ms)
+                    position.ttl_ms, position.settings)
 
 
 @cython.final

@@ -89,7 +89,7 @@ def start(settings: Settings, config_path: Path | None) -> int:
     set_core_dumps(allowed=settings.core_dumps)
     if config_path is not None:
         log.info("settings read from %s", config_path)
-        if settings.kafka.properties:
+        if settings.kafka.properties or settings.kafka.registry.keys() - {"url"}:
             warn_if_exposed(config_path, "the configuration file, which may hold a password,")
     if settings.kafka.tls is not None:
         warn_if_exposed(settings.kafka.tls.key, "the private key for the brokers")

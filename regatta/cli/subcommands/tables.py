@@ -10,7 +10,7 @@ from regatta.base import limits
 from regatta.base.errors import StartError
 from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.arguments.times import span_s, ttl_s_max
-from regatta.cli.client import table_listing, target
+from regatta.cli.client import refilling, table_listing, target
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats.encoding import as_utf8
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 LIST, CREATE, DELETE, UNDELETE = "list", "create", "delete", "undelete"
 RETAIN, RAISE = "set-retention", "raise-revision"
+REFILL = "refill"
 DEFAULT = "default"
 
 USAGE = "[list [--deleted] | ACTION NAME...] [flags]"
@@ -33,7 +34,10 @@ A table's old and deleted values stay readable for its retention time. set-reten
 time to the value of --to; a shorter one drops the older history. While the history of a deleted
 table lasts, --deleted lists it, and undelete brings it back.
 
-raise-revision makes the revisions of tables continue above the number given by --above."""
+raise-revision makes the revisions of tables continue above the number given by --above.
+
+refill reads the Kafka topic of a table again, with the node's current settings. The old table keeps
+serving until the new one replaces it. Keys that the topic no longer has are lost."""
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -54,6 +58,8 @@ def run(arguments: Sequence[str]) -> int:
             change(options.names, lambda name: client.table(name.encode()).set_retention(kept_s))
         elif options.action == RAISE:
             raise_revisions(client, options.names, options.above, options.format)
+        elif options.action == REFILL:
+            refilling.refill(client, options.names, options.format, is_sure=options.yes)
         elif options.yes or is_confirmed(f"Delete {', '.join(options.names)} with all keys?"):
             change(options.names, client.tables.delete)
     return SUCCESS
@@ -121,13 +127,15 @@ def parser() -> Parser:
     found.add_argument(
         "action",
         nargs="?",
-        choices=(LIST, CREATE, DELETE, UNDELETE, RETAIN, RAISE),
+        choices=(LIST, CREATE, DELETE, UNDELETE, RETAIN, RAISE, REFILL),
         default=LIST,
         metavar="ACTION",
-        help="list (default), create, delete, undelete, set-retention or raise-revision",
+        help="list (default), create, delete, undelete, set-retention, raise-revision or refill",
     )
     found.add_argument("names", type=as_utf8, nargs="*", metavar="NAME", help="table names")
-    found.add_argument("--yes", action="store_true", help="delete without asking for confirmation")
+    found.add_argument(
+        "--yes", action="store_true", help="delete or refill without asking for confirmation"
+    )
     found.add_argument(
         "--deleted", action="store_true", help="list the deleted tables that can be undeleted"
     )

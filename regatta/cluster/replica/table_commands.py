@@ -54,6 +54,7 @@ def sources_of(positions: Iterable[Position], *, in_turn: bool = False) -> list[
             leader_epoch=one.leader_epoch if one.leader_epoch >= 0 else None,
             complete_ms=one.complete_ms,
             ttl_ms=one.ttl_ms,
+            settings=one.settings,
         )
         for one in positions
     ]

@@ -10,6 +10,7 @@ from prometheus_client.core import (
 )
 
 from regatta.kafka.consumer import Consumer
+from regatta.kafka.obstacles import STATES
 from regatta.tables.engine import Engine
 
 # Existing dashboards use these names and labels. The metrics are counters, but CounterMetricFamily
@@ -61,7 +62,7 @@ def reader_metrics(consumer: Consumer) -> Iterator[Metric]:
         yield family
     refills = CounterMetricFamily(
         "regatta_kafka_refills",
-        "Table refills started by this node because deletes may have been missed.",
+        "Table refills started by this node, on request or for missed deletes.",
         labels=("topic",),
     )
     for topic in reading.topics:
@@ -75,6 +76,15 @@ def reader_metrics(consumer: Consumer) -> Iterator[Metric]:
     for topic in reading.topics:
         mismatch.add_metric((topic.topic,), topic.ttl_differs)
     yield mismatch
+    blocked = GaugeMetricFamily(
+        "regatta_kafka_blocked",
+        "1 if the topic waits or has stopped on this node, for this reason.",
+        labels=("topic", "reason"),
+    )
+    for topic in reading.topics:
+        for cause in STATES:
+            blocked.add_metric((topic.topic, cause), topic.obstacle == cause)
+    yield blocked
 
 
 def position_metrics(consumer: Consumer, engine: Engine) -> Iterator[Metric]:
@@ -85,10 +95,12 @@ def position_metrics(consumer: Consumer, engine: Engine) -> Iterator[Metric]:
         "regatta_kafka_applied_records", "Records applied to the table.", labels=labels
     )
     skipped = CounterMetricFamily(
-        "regatta_kafka_skipped_records", "Records skipped as they cannot be stored.", labels=labels
+        "regatta_kafka_skipped_records",
+        "Records skipped as they cannot be decoded or stored.",
+        labels=labels,
     )
-    for topic in consumer.topics:
-        for stored in engine.positions(topic.encode()):
+    for table in consumer.tables.values():
+        for stored in engine.positions(table):
             where = (stored.topic, str(stored.partition))
             position.add_metric(where, stored.next)
             applied.add_metric(where, stored.applied)

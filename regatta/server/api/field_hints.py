@@ -217,6 +217,7 @@ HINTS: dict[str, tuple[Hint, ...]] = {
     ),
     "regatta.v1.CompactRequest": (NAME, DRY_RUN, PAST[0]._replace(names="before rev at"), PAST[1]),
     "regatta.v1.UndeleteTableRequest": (NAME, DRY_RUN),
+    "regatta.v1.RefillTableRequest": (NAME, DRY_RUN),
     "mvcc.v1.RequestOp": (
         Hint("put set", "request_put"),
         Hint("get range scan", "request_range"),

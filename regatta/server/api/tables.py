@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import TYPE_CHECKING, ClassVar
 
 from regatta.base import limits
@@ -27,6 +27,8 @@ from regatta.pb.regatta_pb2 import (
     ListTablesResponse,
     RaiseRevisionRequest,
     RaiseRevisionResponse,
+    RefillTableRequest,
+    RefillTableResponse,
     SetRetentionRequest,
     SetRetentionResponse,
     TableInfo,
@@ -51,6 +53,7 @@ TableRequest = (
     | SetRetentionRequest
     | CompactRequest
     | UndeleteTableRequest
+    | RefillTableRequest
 )
 
 
@@ -63,8 +66,9 @@ class TablesService:
             ("Create", "Delete", "RaiseRevision", "SetRetention", "Compact"),
             Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
         ),
-        # Its duration depends on the table.
+        # Their duration depends on the table.
         "Undelete": Policy(None, request_bytes_max=limits.short_request_bytes_max),
+        "Refill": Policy(None, request_bytes_max=limits.short_request_bytes_max),
         "List": Policy(
             limits.read_timeout_s,
             response_sizes.of_tables,
@@ -77,8 +81,13 @@ class TablesService:
         engine: Engine,
         read_only: frozenset[bytes] = frozenset(),
         follower: "Follower | None" = None,
+        refill: Callable[[bytes], Awaitable[RefillTableResponse]] | None = None,
     ) -> None:
-        """*read_only* names the tables filled from Kafka topics, which cannot be deleted."""
+        """*read_only* names the tables filled from Kafka topics, which cannot be deleted.
+
+        *refill* reads the topic of one of them again.
+        """
+        self._refill = refill
         self._engine, self._read_only, self._follower = engine, read_only, follower
 
     async def create(self, request: CreateTableRequest, context: Context) -> CreateTableResponse:
@@ -168,6 +177,18 @@ class TablesService:
         done = await undelete(self._engine, requester, name)
         revision = done.header.revision or done.revision
         return UndeleteTableResponse(revision=revision, key_count=done.created)
+
+    async def refill(self, request: RefillTableRequest, context: Context) -> RefillTableResponse:
+        """Read a table's Kafka topic again alongside the table, and then replace the table."""
+        name = name_in(request)
+        if self._refill is None or name not in self._read_only:
+            raise FailedPrecondition(
+                "this node does not fill the table from Kafka: give the name of a topic's table, "
+                "to a node that has the topic in --kafka.topics"
+            )
+        context.proposed = True
+        log.info("%s requested a refill of table %s", context.caller_name, table_name(name))
+        return await self._refill(name)
 
     def _check_is_local(self, name: bytes, action: str) -> None:
         if self._follower is not None and not self._follower.is_local(name):

@@ -180,6 +180,7 @@ RULES = {
     "/regatta.v1.Tables/SetRetention": TABLES,
     "/regatta.v1.Tables/Compact": TABLES,
     "/regatta.v1.Tables/Undelete": TABLES,
+    "/regatta.v1.Tables/Refill": TABLES,
     "/regatta.v1.History/Changes": SELECTED_READS,
     "/regatta.v1.History/Diff": SELECTED_READS,
     "/regatta.v1.History/Rollback": Rule(may_roll_back, "read and write these keys"),

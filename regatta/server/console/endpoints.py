@@ -195,8 +195,10 @@ class Endpoints:
             return {"topics": []}
         known = {topic.topic: topic for topic in consumer.metrics.topics}
         found = []
-        for name in filter(lambda name: context.may_see(name.encode()), consumer.topics):
-            stored = await asyncio.to_thread(self._node.engine.positions, name.encode())
+        for name, table in consumer.tables.items():
+            if not context.may_see(table):
+                continue
+            stored = await asyncio.to_thread(self._node.engine.positions, table)
             partitions = [
                 {
                     "partition": one.partition,
@@ -207,7 +209,7 @@ class Endpoints:
                 for one in stored[:partitions_max]
             ]
             metrics = known.get(name) or TopicMetrics(name, 0, 0, 0, 0, 0, unknown, 0)
-            found.append({**asdict(metrics), "partitions": partitions})
+            found.append({**asdict(metrics), "table": table.decode(), "partitions": partitions})
         is_connected = consumer.metrics.broker_count > 0
         return {"group": consumer.group_id, "is_connected": is_connected, "topics": found}
 
@@ -276,7 +278,7 @@ class Endpoints:
             "committed": table.committed,
             "applied": table.applied,
             "failure": table.failure,
-            "is_read_only": table.name.decode(errors="replace") in self._settings.kafka.topics,
+            "is_read_only": table.name.decode(errors="replace") in self._settings.kafka.tables,
             "behind": self._node.engine.status.followers(table.name),
             "following": following.describe_table(self._node.replication, table.name),
         }

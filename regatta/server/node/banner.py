@@ -104,8 +104,8 @@ def examples(settings: Settings, endpoint: Endpoint) -> dict[str, str]:
     """Return commands that work on this node, each with what it does."""
     found = {}
     if settings.kafka.topics:  # clients cannot write to tables that topics fill
-        topic = settings.kafka.topics[0]
-        found[read_command(endpoint, topic)] = f"reads the first ten keys of {topic}"
+        table = settings.kafka.tables[0]
+        found[read_command(endpoint, table)] = f"reads the first ten keys of {table}"
     else:
         found[write_command(endpoint)] = "writes key_1 = table_1value_1 to table_1"
         if example_client.exists() and settings.api.ca_filename is None:

@@ -181,9 +181,8 @@ class Node:
         replication = self._replicate(engine, own)
         if rights:
             rights.listeners += [engine.watches.release, replication.leader.offers.renew]
-        router, health = build_router(
-            engine, settings, own, Authorizer(access, guarding_tokens(settings)), replication
-        )
+        authorizer = Authorizer(access, guarding_tokens(settings))
+        router, health = build_router(engine, settings, own, authorizer, replication, self._topics)
         handler = engine.handler(read_only_tables(settings.kafka), access)
         methods = tuple(path.decode() for path in router.methods)
         native = NativeRest(handler, router.rest.native_counts[0])
@@ -396,6 +395,7 @@ def build_router(
     own: Member,
     authorizer: Authorizer,
     replication: Replication,
+    topics: "Topics | None",
 ) -> tuple[Router, HealthService]:
     """Return a router for all services, guarded by *authorizer*; *own* describes this node."""
     read_only = read_only_tables(settings.kafka)
@@ -413,7 +413,8 @@ def build_router(
         *original_services(engine, replication.leader.offers),
     ]
     if settings.tables.enabled:
-        own_services.append(TablesService(engine, read_only, follower))
+        refill = topics.refill if topics else None
+        own_services.append(TablesService(engine, read_only, follower, refill))
     if settings.maintenance.enabled:
         own_services += [Maintenance(engine, replication), Backups(engine, read_only, follower)]
     services, health = with_standard_services(own_services, reflection=settings.api.reflection_api)
@@ -425,7 +426,7 @@ def build_router(
 
 def read_only_tables(kafka: KafkaSettings) -> frozenset[bytes]:
     """Return the tables that only their topics write to."""
-    return frozenset(topic.encode() for topic in kafka.topics)
+    return frozenset(table.encode() for table in kafka.tables)
 
 
 async def stop_services(parts: NodeParts, etcd: EtcdPort | None, grace_s: float) -> None:

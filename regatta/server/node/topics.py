@@ -4,10 +4,13 @@ import asyncio
 import logging
 import sys
 
+from regatta.base.errors import Unavailable
 from regatta.config import KafkaSettings
 from regatta.kafka.client import BrokerAdmin, check_client, client_properties, wait_for_topics
 from regatta.kafka.consumer import Consumer
+from regatta.kafka.decoder import Decoder
 from regatta.kafka.descriptions import describe
+from regatta.pb.regatta_pb2 import RefillTableResponse
 from regatta.server.admin import NodeStatus
 from regatta.tables.engine import Engine
 
@@ -30,6 +33,9 @@ class Topics:
             given=kafka.properties,
         )
         check_client(self._properties, kafka.properties)
+        self._settings, self._registry = kafka.topic_settings, kafka.registry
+        Decoder(self._settings, self._registry).check()
+        self._consumer: Consumer | None = None
 
     async def wait(self, log: logging.Logger, view: NodeStatus) -> None:
         """Wait until every topic has a partition, if the settings ask for that."""
@@ -47,13 +53,21 @@ class Topics:
         # The thread runs Python: the event loop waits up to this long for the GIL.
         sys.setswitchinterval(switch_interval_s)
         admin = BrokerAdmin(self._properties)
-        consumer = Consumer(
+        consumer = self._consumer = Consumer(
             self._properties,
             self._names,
             engine,
             asyncio.get_running_loop(),
             lambda timeout_s: describe(admin, self._names, timeout_s),
             self._ttls_ms,
+            self._settings,
+            self._registry,
         )
         consumer.start()
         return consumer
+
+    async def refill(self, table: bytes) -> RefillTableResponse:
+        """Replace a topic's table by what the topic has now. Raises RegattaError."""
+        if self._consumer is None:
+            raise Unavailable("the node is starting")
+        return RefillTableResponse(**(await self._consumer.refill(table))._asdict())

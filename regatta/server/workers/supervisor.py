@@ -10,11 +10,10 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
 from enum import Enum
-from pathlib import Path
 
-import regatta
 from regatta.base import limits
 from regatta.base.measure import NativeCalls
+from regatta.base.python_path import python_path
 from regatta.server.net import Acceptor, Listener
 from regatta.server.workers.child import Child
 from regatta.server.workers.process import HEARTBEAT, WorkerConfig
@@ -230,9 +229,3 @@ async def read_heartbeats(output: asyncio.StreamReader) -> None:
             missed += 1
             if missed == limits.worker_heartbeats_missed_max:
                 raise
-
-
-def python_path() -> str:
-    """Return PYTHONPATH with the directory of the running package `regatta` first."""
-    here = str(Path(regatta.__file__).parents[1])
-    return os.pathsep.join(filter(None, (here, os.environ.get("PYTHONPATH"))))

@@ -152,6 +152,21 @@ def test_invalid_property_is_reported_in_one_line(given: dict[str, str], problem
     assert str(refusal(None, **given)).startswith(problem)
 
 
+@pytest.mark.parametrize(
+    ("given", "problem"),
+    [
+        ({}, "sasl.mechanism is not set, and its default GSSAPI (Kerberos) is not supported"),
+        ({"sasl_mechanism": "GSSAPI"}, "the SASL mechanism GSSAPI is not supported"),
+        ({"sasl_mechanism": "AWS_MSK_IAM"}, "the SASL mechanism AWS_MSK_IAM is not supported"),
+        ({"sasl_jaas_config": "any"}, "sasl.jaas.config is only for Java"),
+    ],
+)
+def test_unsupported_sasl_mechanism_lists_the_others(given: dict[str, str], problem: str) -> None:
+    error = refusal(None, security_protocol="sasl_ssl", **given)
+    assert str(error) == f"--kafka.property: {problem}"
+    assert "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER" in error.remedy
+
+
 @pytest.mark.parametrize("name", ["sasl.password", "ssl.key.password", "sasl.oauthbearer.config"])
 def test_secrets_are_not_in_errors(name: str) -> None:
     given = {name: "hunter2", "security.protocol": "hunter2"}

@@ -57,7 +57,9 @@ async def until_read(engine: Engine, record_count: int) -> None:
 async def refill(engine: Engine, cluster: MockCluster, *, has_lost: bool = False) -> None:
     loop, stored = asyncio.get_running_loop(), engine.positions(TABLE)
     before = engine.snapshot().find(TABLE)
-    running = Refill(engine, loop, properties_of(cluster), stored, b"", 1e9, has_lost=has_lost)
+    running = Refill(
+        engine, loop, properties_of(cluster), stored, b"", 1e9, distrusts_table=has_lost
+    )
     await wait_until_async(lambda: running.is_over)
     assert engine.snapshot().find(TABLE).incarnation != before.incarnation
 

@@ -2,6 +2,7 @@ import random
 
 import pytest
 
+from regatta.config.topic_settings import TopicSettings
 from regatta.kafka._topic_batch import Cursor
 from regatta.kafka.backoff import Backoff
 from regatta.kafka.catch_up import CatchUp
@@ -14,7 +15,7 @@ OLD, NEW = b"o" * 16, b"n" * 16
 
 @pytest.fixture
 def topic() -> Topic:
-    return Topic("orders", Backoff(random.Random(1)), CatchUp(0.0))
+    return Topic(TopicSettings("orders", "orders"), Backoff(random.Random(1)), CatchUp(0.0))
 
 
 def stored(next_offset: int, topic_id: bytes = b"") -> Position:

@@ -127,7 +127,7 @@ def test_changed_ttl_is_reported_until_table_is_reloaded(
             )
             assert "--kafka.ttl" in consumer.notice
             assert "without this topic in both --kafka.topics and --kafka.ttl" in caplog.text
-            assert f"regatta tables delete {TOPIC}" in caplog.text
+            assert f"regatta tables refill {TOPIC}" in caplog.text
             assert pairs(engine, TABLE).keys() == {b"first", b"second"}
             await engine.tables.delete(TABLE)
             await wait_until_async(lambda: position(engine).next == 2 and not consumer.notice)

@@ -17,6 +17,7 @@ LONG_END = {"key": b"key", "range_end": TOO_LONG}
 
 BAD, PRECONDITION = "INVALID_ARGUMENT", "FAILED_PRECONDITION"
 NO_TABLE_NAME, NO_KEY = (BAD, "table must be set"), (BAD, "key must be set")
+NO_TOPIC = ("FAILED_PRECONDITION", "this node does not fill the table from Kafka")
 NO_TABLE = "NOT_FOUND", "table not found"
 FINE = "OK", ""
 
@@ -254,6 +255,7 @@ def history() -> list[Case]:
         delete,
         compact,
         Case("Tables/Undelete", "without history", undelete, NO_TABLE),
+        Case("Tables/Refill", "no topic", pb.RefillTableRequest(name=name), NO_TOPIC),
     ]
 
 

@@ -14,6 +14,7 @@ from google.protobuf.descriptor import Descriptor
 from regatta.cluster.members import members_record as members, role_record
 from regatta.cluster.peer import state_file
 from regatta.cluster.replica.table_commands import sources_of, upstream_command
+from regatta.config.topic_settings import TopicSettings
 from regatta.etcd.pb import rpc_pb2 as rpc
 from regatta.kafka._topic_batch import Cursor, encode
 from regatta.pb import regatta_pb2 as pb
@@ -102,6 +103,15 @@ def topic_batch() -> bytes:
     return found.command
 
 
+def decoded_batch() -> bytes:
+    cursor = Cursor("orders", 2, topic_id=ID)
+    cursor.table = b"topic"
+    cursor.settings = TopicSettings("orders", "topic", "avro", "json", ("id",)).fingerprint
+    records = [record(b"42", b'{"id":42}', 0, partition=2)]
+    (found,) = encode(records, cursors_of(cursor), 1 << 20).batches
+    return found.command
+
+
 def restore_part() -> bytes:
     pair = Command(kv=KeyValue(key=b"saved", value=b"1", deadline_ms=NOW_MS)).SerializeToString()
     records = RecordReader(ID, 0, 0, Support(revision_floors=False))  # floors depend on the clock
@@ -174,6 +184,7 @@ def topic_log() -> Log:
         "raise the revision": Command(type=Command.RAISE_REVISION, revision_floor=5000),
         "set options": Command(type=Command.SET_OPTIONS, meta={"options": options}),
         "batch of a topic": topic_batch(),
+        "batch of a decoded topic": decoded_batch(),
         "part of a restore": restore_part(),
         "close": Command(type=Command.CLOSE_TABLE),
     }

@@ -15,6 +15,7 @@ def source(
     topic_id: bytes = b"",
     leader_epoch: int | None = None,
     complete_ms: int = 0,
+    settings: int = 0,
 ) -> Command.Source:
     return Command.Source(
         topic=topic,
@@ -25,6 +26,7 @@ def source(
         topic_id=topic_id,
         leader_epoch=leader_epoch,
         complete_ms=complete_ms,
+        settings=settings,
     )
 
 

@@ -65,6 +65,25 @@ def test_batch_advances_position_and_counts_records(applier: Applier) -> None:
     assert sorted(applier.pairs()) == [b"b", b"c"]
 
 
+def test_batch_with_other_settings_is_rejected(applier: Applier) -> None:
+    settings = 2**64 - 1
+    assert applier.apply(sequence(puts(b"a"), source=source(0, 5, settings=settings))) == [DONE]
+    for other in (0, 7):
+        [(code, _, text)] = applier.apply(sequence(puts(b"b"), source=source(5, 6, settings=other)))
+        assert (code, text) == (Code.ABORTED, b"the table was filled with other settings")
+    assert applier.apply(sequence(puts(b"c"), source=source(5, 6, settings=settings))) == [DONE]
+    assert positions(applier) == [Position("topic", 0, 6, 2, 0, b"", settings=settings)]
+    assert sorted(applier.pairs()) == [b"a", b"c"]
+
+
+def test_truncate_keeps_its_position(applier: Applier) -> None:
+    applier.apply(sequence(puts(b"a", b"b"), source=source(0, 2, topic_id=b"id", settings=7)))
+    truncate = Command(type=Command.DELETE, kv=KeyValue(key=b"\0"), range_end=b"\0")
+    assert applier.apply(sequence(sequence(truncate, source=source(2, 3, settings=7))))[0][0] == 0
+    assert positions(applier) == [Position("topic", 0, 3, 3, 0, b"id", settings=7)]
+    assert not applier.pairs()
+
+
 def test_a_batch_from_elsewhere_is_refused_and_changes_nothing(applier: Applier) -> None:
     applier.apply(sequence(puts(b"a"), source=source(0, 5)))
     before, pairs = positions(applier), applier.key_values()

@@ -3,9 +3,11 @@
 
 from __future__ import annotations
 
-from regatta_client import pb
+import math
+
+from regatta_client import features, pb
 from regatta_client.blocking.nodes import Nodes
-from regatta_client.cluster import TableInfo
+from regatta_client.cluster import Refilled, TableInfo
 
 
 class Tables:
@@ -35,6 +37,20 @@ class Tables:
             pb.RaiseRevisionResponse,
         )
         return answer.revision
+
+    def refill(self, name: str, *, timeout_s: float = math.inf) -> Refilled:
+        """Read a table's Kafka topic again with the node's settings, and then replace the table.
+
+        Keys that the topic no longer has are lost. The refill continues after a timeout.
+        """
+        answer = self._nodes.call(
+            "/regatta.v1.Tables/Refill",
+            pb.RefillTableRequest(name=name),
+            pb.RefillTableResponse,
+            feature=features.REFILLS,
+            timeout_s=timeout_s,
+        )
+        return Refilled(answer.previous_key_count, answer.key_count, answer.skipped_count)
 
     def list(self) -> list[TableInfo]:
         """Return all tables that the caller may see, sorted by name."""

@@ -657,6 +657,22 @@ class UndeleteTableResponse(_message.Message):
     key_count: int
     def __init__(self, revision: _Optional[int] = ..., key_count: _Optional[int] = ...) -> None: ...
 
+class RefillTableRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class RefillTableResponse(_message.Message):
+    __slots__ = ("previous_key_count", "key_count", "skipped_count")
+    PREVIOUS_KEY_COUNT_FIELD_NUMBER: _ClassVar[int]
+    KEY_COUNT_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_COUNT_FIELD_NUMBER: _ClassVar[int]
+    previous_key_count: int
+    key_count: int
+    skipped_count: int
+    def __init__(self, previous_key_count: _Optional[int] = ..., key_count: _Optional[int] = ..., skipped_count: _Optional[int] = ...) -> None: ...
+
 class ListTablesRequest(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...

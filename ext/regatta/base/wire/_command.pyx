@@ -193,6 +193,8 @@ cdef int _source_merge(Slice message, Source *source) noexcept nogil:
                 source.ttl_ms = <int64_t>field.value
             elif field.number == 10:
                 source.applied = field.value
+            elif field.number == 11:
+                source.settings = field.value
         elif field.kind == KIND_BYTES:
             if field.number == 1:
                 source.topic = field.bytes

@@ -63,8 +63,9 @@ function draw(found, before, elapsed_s, text) {
 }
 
 function describe(topic, isConnected, per_s) {
-  const [kind, lag] =
-    topic.lag < 0 || !isConnected
+  const [kind, lag] = topic.obstacle
+    ? ["warn", topic.problem.startsWith("stopped") ? "stopped" : "waiting"]
+    : topic.lag < 0 || !isConnected
       ? ["warn", "lag unknown"]
       : topic.lag
         ? ["warn", `${count(topic.lag)} behind`]
@@ -84,16 +85,18 @@ function describe(topic, isConnected, per_s) {
     h(
       "h2",
       { class: "code" },
-      h("a", { href: address(fromText(topic.topic)) }, topic.topic),
+      h("a", { href: address(fromText(topic.table)) }, topic.topic),
       " ",
       h("span", { class: `badge ${kind}` }, lag),
     ),
     facts(
+      topic.table !== topic.topic && `table ${topic.table}`,
       per_s !== undefined && `${rate(per_s)} records / s`,
       `${plural(topic.record_count, "record")} and ${size(topic.byte_count)} since startup`,
       `${plural(topic.queue_length, "record")} prefetched`,
       topic.error_count > 0 && plural(topic.error_count, "error"),
     ),
+    Boolean(topic.problem) && note(`${topic.problem[0].toUpperCase()}${topic.problem.slice(1)}.`, "warning"),
     topic.ttl_differs &&
       note("Some keys have a TTL other than --kafka.ttl. See the node's log for how to apply it.", "warning"),
     rows.length

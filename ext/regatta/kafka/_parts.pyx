@@ -1,0 +1,37 @@
+"""Takes the keys and values out of Kafka messages, and puts decoded ones back. See the stub."""
+
+from confluent_kafka import Message
+
+cdef object error_of = Message.error
+cdef object key_of = Message.key
+cdef object value_of = Message.value
+cdef object headers_of = Message.headers
+cdef object set_key = Message.set_key
+cdef object set_value = Message.set_value
+
+
+def take_parts(list messages not None, Py_ssize_t size_max, bint is_key_framed,
+               bint is_value_framed):
+    cdef list keys = [], values = []
+    cdef Py_ssize_t size = 0
+    for message in messages:
+        if size >= size_max or error_of(message) is not None:
+            break
+        key, value = key_of(message), value_of(message)
+        headers = headers_of(message) if is_key_framed or is_value_framed else None
+        for name, content in headers or ():
+            if is_key_framed and name == "__key_schema_id" and content and key is not None:
+                key = content + key
+            elif is_value_framed and name == "__value_schema_id" and content and value is not None:
+                value = content + value
+        keys.append(key)
+        values.append(value)
+        size += len(key or b"") + len(value or b"")
+    return keys, values
+
+
+def put_parts(list messages not None, list keys not None, list values not None):
+    cdef Py_ssize_t i
+    for i in range(min(len(messages), len(keys), len(values))):
+        set_key(messages[i], keys[i])
+        set_value(messages[i], values[i])

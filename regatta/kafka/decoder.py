@@ -1,0 +1,213 @@
+"""Has records decoded by a child process.
+
+Decoding runs Python for every record. In the node it would hold the GIL and delay reads, and a
+malformed record could crash a parser or exhaust the memory.
+"""
+
+import fcntl
+import marshal
+import os
+import select
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from importlib.util import find_spec
+from typing import Any, NamedTuple
+
+from confluent_kafka import Message
+
+from regatta.base import limits
+from regatta.base.errors import StartError
+from regatta.base.python_path import python_path
+from regatta.config.topic_settings import JSON, RAW, TopicSettings
+from regatta.kafka._parts import put_parts, take_parts
+from regatta.kafka.decoding import protocol
+from regatta.kafka.decoding.protocol import Decoded
+
+request_bytes = 1024 * 1024  # a request ends with the record that reaches this size
+pipe_bytes = 1024 * 1024
+JSON_MODULES = ("msgspec",)
+REGISTRY_MODULES = ("fastavro", "authlib", "cachetools", "httpx2", "google.type")
+
+
+class Piece(NamedTuple):
+    """Messages whose keys and values are decoded, and the record at which decoding ended."""
+
+    messages: list[Message]
+    skips: Mapping[tuple[int, int], str] = {}  # reasons, by partition and offset
+    end: Message | None = None  # for a *cause* in regatta.kafka.decoding.protocol
+    cause: str = ""
+    problem: str = ""
+
+
+class ProcessFailed(Exception):
+    """The process cannot be started, has exited, or does not respond."""
+
+    has_crashed = False
+
+
+class Decoder:
+    """A decoding process, which is started when it is needed. Use it from a single thread."""
+
+    def __init__(self, topics: Sequence[TopicSettings], registry: Mapping[str, str]) -> None:
+        """*registry* has the properties of the Schema Registry's client."""
+        self._topics = {one.topic: one for one in topics if one.formats}
+        self._registry = dict(registry)
+        self._process: subprocess.Popen[bytes] | None = None
+
+    def check(self) -> None:
+        """Raise StartError if a library is missing, or the registry's properties are invalid."""
+        for one in self._topics.values():
+            needed = JSON_MODULES + (REGISTRY_MODULES if one.formats - {JSON} else ())
+            if missing := [name for name in needed if not is_installed(name)]:
+                raise StartError(
+                    f"topic {one.topic} has a format, but the libraries for decoding are not "
+                    f"installed: {', '.join(missing)}",
+                    "Install Regatta with its extra `schemas`: see docs/kafka-formats.md.",
+                    usage=True,
+                )
+        try:
+            if self._topics and (problem := self._start()):
+                remedy = "See docs/kafka-formats.md for the properties."
+                raise StartError(f"--kafka.registry-property: {problem}", remedy, usage=True)
+        except ProcessFailed as error:
+            raise StartError(str(error), "See its output above.") from None
+        finally:
+            self.close()
+
+    def close(self) -> None:
+        """Stop the process."""
+        process, self._process = self._process, None
+        if process is not None:
+            with process:
+                process.kill()
+
+    def pieces(self, topic: str, messages: list[Message]) -> Iterator[Piece]:
+        """Decode a topic's messages in place, and yield them in order.
+
+        Each piece fits into one topic batch. The record at the `end` of a piece is not decoded,
+        and the next piece begins after it.
+        """
+        settings = self._topics.get(topic)
+        if settings is None:
+            yield Piece(messages)
+            return
+        framed = settings.key_format != RAW, settings.value_format != RAW
+        while messages:
+            keys, values = take_parts(messages, request_bytes, *framed)
+            if not keys:  # an event
+                yield Piece(messages[:1])
+                messages = messages[1:]
+                continue
+            found = self._decode(settings, keys, values)
+            put_parts(messages, found.keys, found.values)
+            count = len(found.keys)
+            skips = {place_of(messages[index]): reason for index, reason in found.skips.items()}
+            end = messages[count] if found.cause else None
+            yield Piece(messages[:count], skips, end, found.cause, found.problem)
+            messages = messages[count + bool(found.cause) :]
+
+    def _decode(
+        self, settings: TopicSettings, keys: list[bytes | None], values: list[bytes | None]
+    ) -> Decoded:
+        try:
+            if self._process is None and (problem := self._start()):
+                self.close()
+                return Decoded([], [], {}, protocol.DECODER, problem)
+            return Decoded(*self._ask((settings.topic, keys, values)))
+        except ProcessFailed as error:
+            if not error.has_crashed:
+                return Decoded([], [], {}, protocol.DECODER, str(error))
+        if half := len(keys) // 2:  # look for the record that a parser cannot cope with
+            return self._decode(settings, keys[:half], values[:half])
+        problem = "it crashes the parser, probably because it is nested too deeply"
+        if settings.skips_errors:
+            return Decoded([None], [None], {0: problem})
+        return Decoded([], [], {}, protocol.RECORD, problem)
+
+    def _start(self) -> str:
+        """Start the process, and return its objection to the settings, or ""."""
+        try:
+            self._process = subprocess.Popen(
+                (sys.executable, "-P", "-m", "regatta.kafka.decoding.process"),
+                bufsize=0,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                process_group=0,  # Ctrl-C in a terminal must only reach the node
+                env={**os.environ, "PYTHONPATH": python_path()},
+            )
+        except OSError as error:
+            raise ProcessFailed(f"cannot start the decoding process: {error.strerror}") from None
+        for pipe in (self._process.stdin, self._process.stdout):
+            assert pipe is not None
+            os.set_blocking(pipe.fileno(), False)
+            with suppress(OSError):  # the default size only takes more system calls
+                fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, pipe_bytes)
+        return str(self._ask(([tuple(one) for one in self._topics.values()], self._registry)))
+
+    def _ask(self, request: Any) -> Any:
+        """Send a request, and return the response. Raises ProcessFailed."""
+        process, deadline_s = self._process, time.monotonic() + limits.decoder_timeout_s
+        assert process is not None
+        assert process.stdin is not None
+        assert process.stdout is not None
+        try:
+            write(process.stdin.fileno(), protocol.packed(request), deadline_s)
+            size = int.from_bytes(read(process.stdout.fileno(), protocol.size_bytes, deadline_s))
+            return marshal.loads(read(process.stdout.fileno(), size, deadline_s))
+        except TimeoutError:
+            self.close()
+            raise ProcessFailed("the decoding process does not respond") from None
+        except (OSError, EOFError):
+            self.close()
+        code = process.returncode
+        how = f"signal {-code}" if code < 0 else f"exit code {code}"
+        failure = ProcessFailed(f"the decoding process died ({how})")
+        failure.has_crashed = code == -signal.SIGSEGV
+        raise failure
+
+
+def write(pipe: int, data: bytes, deadline_s: float) -> None:
+    """Write all of *data*. Raises OSError."""
+    rest = memoryview(data)
+    while rest:
+        try:
+            rest = rest[os.write(pipe, rest) :]
+        except BlockingIOError:
+            wait_for(pipe, select.POLLOUT, deadline_s)
+
+
+def read(pipe: int, size: int, deadline_s: float) -> bytes:
+    """Read exactly *size* bytes. Raises OSError or EOFError."""
+    parts = []
+    while size:
+        wait_for(pipe, select.POLLIN, deadline_s)
+        parts.append(os.read(pipe, size))
+        if not parts[-1]:
+            raise EOFError
+        size -= len(parts[-1])
+    return b"".join(parts)
+
+
+def wait_for(pipe: int, event: int, deadline_s: float) -> None:
+    """Wait until a pipe is ready. Raises TimeoutError."""
+    poller = select.poll()
+    poller.register(pipe, event)
+    if not poller.poll(1000 * max(deadline_s - time.monotonic(), 0)):
+        raise TimeoutError
+
+
+def place_of(record: Message) -> tuple[int, int]:
+    """Return the partition and the offset of a record."""
+    return record.partition() or 0, record.offset() or 0
+
+
+def is_installed(module: str) -> bool:
+    """Return whether a module can be imported."""
+    try:
+        return find_spec(module) is not None
+    except ModuleNotFoundError:  # its parent is missing
+        return False

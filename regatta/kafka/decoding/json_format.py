@@ -1,0 +1,96 @@
+"""Reads JSON: plain, in the registry's framing, or in Kafka Connect's wrapper with a schema."""
+
+from base64 import b64decode
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
+from functools import lru_cache
+from typing import Any
+
+import msgspec
+
+from regatta.kafka.decoding import scalars
+from regatta.kafka.decoding.framing import FRAME_BYTES
+
+Convert = Callable[[Any], Any]
+
+BYTE_ORDER_MARK = b"\xef\xbb\xbf"
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+CONNECT = "org.apache.kafka.connect.data."
+# Logical types that are converted as they are in Avro, by name.
+LOGICAL: dict[str, Convert] = {
+    f"{CONNECT}Date": lambda days: (EPOCH + timedelta(days=days)).date(),
+    f"{CONNECT}Time": lambda ms: (EPOCH + timedelta(milliseconds=ms)).time(),
+    f"{CONNECT}Timestamp": lambda ms: EPOCH + timedelta(milliseconds=ms),
+    "io.debezium.data.VariableScaleDecimal": (
+        lambda parts: scalars.decimal(b64decode(parts["value"]), parts["scale"])
+    ),
+}
+
+
+class Wrapper(msgspec.Struct, forbid_unknown_fields=True):
+    """What Kafka Connect's JsonConverter writes with schemas.enable=true."""
+
+    schema: msgspec.Raw
+    payload: msgspec.Raw
+
+
+parse = msgspec.json.Decoder(float_hook=msgspec.Raw).decode  # fractions keep all their digits
+parse_wrapper = msgspec.json.Decoder(Wrapper).decode
+
+
+def read_json(data: bytes) -> Any:
+    """Return the content of a key or a value. JSON describes itself, so no schema is fetched."""
+    if data and data[0] in FRAME_BYTES:
+        data = data[FRAME_BYTES[data[0]] :]
+    data = data.removeprefix(BYTE_ORDER_MARK)
+    if b'"payload"' in data:
+        try:
+            wrapper = parse_wrapper(data)
+        except msgspec.ValidationError:
+            return parse(data)
+        if convert := wrapper_converter(bytes(wrapper.schema)):
+            payload = parse(wrapper.payload)
+            return None if payload is None else convert(payload)
+    return parse(data)
+
+
+@lru_cache(maxsize=64)
+def wrapper_converter(text: bytes) -> Convert | None:
+    """Return the converter for a wrapper's payload, or None if *text* is no schema of Connect."""
+    schema = parse(text)
+    if schema is not None and not (isinstance(schema, dict) and "type" in schema):
+        return None
+    return (schema and converter(schema)) or (lambda payload: payload)
+
+
+def converter(schema: dict[str, Any]) -> Convert | None:
+    """Return a function that converts the logical types in a value, or None if it has none."""
+    name = schema.get("name", "")
+    if name == f"{CONNECT}Decimal":
+        scale = int(schema["parameters"]["scale"])
+        # With decimal.format=NUMERIC it is a number already.
+        return lambda one: scalars.decimal(b64decode(one), scale) if isinstance(one, str) else one
+    if name in LOGICAL:
+        return LOGICAL[name]
+    if schema["type"] == "array" and (item := converter(schema["items"])):
+        return lambda items: [None if one is None else item(one) for one in items]
+    if schema["type"] == "map" and (entry := converter(schema["values"])):
+        return lambda entries: convert_map(entries, entry)
+    fields = [(one["field"], converter(one)) for one in schema.get("fields", ())]
+    needy = [(field, convert) for field, convert in fields if convert]
+    return (lambda struct: convert_struct(struct, needy)) if needy else None
+
+
+def convert_map(entries: Any, convert: Convert) -> Any:
+    """Convert the values of a map, which is a list of pairs unless its keys are strings."""
+    if isinstance(entries, dict):
+        return {key: None if one is None else convert(one) for key, one in entries.items()}
+    return [[key, None if one is None else convert(one)] for key, one in entries]
+
+
+def convert_struct(struct: dict[str, Any], fields: list[tuple[str, Convert]]) -> dict[str, Any]:
+    """Convert some fields of a struct in place."""
+    for name, convert in fields:
+        if (value := struct.get(name)) is not None:
+            struct[name] = convert(value)
+    return struct

@@ -1,0 +1,51 @@
+"""Builds a table's key from the fields of a record."""
+
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+
+from regatta.kafka.decoding.errors import Undecodable
+
+to_json = msgspec.json.Encoder().encode
+fields_shown_max = 10
+
+
+def key_of(content: Any, fields: Sequence[str]) -> bytes:
+    """Return the key made of some *fields* of *content*; without any, of all its fields.
+
+    Several parts are joined by slashes, and escaped so that different parts give different keys.
+    """
+    if fields:
+        parts = [text_of(field_of(content, name), name) for name in fields]
+    elif isinstance(content, dict):
+        parts = [text_of(value, name) for name, value in content.items()]
+    elif content is None:
+        raise Undecodable("its key is null")
+    else:
+        return text_of(content, "")
+    if len(parts) == 1:
+        return parts[0]
+    return b"/".join([part.replace(b"%", b"%25").replace(b"/", b"%2F") for part in parts])
+
+
+def field_of(content: Any, path: str) -> Any:
+    """Return a field by its name, or a nested one by a path such as customer.id."""
+    if not isinstance(content, dict):
+        raise Undecodable(f"key field {path!r} is missing: there are no fields")
+    if path in content:
+        return content[path]
+    name, _, rest = path.partition(".")
+    if rest and name in content:
+        return field_of(content[name], rest)
+    names = ", ".join(repr(name[:50]) for name in list(content)[:fields_shown_max])
+    raise Undecodable(f"key field {path!r} is missing: the fields are {names or 'none'}")
+
+
+def text_of(value: Any, name: str) -> bytes:
+    """Return a field as it appears in JSON, but a string without quotes and escapes."""
+    if isinstance(value, str):
+        return value.encode()
+    if value is None:
+        raise Undecodable(f"key field {name[:50]!r} is null")
+    return to_json(value).strip(b'"')  # times and bytes become strings that need no escapes

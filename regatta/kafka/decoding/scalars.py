@@ -1,0 +1,32 @@
+"""Converts the numbers that JSON cannot represent exactly."""
+
+import math
+import struct
+from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
+
+FLOAT = struct.Struct("f")
+EXACT = Context(prec=MAX_PREC, Emax=MAX_EMAX, Emin=MIN_EMIN)
+plain_scale_max = 1_000  # a decimal with a larger exponent is written with that exponent
+
+
+def double(number: float) -> float | str:
+    """Return a finite number unchanged, and any other as Java and Protobuf spell it."""
+    if math.isfinite(number):
+        return number
+    return "NaN" if math.isnan(number) else "Infinity" if number > 0 else "-Infinity"
+
+
+def single(number: float) -> float | str:
+    """Return a 32-bit number with the fewest digits that identify it, such as 0.1."""
+    if math.isfinite(number):
+        for digits in range(6, 10):
+            short = float(f"{number:.{digits}g}")
+            if abs(short) < 3.4028235e38 and FLOAT.unpack(FLOAT.pack(short))[0] == number:
+                return short
+    return double(number)
+
+
+def decimal(unscaled: bytes, scale: int) -> str:
+    """Return a decimal as text, given its digits as a big-endian integer."""
+    number = Decimal(int.from_bytes(unscaled, signed=True)).scaleb(-scale, EXACT)
+    return f"{number:f}" if abs(scale) <= plain_scale_max else str(number)

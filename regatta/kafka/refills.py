@@ -1,0 +1,128 @@
+"""Starts refills: when a table may have missed deletes, and when an operator confirms one."""
+
+import asyncio
+import logging
+import threading
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from confluent_kafka import Consumer as Client, KafkaException
+
+from regatta.base import clock
+from regatta.base.errors import FailedPrecondition, Unavailable
+from regatta.kafka.client import SILENT, partitions_in
+from regatta.kafka.descriptions import unix_ms
+from regatta.kafka.obstacles import Obstacle, changed_settings, old_members
+from regatta.kafka.refill import Refill
+from regatta.kafka.topic import Topic
+from regatta.pb.members_pb2 import DECODED_TOPICS, TOPIC_ENDS
+from regatta.tables.engine import Engine, Position
+
+log = logging.getLogger("regatta.consumer")
+
+pause_s = 300.0  # between the start of a refill and an automatic one of the same table
+
+
+class Started(NamedTuple):
+    """The last refill of a topic."""
+
+    refill: Refill
+    at_s: float
+    is_confirmed: bool
+
+
+class Refills:
+    """The refills of a node, at most one per topic. It is thread-safe."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        loop: asyncio.AbstractEventLoop,
+        properties: Mapping[str, Any],
+        registry: Mapping[str, str],
+    ) -> None:
+        self._engine, self._loop = engine, loop
+        self._properties, self._registry = properties, registry
+        self._started: dict[str, Started] = {}
+        self._is_stopped = False
+        self._lock = threading.Lock()
+
+    def stop(self) -> None:
+        """Cancel all refills, and wait for their threads."""
+        with self._lock:
+            self._is_stopped = True
+        for started in self._started.values():
+            started.refill.stop()
+
+    def start_if_incomplete(self, topic: Topic, stored: Sequence[Position]) -> None:
+        """Start a refill if the table may have keys that are deleted in the topic."""
+        now_ms = unix_ms()
+        is_first = stored[0].partition in topic.cursors  # only one node runs the refill
+        if is_first and any(topic.has_missed(one.complete_ms, now_ms) for one in stored):
+            reason = "the table lagged for longer than the topic retains tombstones"
+        elif topic.has_lost:
+            reason = "the brokers lost records that the table has applied"
+        else:
+            return
+        with self._lock:
+            last = self._started.get(topic.name)
+            if not last or (last.refill.is_over and clock.monotonic() - last.at_s >= pause_s):
+                self._start(topic, stored, topic.id, reason, is_confirmed=False)
+
+    def start_confirmed(self, topic: Topic, topic_id: bytes) -> Refill:
+        """Start a refill from the topic alone, or return the one that runs; blocks.
+
+        Raises FailedPrecondition or Unavailable.
+        """
+        if not self._engine.peers.all_have(DECODED_TOPICS if topic.fingerprint else TOPIC_ENDS):
+            raise FailedPrecondition("a refill needs a newer version: upgrade all nodes first")
+        positions = [Position(topic.name, one, 0, 0, 0, b"") for one in self._partitions(topic)]
+        with self._lock:
+            last = self._started.get(topic.name)
+            if self._is_stopped:
+                raise Unavailable("the node is stopping")
+            if not last or last.refill.result.done():
+                return self._start(topic, positions, topic_id, "on request", is_confirmed=True)
+            if not last.is_confirmed:
+                raise FailedPrecondition("the table is being refilled: try again when that ends")
+            return last.refill
+
+    def _partitions(self, topic: Topic) -> list[int]:
+        client = Client(dict(self._properties), logger=SILENT)
+        try:
+            return partitions_in(client, topic.name)
+        except KafkaException as error:
+            raise Unavailable(f"no Kafka broker responds: {error.args[0].str()}") from None
+        finally:
+            client.close()
+
+    def _start(
+        self,
+        topic: Topic,
+        positions: Sequence[Position],
+        topic_id: bytes,
+        reason: str,
+        *,
+        is_confirmed: bool,
+    ) -> Refill:
+        log.warning("topic %s: refilling its table alongside the old one: %s", topic.name, reason)
+        topic.refill_count += 1
+        refill = Refill(
+            *(self._engine, self._loop, self._properties, positions, topic_id),
+            *(topic.incomplete_ms_max, topic.ttl_ms),
+            distrusts_table=topic.has_lost or is_confirmed,
+            settings=topic.settings,
+            registry=self._registry,
+        )
+        topic.has_lost = False
+        self._started[topic.name] = Started(refill, clock.monotonic(), is_confirmed)
+        return refill
+
+
+def settings_obstacle(engine: Engine, topic: Topic) -> Obstacle | None:
+    """Return why records cannot be stored with a topic's settings, or None if they can."""
+    if topic.has_other_settings(engine.positions(topic.table)):
+        return changed_settings(topic.settings)
+    if topic.fingerprint and not engine.peers.all_have(DECODED_TOPICS):
+        return old_members()
+    return None

@@ -1,0 +1,321 @@
+"""Nodes consume topics that have settings, with a stand-in for the schema registry."""
+
+import asyncio
+import json
+import subprocess
+import urllib.request
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from regatta.base.errors import FailedPrecondition, ResourceExhausted
+from regatta.config.topic_settings import TopicSettings
+from regatta.kafka.consumer import Consumer
+from regatta.pb.members_pb2 import DECODED_TOPICS
+from regatta.tables.engine import Engine
+from testing.daemon import Certificate
+from testing.schema_registry import StandInRegistry
+from testing.serializing import avro_record, avro_writer
+from testing.waiting import TIMEOUT_S, wait_until, wait_until_async
+from tests.integration.kafka.consuming import NODES, TOPIC, properties_of
+from tests.integration.kafka.faults import TopicDaemon
+from tests.integration.kafka.mock_cluster import MockCluster
+from tests.unit.cluster.replica.neighbours import Neighbours
+from tests.unit.cluster.replica.nodes import engine_in, pairs
+
+pytestmark = pytest.mark.long
+
+TABLE = b"table"
+JSON = TopicSettings(TOPIC, "table", "json", "json")
+TRUNCATE = (None, b'{"op": "t"}')
+
+
+@pytest.fixture
+def cluster() -> MockCluster:
+    return MockCluster()
+
+
+@pytest.fixture
+def registry() -> Iterator[StandInRegistry]:
+    with StandInRegistry() as found:
+        yield found
+
+
+@asynccontextmanager
+async def consuming(
+    engine: Engine,
+    cluster: MockCluster,
+    *topics: TopicSettings,
+    url: str = "",
+    ttl_ms: int = 0,
+    group: str = "",
+) -> AsyncIterator[Consumer]:
+    """Run a consumer, by default in a new group, which the mock broker joins sooner."""
+    properties = properties_of(cluster) | {"group.id": group or repr((topics, ttl_ms))}
+    names, loop = [one.topic for one in topics], asyncio.get_running_loop()
+    consumer = Consumer(
+        properties, names, engine, loop, lambda _: {}, {TOPIC: ttl_ms}, topics, {"url": url}
+    )
+    consumer.start()
+    try:
+        yield consumer
+    finally:
+        await consumer.stop()
+
+
+async def wait_for(engine: Engine, expected: dict[bytes, bytes], table: bytes = TABLE) -> None:
+    await wait_until_async(
+        lambda: table in engine.tables and pairs(engine, table) == expected,
+        lambda: pairs(engine, table),
+    )
+
+
+async def blocked(consumer: Consumer, cause: str) -> str:
+    """Wait until the first topic reports an obstacle, and return its description."""
+    await wait_until_async(lambda: consumer.metrics.topics[0].obstacle == cause)
+    return consumer.metrics.topics[0].problem
+
+
+def counts(engine: Engine) -> tuple[int, int]:
+    stored = engine.positions(TABLE)
+    return sum(one.applied for one in stored), sum(one.skipped for one in stored)
+
+
+def row(number: int) -> tuple[bytes, bytes]:
+    return b'{"id": %d}' % number, b'{"op": "c", "after": {"id": %d}}' % number
+
+
+def rows(*numbers: int) -> dict[bytes, bytes]:
+    return {b"%d" % number: b'{"id":%d}' % number for number in numbers}
+
+
+def run(node: TopicDaemon, *words: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
+        node.asking(*words),
+        capture_output=True,
+        text=True,
+        timeout=TIMEOUT_S,
+        stdin=subprocess.DEVNULL,
+    )
+
+
+def page(node: TopicDaemon, path: str) -> str:
+    with urllib.request.urlopen(f"http://127.0.0.1:{node.rest_port}{path}") as response:
+        return response.read().decode()
+
+
+@pytest.mark.smoke
+def test_raw_table_is_decoded_by_a_confirmed_refill(
+    tmp_path: Path, certificate: Certificate, cluster: MockCluster
+) -> None:
+    with StandInRegistry(credentials="user:hunter2") as registry:
+        key = avro_writer(registry, avro_record("Key", id="int"))
+        value = avro_writer(registry, avro_record("Row", name="string"))
+        raw = {key({"id": 42}): value({"name": "Ada"}), key({"id": 43}): value({"name": "Bo"})}
+        cluster.produce(TOPIC, list(raw.items()))
+        session = "--kafka.property=session.timeout.ms=6000"  # the mock broker is slow to join
+        with TopicDaemon(tmp_path, certificate, cluster.address, [TOPIC], session) as node:
+            wait_until(lambda: node.table(TOPIC) == raw)
+            assert node.stop() == 0
+            assert node.stderr.count("seem to be in Schema Registry framing") == 1
+            node.flags += (
+                "--kafka.group-id=another",
+                f"--kafka.topic-setting={TOPIC}.format=avro",
+                f"--kafka.registry-url={registry.url}",
+                "--kafka.registry-property=basic.auth.user.info=user:hunter2",
+            )
+            cluster.produce(TOPIC, [(key({"id": 43}), None)])
+            node.start()
+            wait_until(lambda: "regatta tables refill" in page(node, "/readyz"))
+            metric = f'regatta_kafka_blocked{{reason="settings",topic="{TOPIC}"}} 1.0'
+            wait_until(lambda: metric in page(node, "/metrics"))
+            assert "Add --yes" in run(node, "tables", "refill", TOPIC).stderr
+            assert node.table(TOPIC) == raw
+            [done] = json.loads(run(node, "tables", "refill", TOPIC, "--yes", "-o=json").stdout)
+            assert done == {
+                "name": TOPIC,
+                "previous_key_count": 2,
+                "key_count": 1,
+                "skipped_count": 0,
+            }
+            assert json.loads(run(node, "get", TOPIC, "42").stdout) == {"name": "Ada"}
+            cluster.produce(TOPIC, [(key({"id": 44}), value({"name": "Cy"}))])
+            wait_until(lambda: node.table(TOPIC).keys() == {b"42", b"44"})
+            assert "refill" not in page(node, "/readyz")
+            assert "hunter2" not in node.stderr + run(node, "status", "-o=json").stdout
+
+
+@pytest.mark.parametrize("outage", ["down", "silent"])
+def test_topic_waits_for_registry_while_others_continue(
+    tmp_path: Path, cluster: MockCluster, registry: StandInRegistry, outage: str
+) -> None:
+    old, new = avro_writer(registry, "int"), avro_writer(registry, "string")
+    topics = (
+        TopicSettings(TOPIC, "table", "raw", "avro", skips_errors=True),
+        TopicSettings("b", "b", "raw", "avro"),
+    )
+    cluster.produce(TOPIC, [(b"a", old(1))])
+    cluster.produce("b", [(b"a", old(1))])
+
+    async def scene() -> None:
+        async with (
+            engine_in(tmp_path) as engine,
+            consuming(engine, cluster, *topics, url=registry.url) as consumer,
+        ):
+            await wait_for(engine, {b"a": b"1"})
+            registry.stop() if outage == "down" else registry.is_responding.clear()
+            cluster.produce(TOPIC, [(b"b", old(2)), (b"c", new("3")), (b"d", old(4))])
+            assert "partition 0, offset 2: schema 2" in await blocked(consumer, "registry")
+            assert consumer.notice == "1 topic is waiting for the Schema Registry: see the log"
+            cluster.produce("b", [(b"a", old(2))])
+            await wait_for(engine, {b"a": b"2"}, b"b")
+            await wait_for(engine, {b"a": b"1", b"b": b"2"})
+            registry.start() if outage == "down" else registry.is_responding.set()
+            await wait_for(engine, {b"a": b"1", b"b": b"2", b"c": b'"3"', b"d": b"4"})
+            await wait_until_async(lambda: not consumer.notice)
+            assert counts(engine) == (4, 0)
+
+    asyncio.run(scene())
+
+
+def test_bad_record_stops_topic_until_it_may_be_skipped(
+    tmp_path: Path, cluster: MockCluster, caplog: pytest.LogCaptureFixture
+) -> None:
+    cluster.produce(TOPIC, [(b"1", b"1"), (b"2", b"{"), (b"3", b"3")])
+
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine:
+            async with consuming(engine, cluster, JSON) as consumer:
+                assert "offset 1, which cannot be decoded" in await blocked(consumer, "record")
+                with pytest.raises(FailedPrecondition, match="the refill stopped at partition 0"):
+                    await consumer.refill(TABLE)
+                await wait_for(engine, {b"1": b"1"})
+            async with consuming(engine, cluster, JSON._replace(skips_errors=True)) as consumer:
+                await wait_for(engine, {b"1": b"1", b"3": b"3"})
+                assert counts(engine) == (2, 1)
+                assert "offset 1: its value cannot be read as json" in caplog.text
+                assert await consumer.refill(TABLE) == (2, 2, 1)
+
+    asyncio.run(scene())
+
+
+def test_partitions_are_merged_by_decoded_key(tmp_path: Path, cluster: MockCluster) -> None:
+    # The later record is in another partition, and its key has other bytes.
+    for number, (old, new) in enumerate([(0, 3), (3, 0)]):
+        cluster.produce(TOPIC, [(b'{"id":%d}' % number, b'"old"')], old, 1_000 + number)
+        cluster.produce(TOPIC, [(b'{ "id": %d }' % number, b'"new"')], new, 5_000 - 4_500 * number)
+
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine, consuming(engine, cluster, JSON) as consumer:
+            await wait_until_async(lambda: sum(one.next for one in engine.positions(TABLE)) == 4)
+            expected = {b"0": b'"new"', b"1": b'"old"'}
+            assert pairs(engine, TABLE) == expected
+            await consumer.refill(TABLE)
+            assert pairs(engine, TABLE) == expected
+
+    asyncio.run(scene())
+
+
+def test_truncate_stops_topic_with_several_partitions(tmp_path: Path, cluster: MockCluster) -> None:
+    cluster.produce(TOPIC, [row(1), TRUNCATE, row(2)])
+    settings = JSON._replace(is_debezium=True, skips_errors=True)
+
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine:
+            async with consuming(engine, cluster, settings) as consumer:
+                assert "several partitions" in await blocked(consumer, "truncate")
+                await wait_for(engine, rows(1))
+            async with consuming(engine, cluster, settings._replace(skips_truncates=True)):
+                await wait_for(engine, rows(1, 2))
+
+    asyncio.run(scene())
+
+
+def test_refill_applies_changed_ttl(tmp_path: Path, cluster: MockCluster) -> None:
+    cluster.produce(TOPIC, [(b"1", b"1")], time_ms=1_000)
+    cluster.produce(TOPIC, [(b"2", b"2")])
+
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine:
+            async with consuming(engine, cluster, JSON):
+                await wait_for(engine, {b"1": b"1", b"2": b"2"})
+            async with consuming(engine, cluster, JSON, ttl_ms=3_600_000) as consumer:
+                await wait_until_async(lambda: consumer.metrics.topics[0].lag == 0)
+                assert "TTL" in consumer.notice
+                assert await consumer.refill(TABLE) == (2, 1, 0)
+                cluster.produce(TOPIC, [(b"3", b"3")])
+                await wait_for(engine, {b"2": b"2", b"3": b"3"})
+                assert engine.positions(TABLE)[0].ttl_ms == 3_600_000
+                await wait_until_async(lambda: not consumer.notice)
+
+    asyncio.run(scene())
+
+
+def test_settings_wait_for_all_members(
+    tmp_path: Path, cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster.produce(TOPIC, [(b"1", b"1")])
+
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine:
+            monkeypatch.setattr(
+                engine.peers, "all_have", lambda wanted: not wanted & DECODED_TOPICS
+            )
+            async with consuming(engine, cluster, JSON) as consumer:
+                await blocked(consumer, "upgrade")
+                with pytest.raises(FailedPrecondition, match="upgrade all nodes"):
+                    await consumer.refill(TABLE)
+                assert TABLE not in engine.tables
+                monkeypatch.undo()
+                await wait_for(engine, {b"1": b"1"})
+
+    asyncio.run(scene())
+
+
+def test_topic_waits_for_space(
+    tmp_path: Path, cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster.produce(TOPIC, [(b"1", b"1")])
+
+    async def reject(*_: Any, **__: Any) -> None:
+        raise ResourceExhausted("the disk is nearly full")
+
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine:
+            monkeypatch.setattr(engine, "propose_batch", reject)
+            async with consuming(engine, cluster, JSON) as consumer:
+                assert "the disk is nearly full" in await blocked(consumer, "space")
+                monkeypatch.undo()
+                await wait_for(engine, {b"1": b"1"})
+                await wait_until_async(lambda: not consumer.notice)
+
+    asyncio.run(scene())
+
+
+def test_node_with_old_settings_stops_after_refill(tmp_path: Path, cluster: MockCluster) -> None:
+    cluster.produce(TOPIC, [(b'{"id": 1}', b"1")])
+    before = JSON._replace(key_format="raw")
+
+    async def change(one: Engine, other: Engine) -> None:
+        async with consuming(one, cluster, before) as old:
+            await wait_for(other, {b'{"id": 1}': b"1"})
+            async with consuming(other, cluster, JSON) as new:
+                await blocked(new, "settings")
+                await new.refill(TABLE)
+                cluster.produce(TOPIC, [(b'{"id": 2}', b"2")])
+                await blocked(old, "settings")
+                await wait_for(one, {b"1": b"1", b"2": b"2"})
+
+    async def scene() -> None:
+        nodes = Neighbours(tmp_path, NODES)
+        await nodes.start(*NODES)
+        try:
+            await change(nodes.engines[1], nodes.engines[2])
+        finally:
+            await nodes.close()
+        assert not nodes.failures
+
+    asyncio.run(scene())

@@ -1,0 +1,515 @@
+"""Decodes keys and values in every format, with the real decoding process.
+
+The schema registry is a local stand-in; test_debezium.py has a real one.
+"""
+
+import json
+import os
+import signal
+import struct
+from collections.abc import Callable, Iterator
+from datetime import UTC, date, datetime
+from decimal import Decimal
+from pathlib import Path
+from random import Random
+from typing import Any
+from uuid import UUID
+
+import pytest
+from confluent_kafka import Message
+from confluent_kafka.schema_registry import Schema, SchemaReference, SchemaRegistryClient
+from confluent_kafka.schema_registry.avro import AvroSerializer
+from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
+from confluent_kafka.serialization import SerializationContext
+from google.protobuf.json_format import ParseDict
+from google.protobuf.message_factory import GetMessageClass
+from hypothesis import given, strategies as st
+
+from regatta.base.errors import StartError
+from regatta.config.topic_settings import TopicSettings
+from regatta.kafka import decoder as decoder_module
+from regatta.kafka.decoder import Decoder, Piece
+from regatta.kafka.decoding import scalars
+from regatta.kafka.decoding.keys import key_of
+from regatta.kafka.decoding.process import TopicDecoders
+from regatta.kafka.decoding.protocol import Decoded
+from regatta.kafka.hints import framing_hint
+from testing.daemon import Certificate
+from testing.schema_registry import StandInRegistry
+from testing.serializing import avro_record, avro_writer, compiled, frame
+from testing.waiting import wait_until
+
+PLACEHOLDER = "__debezium_unavailable_value"
+CONTEXT = SerializationContext("t", "value")
+
+
+@pytest.fixture
+def registry() -> Iterator[StandInRegistry]:
+    with StandInRegistry() as found:
+        yield found
+
+
+def settings(form: str = "json", **others: Any) -> TopicSettings:
+    return TopicSettings("t", "t", value_format=form)._replace(**others)
+
+
+def decoding(one: TopicSettings, url: str = "", **properties: str) -> Callable[..., Decoded]:
+    """Return a function that decodes a record in this process, once the registry has responded."""
+    decoders = TopicDecoders([one], {"url": url, **properties})
+
+    def decode(value: Any, key: bytes | None = b"key") -> Decoded:
+        data = value if isinstance(value, bytes | None) else json.dumps(value).encode()
+
+        def attempt() -> Decoded | None:
+            found = decoders.decode("t", [key], [data])
+            return None if found.problem.endswith("no response yet") else found
+
+        return wait_until(attempt)
+
+    return decode
+
+
+def stored(found: Decoded) -> Any:
+    assert (found.cause, found.problem, found.skips) == ("", "", {})
+    [value] = found.values
+    return value and json.loads(value)
+
+
+# JSON.
+
+
+@pytest.mark.parametrize("head", [b"", frame(7), b"\1" + bytes(16), b"\xef\xbb\xbf"])
+def test_json_keeps_all_digits(head: bytes) -> None:
+    text = '{"a":0.10000000000000000001,"b":123456789012345678901234567890,"c":"é","d":1E400}'
+    assert decoding(settings())(head + text.encode()).values == [text.encode()]
+
+
+def test_wrapper_of_connect_is_removed_and_its_types_are_converted() -> None:
+    connect = "org.apache.kafka.connect.data."
+    price = {"type": "bytes", "name": f"{connect}Decimal", "parameters": {"scale": "2"}}
+    fields = [
+        {"field": "price", **price},
+        {"field": "prices", "type": "array", "items": price},
+        {"field": "day", "type": "int32", "name": f"{connect}Date"},
+        {"field": "any", "type": "struct", "name": "io.debezium.data.VariableScaleDecimal"},
+    ]
+    payload = {
+        "price": "z8c=",
+        "prices": [None, "AQ=="],
+        "day": 1,
+        "any": {"scale": 1, "value": "Dw=="},
+    }
+    decode = decoding(settings())
+    found = stored(decode({"schema": {"type": "struct", "fields": fields}, "payload": payload}))
+    assert found == {
+        "price": "-123.45",
+        "prices": [None, "0.01"],
+        "day": "1970-01-02",
+        "any": "1.5",
+    }
+    assert stored(decode({"schema": None, "payload": None})) is None
+
+
+@pytest.mark.parametrize(
+    "content",
+    [{"schema": "public", "payload": 1}, {"schema": None, "payload": 1, "id": 2}, ["payload"]],
+)
+def test_other_json_with_a_payload_is_kept(content: object) -> None:
+    assert stored(decoding(settings())(content)) == content
+
+
+# Keys.
+
+
+@pytest.mark.parametrize(
+    ("key", "fields", "expected"),
+    [
+        (b"42", (), b"42"),
+        (b'"a/b"', (), b"a/b"),
+        (b'{"id": 42}', (), b"42"),
+        (b'{"shop": "a/b%", "id": 1.50, "new": true}', (), b"a%2Fb%25/1.50/true"),
+        (b'{"shop": "a", "id": 42}', ("id", "shop"), b"42/a"),
+        (b'{"a": {"b": 1}, "c.d": 2}', ("a.b", "c.d"), b"1/2"),
+        (b'{"schema": {"type": "struct"}, "payload": {"id": 42}}', (), b"42"),
+    ],
+)
+def test_key_is_made_of_fields(key: bytes, fields: tuple[str, ...], expected: bytes) -> None:
+    found = decoding(settings("raw", key_format="json", key_fields=fields))(b"\xff", key)
+    assert (found.keys, found.values) == ([expected], [b"\xff"])
+
+
+@given(st.lists(st.tuples(*[st.text("/%2F5a", max_size=4)] * 2), unique=True))
+def test_different_parts_give_different_keys(rows: list[tuple[str, str]]) -> None:
+    assert len({key_of({"a": a, "b": b}, ()) for a, b in rows}) == len(rows)
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "problem"),
+    [
+        (None, b"1", "its key is null"),
+        (b'{"id": null}', b"1", "key field 'id' is null"),
+        (b'{"ID": 1}', b"1", "key field 'id' is missing: the fields are 'ID'"),
+        (b'{"id": ""}', b"1", "its key has 0 bytes"),
+        (b"{", b"1", "its key cannot be read as json"),
+        (b'{"id": 1}', b"", "its value cannot be read as json"),
+        (b'{"id": 1}', b"[" * 100_000, "its value cannot be read as json"),
+        (b'{"id": 1}', b'"%b"' % (b"x" * (2 << 20)), "its value has 2,097,154 bytes"),
+    ],
+    ids=range(8),
+)
+def test_bad_record_stops_or_is_skipped(key: bytes | None, value: bytes, problem: str) -> None:
+    one = settings(key_format="json", key_fields=("id",))
+    found = decoding(one)(value, key)
+    assert (found.keys, found.cause) == ([], "record")
+    assert found.problem.startswith(problem)
+    assert decoding(one._replace(skips_errors=True))(value, key) == Decoded(
+        [None], [None], {0: found.problem}
+    )
+
+
+def test_key_is_taken_from_value() -> None:
+    decode = decoding(settings(key_fields=("id",), is_key_in_value=True))
+    assert decode({"id": 42}, None).keys == [b"42"]
+    assert "tombstone" in decode(None).problem
+
+
+# Debezium.
+
+
+def test_change_events() -> None:
+    decode = decoding(settings(is_debezium=True))
+    for operation in "cur":
+        assert stored(decode({"op": operation, "before": None, "after": {"id": 1}})) == {"id": 1}
+    assert stored(decode({"op": "d", "before": {"id": 1}, "after": None})) is None
+    assert stored(decode(None)) is None
+    assert decode({"op": "t"}, None).cause == "truncate"
+    assert decode({"op": "m", "message": {}}).skips == {0: "it is a logical decoding message"}
+    assert "not a Debezium change event" in decode({"id": 1}).problem
+    skipping = decoding(settings(is_debezium=True, skips_errors=True))
+    assert skipping({"op": "t"}, None).cause == "truncate"
+    skipping = decoding(settings(is_debezium=True, skips_truncates=True))
+    assert skipping({"op": "t"}, None).skips == {0: "it is a truncate"}
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        PLACEHOLDER,
+        [PLACEHOLDER],
+        "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==",
+        list(PLACEHOLDER.encode()),
+    ],
+)
+def test_placeholder_for_large_value_is_never_stored(value: object) -> None:
+    decode, event = decoding(settings(is_debezium=True)), {"op": "u", "after": {"big": value}}
+    for before in (None, {"big": ""}, {"big": value}):
+        assert "REPLICA IDENTITY FULL" in decode(event | {"before": before}).problem
+    assert stored(decode(event | {"before": {"big": "old"}})) == {"big": "old"}
+    row = {"text": f"about {PLACEHOLDER}"}
+    assert stored(decode({"op": "c", "after": row})) == row
+
+
+# Avro and Protobuf.
+
+
+def test_avro_types(registry: StandInRegistry) -> None:
+    def logical(kind: str, name: str, **others: int) -> dict[str, object]:
+        return {"type": kind, "logicalType": name, **others}
+
+    cases = {
+        "price": (
+            logical("bytes", "decimal", precision=40, scale=8),
+            Decimal("1E-8"),
+            "0.00000001",
+        ),
+        "at": (
+            logical("long", "timestamp-micros"),
+            datetime(2024, 5, 6, tzinfo=UTC),
+            "2024-05-06T00:00:00Z",
+        ),
+        "day": (logical("int", "date"), date(2024, 5, 6), "2024-05-06"),
+        "uuid": (logical("string", "uuid"), UUID(int=1), str(UUID(int=1))),
+        "data": ("bytes", b"\xff\0", "/wA="),
+        "big": ("long", 2**63 - 1, 2**63 - 1),
+        "short": (["null", "float"], 0.1, 0.1),
+        "odd": ({"type": "array", "items": "double"}, [float("nan"), -1e999], ["NaN", "-Infinity"]),
+        "either": (["null", "int", avro_record("Inner", a="int")], {"a": 1}, {"a": 1}),
+        "again": ({"type": "map", "values": "Inner"}, {"k": {"a": 2}}, {"k": {"a": 2}}),
+        "color": ({"type": "enum", "name": "Color", "symbols": ["RED"]}, "RED", "RED"),
+        "any": (
+            avro_record("io.debezium.data.VariableScaleDecimal", scale="int", value="bytes"),
+            {"scale": 1, "value": b"\x0f"},
+            "1.5",
+        ),
+    }
+    write = avro_writer(
+        registry, avro_record("Row", **{name: one[0] for name, one in cases.items()})
+    )
+    data = write({name: one[1] for name, one in cases.items()})
+    decode = decoding(settings("avro"), registry.url)
+    assert stored(decode(data)) == {name: one[2] for name, one in cases.items()}
+    assert "1 bytes follow" in decode(data + b"x").problem
+    assert "looks like JSON" in decode(b'{"id": 1}').problem
+    assert stored(decode(avro_writer(registry, "string")("text"))) == "text"
+    assert "schema for avro" in decoding(settings("protobuf"), registry.url)(data).problem
+
+
+@given(st.floats(width=32, allow_nan=False, allow_infinity=False))
+def test_float_keeps_its_value(number: float) -> None:
+    assert struct.unpack("f", struct.pack("f", scalars.single(number))) == (number,)
+
+
+def test_avro_with_references_and_versions(registry: StandInRegistry) -> None:
+    client, decode = (
+        SchemaRegistryClient({"url": registry.url}),
+        decoding(settings("avro"), registry.url),
+    )
+    client.register_schema("place", Schema(json.dumps(avro_record("geo.Place", x="float")), "AVRO"))
+    references = [SchemaReference("geo.Place", "place", 1)]
+    for row, fields in (
+        ({"home": {"x": 0.1}}, {}),
+        ({"home": {"x": 1.5}, "work": {"x": 0.2}}, {"work": "geo.Place"}),
+    ):
+        schema = Schema(
+            json.dumps(avro_record("User", home="geo.Place", **fields)), "AVRO", references
+        )
+        assert stored(decode(AvroSerializer(client, schema)(row, CONTEXT))) == row
+
+
+PROTOS = {
+    "place.proto": 'syntax = "proto3"; package geo; message Place { float x = 1; }',
+    "user.proto": """
+        syntax = "proto3"; package shop;
+        import "place.proto";
+        import "google/protobuf/struct.proto";
+        import "google/protobuf/timestamp.proto";
+        import "google/protobuf/wrappers.proto";
+        message Key { int64 id = 1; }
+        message Outer {
+          message Unused {}
+          message User {
+            enum Color { NONE = 0; RED = 1; }
+            int64 user_id = 1; string name = 2; bytes data = 3; Color color = 4; geo.Place home = 5;
+            repeated double odd = 6; map<int32, geo.Place> places = 7; optional int32 age = 8;
+            google.protobuf.Timestamp at = 9; google.protobuf.StringValue note = 10;
+            google.protobuf.Struct extra = 11; User friend = 12; repeated string tags = 13;
+          }
+        }
+    """,
+}
+
+
+def test_protobuf_with_references_and_nested_messages(
+    tmp_path: Path, registry: StandInRegistry
+) -> None:
+    pool, client = compiled(tmp_path, PROTOS), SchemaRegistryClient({"url": registry.url})
+
+    def serialized(name: str, content: dict[str, Any]) -> bytes:
+        kind = GetMessageClass(pool.FindMessageTypeByName(name))
+        return ProtobufSerializer(kind, client)(ParseDict(content, kind()), CONTEXT)
+
+    empty = {
+        "user_id": 0,
+        "name": "",
+        "data": "",
+        "color": "NONE",
+        "odd": [],
+        "places": {},
+        "tags": [],
+    }
+    empty |= dict.fromkeys(("home", "age", "at", "note", "extra", "friend"))
+    user = {
+        **{"user_id": 2**62, "name": "Zoë", "data": "/wA=", "color": "RED", "home": {"x": 0.1}},
+        **{
+            "odd": ["NaN", 1.5],
+            "places": {"7": {"x": 2.0}},
+            "age": 0,
+            "at": "2024-05-06T00:00:00Z",
+        },
+        **{"note": "", "extra": {"a": [True]}, "friend": empty, "tags": ["a"]},
+    }
+    decode = decoding(settings("protobuf", key_format="protobuf"), registry.url)
+    found = decode(serialized("shop.Outer.User", user), serialized("shop.Key", {}))
+    assert (found.keys, stored(found)) == ([b"0"], user)
+    key = serialized("shop.Key", {"id": 1})
+    assert "out of range" in decode(key[:5] + b"\2\x12", key).problem
+
+
+@pytest.mark.parametrize("form", ["json", "avro"])
+def test_damaged_records_give_json_or_a_reason(registry: StandInRegistry, form: str) -> None:
+    row = {"op": "u", "after": {"name": "text", "x": [1.5, 2.5]}}
+    after = avro_record("Row", name=["null", "string"], x={"type": "array", "items": "float"})
+    write = avro_writer(registry, avro_record("Event", op="string", after=after))
+    data = write(row) if form == "avro" else frame(1) + json.dumps(row).encode()
+    decode, chance = decoding(settings(form, is_debezium=True), registry.url), Random(1)
+    for _ in range(2_000):
+        damaged = bytearray(data[: chance.choice([len(data), chance.randrange(6, len(data))])])
+        damaged[chance.randrange(5, len(damaged))] = chance.randrange(256)
+        found = decode(bytes(damaged))
+        assert found.cause or found.skips or isinstance(stored(found), dict | None)
+
+
+# The registry.
+
+
+@pytest.mark.parametrize(
+    ("response", "problem"),
+    [
+        ((500, {"error_code": 50001, "message": "store failed"}), "HTTP status 500: store failed"),
+        ((401, b""), "check the credentials"),
+        ((403, {"error_code": 40301, "message": "no"}), "allow the node's user"),
+        ((404, b"<html>"), "check --kafka.registry-url"),
+        ((200, b"<html>"), "JSONDecodeError"),
+        ((200, {}), "the response has no schema"),
+        (None, "ConnectError"),
+    ],
+)
+def test_failing_registry_never_makes_a_record_skipped(
+    registry: StandInRegistry, response: Any, problem: str
+) -> None:
+    data = avro_writer(registry, "int")(1)
+    decode = decoding(settings("avro", skips_errors=True), registry.url)
+    registry.failure = response
+    if response is None:
+        registry.stop()
+    found = decode(data)
+    assert (found.keys, found.cause) == ([], "registry")
+    assert problem in found.problem
+    registry.failure = None
+    if response is None:
+        registry.start()
+    wait_until(lambda: decode(data).values == [b"1"])
+
+
+def test_unknown_or_invalid_schema_is_a_fault_of_the_record(registry: StandInRegistry) -> None:
+    decode = decoding(settings("avro"), registry.url)
+    found = decode(frame(9) + b"\2")
+    assert found.cause == "record"
+    assert "schema 9: the registry does not have it" in found.problem
+    found = decode(frame(registry.register("any", {"schema": "{"})["id"]) + b"\2")
+    assert found.cause == "record"
+    assert "it is not valid" in found.problem
+
+
+def test_registry_with_tls_and_password(certificate: Certificate) -> None:
+    trust = {"ssl.ca.location": str(certificate.certificate_path)}
+    with StandInRegistry(certificate, "user:secret") as registry:
+        data = avro_writer(registry, "int")(1)
+
+        def decoded(password: str, **properties: str) -> Decoded:
+            properties["basic.auth.user.info"] = f"user:{password}"
+            return decoding(settings("avro"), registry.url, **properties)(data)
+
+        assert decoded("secret", **trust).values == [b"1"]
+        assert "HTTP status 401" in decoded("wrong", **trust).problem
+        assert "CERTIFICATE_VERIFY_FAILED" in decoded("secret").problem
+
+
+# The process.
+
+
+def records(*values: bytes, headers: Any = None) -> list[Message]:
+    return [
+        Message("t", 0, offset, b"key", value, headers=headers)
+        for offset, value in enumerate(values)
+    ]
+
+
+@pytest.fixture
+def decoder(registry: StandInRegistry) -> Iterator[Decoder]:
+    found = Decoder([settings("avro", skips_errors=True)], {"url": registry.url})
+    yield found
+    found.close()
+
+
+def pieces(decoder: Decoder, make: Callable[[], list[Message]]) -> list[Piece]:
+    """Decode records, and repeat that while the registry has not responded."""
+
+    def attempt() -> list[Piece] | None:
+        found = list(decoder.pieces("t", make()))
+        return None if any(piece.cause == "registry" for piece in found) else found
+
+    return wait_until(attempt)
+
+
+def values(found: list[Piece]) -> list[bytes | None]:
+    return [one.value() for piece in found for one in piece.messages]
+
+
+@pytest.mark.long
+def test_schema_id_in_header(registry: StandInRegistry, decoder: Decoder) -> None:
+    data = avro_writer(registry, "int")(0)[5:]
+    headers = [("other", None), ("__value_schema_id", b"\1" + UUID(int=1).bytes)]
+    assert values(pieces(decoder, lambda: records(data, headers=headers))) == [b"0"]
+
+
+@pytest.mark.long
+def test_records_that_grow_are_split_into_pieces(
+    registry: StandInRegistry, decoder: Decoder
+) -> None:
+    data = avro_writer(registry, {"type": "array", "items": "null"})([None] * 100_000)
+    found = pieces(decoder, lambda: records(*[data] * 10))
+    assert [len(piece.messages) for piece in found] == [3, 3, 3, 1]
+
+
+@pytest.mark.long
+def test_record_that_exhausts_the_parser_is_skipped(
+    registry: StandInRegistry, decoder: Decoder
+) -> None:
+    good = avro_writer(registry, avro_record("Link", next=["null", "Link"]))({"next": None})
+    deep = good[:5] + b"\2" * 500_000 + b"\0"
+    found = pieces(decoder, lambda: records(good, deep, good))
+    assert values(found) == [b'{"next":null}', None, b'{"next":null}']
+    assert [place for piece in found for place in piece.skips] == [(0, 1)]
+
+
+@pytest.mark.long
+def test_killed_process_is_replaced_and_skips_nothing(
+    registry: StandInRegistry, decoder: Decoder
+) -> None:
+    data = avro_writer(registry, "int")(1)
+    pieces(decoder, lambda: records(data))
+    os.kill(decoder._process.pid, signal.SIGKILL)
+    [piece] = decoder.pieces("t", records(data))
+    assert (piece.messages, piece.cause, piece.problem) == (
+        [],
+        "decoder",
+        "the decoding process died (signal 9)",
+    )
+    assert values(pieces(decoder, lambda: records(data))) == [b"1"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("name", "problem"),
+    [
+        ("colour", "Unrecognized properties: colour"),
+        ("timeout", "must be a number"),
+        ("ssl.ca.location", "No such file"),
+        ("basic.auth.user.info", "must be in the form"),
+    ],
+)
+def test_invalid_registry_property_prevents_the_start(name: str, problem: str) -> None:
+    with pytest.raises(StartError, match=f"--kafka.registry-property: .*{problem}"):
+        Decoder([settings("avro")], {"url": "http://127.0.0.1:1", name: "wrong"}).check()
+
+
+def test_missing_library_prevents_the_start(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(decoder_module, "JSON_MODULES", ("missing_library.part",))
+    Decoder([settings("raw")], {}).check()
+    with pytest.raises(StartError, match="not installed: missing_library"):
+        Decoder([settings()], {}).check()
+
+
+@pytest.mark.parametrize(
+    ("form", "key", "value", "setting"),
+    [
+        ("raw", frame(1) + b"x", frame(100_001) + b"x", "t.format=avro"),
+        ("raw", b"42", frame(1) + b"x", "t.value-format=avro"),
+        ("avro", frame(1) + b"x", b"{}", "t.key-format=avro"),
+        ("raw", (42).to_bytes(8), b"text", ""),
+    ],
+)
+def test_hint_for_framed_records(form: str, key: bytes, value: bytes, setting: str) -> None:
+    hint = framing_hint(settings(form), Message("t", 0, 0, key, value))
+    assert setting in hint if setting else not hint
