@@ -1,14 +1,13 @@
 """Has records decoded by a child process.
 
 Decoding runs Python for every record. In the node it would hold the GIL and delay reads, and a
-malformed record could crash a parser or exhaust the memory.
+malformed record could exhaust the memory.
 """
 
 import fcntl
 import marshal
 import os
 import select
-import signal
 import subprocess
 import sys
 import time
@@ -45,8 +44,6 @@ class Piece(NamedTuple):
 
 class ProcessFailed(Exception):
     """The process cannot be started, has exited, or does not respond."""
-
-    has_crashed = False
 
 
 class Decoder:
@@ -102,7 +99,7 @@ class Decoder:
                 yield Piece(messages[:1])
                 messages = messages[1:]
                 continue
-            found = self._decode(settings, keys, values)
+            found = self._decode(topic, keys, values)
             put_parts(messages, found.keys, found.values)
             count = len(found.keys)
             skips = {place_of(messages[index]): reason for index, reason in found.skips.items()}
@@ -110,23 +107,14 @@ class Decoder:
             yield Piece(messages[:count], skips, end, found.cause, found.problem)
             messages = messages[count + bool(found.cause) :]
 
-    def _decode(
-        self, settings: TopicSettings, keys: list[bytes | None], values: list[bytes | None]
-    ) -> Decoded:
+    def _decode(self, topic: str, keys: list[bytes | None], values: list[bytes | None]) -> Decoded:
         try:
             if self._process is None and (problem := self._start()):
                 self.close()
                 return Decoded([], [], {}, protocol.DECODER, problem)
-            return Decoded(*self._ask((settings.topic, keys, values)))
+            return Decoded(*self._ask((topic, keys, values)))
         except ProcessFailed as error:
-            if not error.has_crashed:
-                return Decoded([], [], {}, protocol.DECODER, str(error))
-        if half := len(keys) // 2:  # look for the record that a parser cannot cope with
-            return self._decode(settings, keys[:half], values[:half])
-        problem = "it crashes the parser, probably because it is nested too deeply"
-        if settings.skips_errors:
-            return Decoded([None], [None], {0: problem})
-        return Decoded([], [], {}, protocol.RECORD, problem)
+            return Decoded([], [], {}, protocol.DECODER, str(error))
 
     def _start(self) -> str:
         """Start the process, and return its objection to the settings, or ""."""
@@ -165,9 +153,7 @@ class Decoder:
             self.close()
         code = process.returncode
         how = f"signal {-code}" if code < 0 else f"exit code {code}"
-        failure = ProcessFailed(f"the decoding process died ({how})")
-        failure.has_crashed = code == -signal.SIGSEGV
-        raise failure
+        raise ProcessFailed(f"the decoding process died ({how})")
 
 
 def write(pipe: int, data: bytes, deadline_s: float) -> None:

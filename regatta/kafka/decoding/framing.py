@@ -1,7 +1,15 @@
 """Reads the Schema Registry's framing: a magic byte, and the id or the GUID of a schema."""
 
+from collections.abc import Callable
+from typing import Any
+
 from regatta.kafka.decoding.errors import Unreadable
 
+# Returns the content of a key or a value. If the second argument says that it is a change event,
+# fields other than EVENT_FIELDS may be omitted: the event's metadata is often larger than the row.
+Reader = Callable[[bytes, bool], Any]
+
+EVENT_FIELDS = ("before", "after", "op")
 FRAME_BYTES = {0: 5, 1: 17}  # by magic byte
 
 

@@ -2,26 +2,26 @@
 
 from base64 import b64decode
 from collections.abc import Callable
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from functools import lru_cache
-from typing import Any
+from typing import Any, TypedDict
 
 import msgspec
 
 from regatta.kafka.decoding import scalars
 from regatta.kafka.decoding.framing import FRAME_BYTES
+from regatta.kafka.decoding.scalars import EPOCH
 
 Convert = Callable[[Any], Any]
 
 BYTE_ORDER_MARK = b"\xef\xbb\xbf"
-EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 CONNECT = "org.apache.kafka.connect.data."
 # Logical types that are converted as they are in Avro, by name.
 LOGICAL: dict[str, Convert] = {
     f"{CONNECT}Date": lambda days: (EPOCH + timedelta(days=days)).date(),
     f"{CONNECT}Time": lambda ms: (EPOCH + timedelta(milliseconds=ms)).time(),
     f"{CONNECT}Timestamp": lambda ms: EPOCH + timedelta(milliseconds=ms),
-    "io.debezium.data.VariableScaleDecimal": (
+    scalars.VARIABLE_DECIMAL: (
         lambda parts: scalars.decimal(b64decode(parts["value"]), parts["scale"])
     ),
 }
@@ -34,24 +34,34 @@ class Wrapper(msgspec.Struct, forbid_unknown_fields=True):
     payload: msgspec.Raw
 
 
+class EventFields(TypedDict, total=False):
+    """The parts of a change event that are used."""
+
+    before: Any
+    after: Any
+    op: Any
+
+
 parse = msgspec.json.Decoder(float_hook=msgspec.Raw).decode  # fractions keep all their digits
+parse_event = msgspec.json.Decoder(EventFields | None, float_hook=msgspec.Raw).decode
 parse_wrapper = msgspec.json.Decoder(Wrapper).decode
 
 
-def read_json(data: bytes) -> Any:
+def read_json(data: bytes, is_event: bool) -> Any:
     """Return the content of a key or a value. JSON describes itself, so no schema is fetched."""
+    read = parse_event if is_event else parse
     if data and data[0] in FRAME_BYTES:
         data = data[FRAME_BYTES[data[0]] :]
     data = data.removeprefix(BYTE_ORDER_MARK)
-    if b'"payload"' in data:
+    if data.find(b'"payload"') >= 0:  # faster than `in`
         try:
             wrapper = parse_wrapper(data)
         except msgspec.ValidationError:
-            return parse(data)
+            return read(data)
         if convert := wrapper_converter(bytes(wrapper.schema)):
-            payload = parse(wrapper.payload)
+            payload = read(wrapper.payload)
             return None if payload is None else convert(payload)
-    return parse(data)
+    return read(data)
 
 
 @lru_cache(maxsize=64)

@@ -19,6 +19,9 @@ def key_of(content: Any, fields: Sequence[str]) -> bytes:
     if fields:
         parts = [text_of(field_of(content, name), name) for name in fields]
     elif isinstance(content, dict):
+        if len(content) == 1:
+            [(name, value)] = content.items()
+            return text_of(value, name)
         parts = [text_of(value, name) for name, value in content.items()]
     elif content is None:
         raise Undecodable("its key is null")

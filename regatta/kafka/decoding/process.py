@@ -5,13 +5,14 @@ import marshal
 import os
 import resource
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from regatta.base import limits
 from regatta.config.kafka_properties import without_secrets
 from regatta.config.topic_settings import AVRO, JSON, PROTOBUF, TopicSettings
+from regatta.kafka.decoding.framing import Reader
 from regatta.kafka.decoding.json_format import read_json
 from regatta.kafka.decoding.protocol import Decoded, packed, size_bytes
 from regatta.kafka.decoding.records import RecordDecoder
@@ -19,7 +20,7 @@ from regatta.kafka.decoding.records import RecordDecoder
 if TYPE_CHECKING:
     from regatta.kafka.decoding.registry import Registry
 
-niceness = 10  # requests of clients go first
+niceness = 5  # requests of clients go first, but cannot starve the decoding
 
 
 class TopicDecoders:
@@ -27,7 +28,7 @@ class TopicDecoders:
 
     def __init__(self, topics: Sequence[TopicSettings], properties: Mapping[str, str]) -> None:
         """Raise ValueError, TypeError or OSError if the registry's *properties* are invalid."""
-        readers: dict[str, Callable[[bytes], Any]] = {JSON: read_json}
+        readers: dict[str, Reader] = {JSON: read_json}
         self._registry: Registry | None = None
         if any(one.formats - {JSON} for one in topics):
             from regatta.kafka.decoding import registry  # slow to import
@@ -66,6 +67,8 @@ def serve() -> None:
         send(without_secrets(str(error), properties) or type(error).__name__)
         return
     gc.freeze()
+    with suppress(OSError):  # a service manager may forbid it
+        os.nice(niceness)
     send("")
     while True:
         send(tuple(decoders.decode(*receive())))
@@ -73,8 +76,6 @@ def serve() -> None:
 
 def main() -> None:
     """Serve the node until it closes the pipes."""
-    with suppress(OSError):  # a service manager may forbid it
-        os.nice(niceness)
     with suppress(OSError, ValueError):  # a few bytes of Avro can describe an enormous array
         resource.setrlimit(resource.RLIMIT_DATA, (limits.decoder_bytes_max,) * 2)
     with suppress(EOFError, BrokenPipeError):

@@ -4,7 +4,8 @@ confluent-kafka's deserializer resolves a schema and its references once. It can
 themselves, since it needs a generated class for them.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from datetime import datetime, timedelta
 from io import BytesIO
 from operator import methodcaller
 from typing import Any
@@ -20,16 +21,17 @@ from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 
 from regatta.kafka.decoding import scalars
+from regatta.kafka.decoding.framing import EVENT_FIELDS
 
 Convert = Callable[[Any], Any]
 
-FIRST_MESSAGE = b"\0"  # the short form of the message indexes [0]
+messages_max = 1_000  # types whose functions are cached, per schema
 FLOATS: dict[int, Convert] = {
     FieldDescriptor.TYPE_DOUBLE: scalars.double,
     FieldDescriptor.TYPE_FLOAT: scalars.single,
 }
-DECIMALS = ("confluent.type.Decimal", "io.debezium.data.VariableScaleDecimal")
-TEXTS = ("google.protobuf.Timestamp", "google.protobuf.Duration", "google.protobuf.FieldMask")
+DECIMALS = ("confluent.type.Decimal", scalars.VARIABLE_DECIMAL)
+TEXTS = ("google.protobuf.Duration", "google.protobuf.FieldMask")
 DYNAMIC = ("google/protobuf/struct.proto", "google/protobuf/any.proto")
 
 
@@ -42,20 +44,25 @@ class ProtobufReader:
         file, self._pool = self._deserializer._get_parsed_schema(schema)
         self._file = self._pool.FindFileByName(file.name)
         self._converters = Converters(self._pool)
-        self._readers: dict[tuple[int, ...], tuple[Callable[[bytes], Message], Convert]] = {}
+        # By message indexes: the parser, and the converters for any message and for an event.
+        self._readers: dict[bytes, tuple[Convert, Convert, Convert]] = {}
 
-    def __call__(self, data: bytes) -> Any:
+    def __call__(self, data: bytes, is_event: bool) -> Any:
         """Return the content of what follows the framing: message indexes, and a message."""
-        indexes: tuple[int, ...] = (0,)
-        size = 1
-        if not data.startswith(FIRST_MESSAGE):
+        size = data[0] // 2 + 1  # unless an index takes several bytes
+        if (found := self._readers.get(data[:size])) is None:
             source = BytesIO(data)
-            indexes, size = tuple(SchemaId._read_index_array(source)), source.tell()
-        if indexes not in self._readers:
-            kind = self._deserializer._get_message_desc(self._pool, self._file, list(indexes))
-            self._readers[indexes] = GetMessageClass(kind).FromString, self._converters.of(kind)
-        parse, convert = self._readers[indexes]
-        return convert(parse(data[size:]))
+            indexes, size = SchemaId._read_index_array(source), source.tell()
+            found = self._readers.get(data[:size]) or self._functions(indexes)
+            if len(self._readers) < messages_max:
+                self._readers[data[:size]] = found
+        parse, convert, convert_event = found
+        return (convert_event if is_event else convert)(parse(data[size:]))
+
+    def _functions(self, indexes: list[int]) -> tuple[Convert, Convert, Convert]:
+        kind = self._deserializer._get_message_desc(self._pool, self._file, indexes)
+        converters = self._converters
+        return GetMessageClass(kind).FromString, converters.of(kind), converters.of_event(kind)
 
 
 class Converters:
@@ -72,6 +79,8 @@ class Converters:
         """Return the converter for a type of message."""
         if kind.full_name in DECIMALS:
             return lambda message: scalars.decimal(message.value, message.scale)
+        if kind.full_name == "google.protobuf.Timestamp":
+            return timestamp
         if kind.full_name in TEXTS:
             return methodcaller("ToJsonString")
         if kind.file.name in DYNAMIC:
@@ -81,9 +90,14 @@ class Converters:
         if kind.file.name == "google/protobuf/wrappers.proto":
             convert = self._of_field(kind.fields_by_name["value"])
             return lambda message: convert(message.value) if convert else message.value
-        return self._known.get(kind.full_name) or self._of_fields(kind)
+        return self._known.get(kind.full_name) or self._of_fields(kind.full_name, kind.fields)
 
-    def _of_fields(self, kind: Descriptor) -> Convert:
+    def of_event(self, kind: Descriptor) -> Convert:
+        """Return a converter for only the fields of a change event that are used."""
+        used = [field for field in kind.fields if field.name in EVENT_FIELDS]
+        return self._of_fields(f"event {kind.full_name}", used)
+
+    def _of_fields(self, title: str, descriptors: Iterable[Any]) -> Convert:
         fields: list[tuple[str, bool, Convert | None]] = []
 
         def convert_fields(message: Message) -> dict[str, Any]:
@@ -97,8 +111,8 @@ class Converters:
                     found[name] = convert(getattr(message, name))
             return found
 
-        self._known[kind.full_name] = convert_fields  # first, since a type may contain itself
-        for field in kind.fields:
+        self._known[title] = convert_fields  # first, since a type may contain itself
+        for field in descriptors:
             may_be_unset = field.has_presence and not field.has_default_value
             fields.append((field.name, may_be_unset, self._of_field(field)))
         return convert_fields
@@ -121,6 +135,14 @@ class Converters:
             names = {value.number: value.name for value in reversed(field.enum_type.values)}
             return lambda number: names.get(number, number)
         return FLOATS.get(field.type)
+
+
+def timestamp(message: Any) -> datetime | str:
+    """Return a time, as text if it is too precise for a datetime."""
+    microseconds, rest = divmod(message.nanos, 1000)
+    if rest:
+        return str(message.ToJsonString())
+    return scalars.EPOCH + timedelta(0, message.seconds, microseconds)
 
 
 def map_key(key: str | int | bool) -> str:

@@ -1,12 +1,12 @@
 """Converts the records of a topic to the keys and values of its table."""
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from collections.abc import Mapping, Sequence
 
 from regatta.base import limits
 from regatta.config.topic_settings import TopicSettings
 from regatta.kafka.decoding import debezium, protocol
 from regatta.kafka.decoding.errors import NoChange, SchemaUnavailable, Truncate, Undecodable
+from regatta.kafka.decoding.framing import Reader
 from regatta.kafka.decoding.keys import key_of, to_json
 from regatta.kafka.decoding.protocol import Decoded
 
@@ -16,9 +16,7 @@ problem_length_max = 400
 class RecordDecoder:
     """Decodes the records of one topic."""
 
-    def __init__(
-        self, settings: TopicSettings, readers: Mapping[str, Callable[[bytes], Any]]
-    ) -> None:
+    def __init__(self, settings: TopicSettings, readers: Mapping[str, Reader]) -> None:
         """*readers* has a function for each of the topic's formats, except raw."""
         self._settings = settings
         self._read_key = readers.get(settings.key_format)
@@ -54,7 +52,7 @@ class RecordDecoder:
         settings, content, part = self._settings, None, "value"
         try:
             if value is not None and self._read_value:
-                content = self._read_value(value)
+                content = self._read_value(value, settings.is_debezium)
                 if content is None:
                     value = None
                 else:
@@ -67,7 +65,7 @@ class RecordDecoder:
             elif key is None:
                 raise Undecodable("its key is null")
             elif self._read_key:
-                key = key_of(self._read_key(key), settings.key_fields)
+                key = key_of(self._read_key(key, False), settings.key_fields)
         except (Undecodable, SchemaUnavailable, Truncate, NoChange):
             raise
         except Exception as error:  # the parsers raise all kinds of errors

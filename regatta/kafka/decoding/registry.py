@@ -13,10 +13,8 @@ from regatta.config.kafka_properties import without_secrets
 from regatta.config.topic_settings import AVRO, PROTOBUF
 from regatta.kafka.decoding.avro_format import avro_reader
 from regatta.kafka.decoding.errors import SchemaUnavailable, Unreadable
-from regatta.kafka.decoding.framing import frame_of
+from regatta.kafka.decoding.framing import Reader, frame_of
 from regatta.kafka.decoding.protobuf_format import ProtobufReader
-
-Reader = Callable[[bytes], Any]
 
 DEFAULTS = {"timeout": 10.0, "max.retries": 0}  # the consumer retries, and reports why
 NUMBERS = (
@@ -74,10 +72,12 @@ class Registry:
     def reader(self, form: str) -> Reader:
         """Return a function that reads framed data in a format."""
 
-        def read(data: bytes) -> Any:
+        def read(data: bytes, is_event: bool) -> Any:
+            if reader := self._readers.get((form, data[:5])):  # the usual framing
+                return reader(data[5:], is_event)
             frame = frame_of(data)
             reader = self._readers.get((form, frame)) or self._find((form, frame))
-            return reader(data[len(frame) :])
+            return reader(data[len(frame) :], is_event)
 
         return read
 

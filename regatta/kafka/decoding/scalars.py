@@ -1,9 +1,12 @@
-"""Converts the numbers that JSON cannot represent exactly."""
+"""Converts the numbers that JSON cannot represent exactly, in the same way for all formats."""
 
 import math
 import struct
+from datetime import UTC, datetime
 from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
 
+VARIABLE_DECIMAL = "io.debezium.data.VariableScaleDecimal"  # has the fields scale and value
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 FLOAT = struct.Struct("f")
 EXACT = Context(prec=MAX_PREC, Emax=MAX_EMAX, Emin=MIN_EMIN)
 plain_scale_max = 1_000  # a decimal with a larger exponent is written with that exponent

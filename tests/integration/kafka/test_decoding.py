@@ -10,11 +10,13 @@ import struct
 from collections.abc import Callable, Iterator
 from datetime import UTC, date, datetime
 from decimal import Decimal
+from io import BytesIO
 from pathlib import Path
 from random import Random
 from typing import Any
 from uuid import UUID
 
+import fastavro
 import pytest
 from confluent_kafka import Message
 from confluent_kafka.schema_registry import Schema, SchemaReference, SchemaRegistryClient
@@ -30,6 +32,8 @@ from regatta.config.topic_settings import TopicSettings
 from regatta.kafka import decoder as decoder_module
 from regatta.kafka.decoder import Decoder, Piece
 from regatta.kafka.decoding import scalars
+from regatta.kafka.decoding.avro_format import reader_of
+from regatta.kafka.decoding.errors import Unreadable
 from regatta.kafka.decoding.keys import key_of
 from regatta.kafka.decoding.process import TopicDecoders
 from regatta.kafka.decoding.protocol import Decoded
@@ -259,6 +263,44 @@ def test_float_keeps_its_value(number: float) -> None:
     assert struct.unpack("f", struct.pack("f", scalars.single(number))) == (number,)
 
 
+NESTED = avro_record(
+    "a.Node",
+    number=["null", "long", "string"],
+    flag="boolean",
+    code={"type": "fixed", "name": "Code", "size": 2},
+    codes={"type": "array", "items": "Code"},
+    color={"type": "enum", "name": "b.Color", "symbols": ["RED", "BLUE"]},
+    colors={"type": "map", "values": "b.Color"},
+    day={"type": "int", "logicalType": "date"},
+    other={"type": "long", "logicalType": "unknown"},
+    next=["null", "Node"],
+)
+CODES, COLORS = st.binary(min_size=2, max_size=2), st.sampled_from(["RED", "BLUE"])
+LONGS = st.integers(-(2**63), 2**63 - 1)
+NODES: Any = st.fixed_dictionaries(
+    {
+        **{"number": st.none() | LONGS | st.text(), "flag": st.booleans(), "other": LONGS},
+        **{"code": CODES, "codes": st.lists(CODES), "day": st.dates()},
+        **{"color": COLORS, "colors": st.dictionaries(st.text(), COLORS)},
+        "next": st.none() | st.deferred(lambda: NODES),
+    }
+)
+
+
+@given(NODES)
+def test_avro_reads_what_fastavro_writes(node: dict[str, Any]) -> None:
+    schema, output = fastavro.parse_schema(NESTED), BytesIO()
+    fastavro.schemaless_writer(output, schema, node)
+    assert reader_of(schema)(output.getvalue(), False) == node
+
+
+def test_avro_arrays_with_sized_blocks_and_too_many_entries() -> None:
+    read = reader_of({"type": "array", "items": "int"})
+    assert read(b"\3\4\2\4" + b"\2\6" + b"\0", False) == [1, 2, 3]
+    with pytest.raises(Unreadable, match="more than 1,048,576 entries"):
+        reader_of({"type": "array", "items": "null"})(b"\xfe" * 7 + b"\1\0", False)
+
+
 def test_avro_with_references_and_versions(registry: StandInRegistry) -> None:
     client, decode = (
         SchemaRegistryClient({"url": registry.url}),
@@ -284,6 +326,7 @@ PROTOS = {
         import "google/protobuf/struct.proto";
         import "google/protobuf/timestamp.proto";
         import "google/protobuf/wrappers.proto";
+        message Event { Key before = 1; Key after = 2; string source = 3; string op = 4; }
         message Key { int64 id = 1; }
         message Outer {
           message Unused {}
@@ -332,6 +375,10 @@ def test_protobuf_with_references_and_nested_messages(
     found = decode(serialized("shop.Outer.User", user), serialized("shop.Key", {}))
     assert (found.keys, stored(found)) == ([b"0"], user)
     key = serialized("shop.Key", {"id": 1})
+    event = serialized("shop.Event", {"after": {"id": 1}, "op": "c"})
+    assert stored(decoding(settings("protobuf", is_debezium=True), registry.url)(event)) == {
+        "id": 1
+    }
     assert "out of range" in decode(key[:5] + b"\2\x12", key).problem
 
 

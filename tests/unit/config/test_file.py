@@ -153,6 +153,7 @@ SAMPLES = {
     "level": ["INFO", "WARN", "ERROR"],
     "URL": ["http://a:1", "http://b:2", "http://c:3"],
     "key=value": ["a=b", "c=d=e", "f="],
+    "topic.key=value": ["a.b=c", "d.e=f,g", "h.i=j"],
     "topic=time,…": ["a=1s", "b=2m,c=3h", "d=4ms"],
 }
 SOURCES = ("flag", "environment", "file", "default")
