@@ -41,7 +41,13 @@ def create(address: str, topic: str, partition_count: int) -> None:
     made.result(ASK_TIMEOUT_S)
 
 
-def fill(address: str, topic: str, numbers: Iterable[int]) -> None:
+def fill(
+    address: str,
+    topic: str,
+    numbers: Iterable[int],
+    key: Callable[[int], bytes] = key_of,
+    value: Callable[[int], bytes] = value_of,
+) -> None:
     """Produce the records; the client's partitioner chooses the partition by key."""
     failures: list[KafkaError] = []
 
@@ -61,7 +67,7 @@ def fill(address: str, topic: str, numbers: Iterable[int]) -> None:
     for number in numbers:
         while True:
             try:
-                producer.produce(topic, value_of(number), key_of(number), on_delivery=on_delivery)
+                producer.produce(topic, value(number), key(number), on_delivery=on_delivery)
                 break
             except BufferError:
                 producer.poll(0.05)

@@ -16,8 +16,9 @@ bench-history: $(DEV) ## measure the cost of history, of reading the past and of
 bench-etcd: $(DEV) ## compare the etcd API with etcd
 	.venv/bin/python -m bench.etcd $(ARGS)
 
-bench-kafka: $(DEV) ## measure how fast tables catch up with topics; needs Java and Maven, 20 minutes
+bench-kafka: $(DEV) ## measure how fast tables catch up with raw and decoded topics; needs Java and Maven, 25 minutes
 	.venv/bin/python -m bench.kafka.compare $(ARGS)
+	.venv/bin/python -m bench.kafka.decoded $(ARGS)
 
 bench-micro: $(DEV) ## measure single components
 	.venv/bin/python -m pytest -s bench/micro
