@@ -751,7 +751,8 @@ class Consumer:
             # A recreated topic may have fewer partitions than before.
             stored = [one for one in self._positions(topic) if one.partition in description.ends]
             topic.add_marks(description.asked_ms, description.ends, stored)
-            if stored and topic.cursors and not settings_obstacle(self._engine, topic):
+            is_blocked = topic.obstacle or settings_obstacle(self._engine, topic)
+            if stored and topic.cursors and not is_blocked:
                 self._refills.start_if_incomplete(topic, stored)
 
 

@@ -12,6 +12,7 @@ import secrets
 import threading
 from collections.abc import Coroutine, Iterator, Mapping, Sequence
 from concurrent.futures import Future, wait
+from contextlib import suppress
 from itertools import islice
 from typing import Any, NamedTuple, TypeVar
 
@@ -110,6 +111,7 @@ class Refill:
             for one in self._partitions
         }
         self._part_count = 0
+        self._incoming: TableRestore | None = None
         self._near_miss_count = 0  # how often the old table was ahead by a few records
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, name="regatta-kafka-refill", daemon=True)
@@ -135,6 +137,8 @@ class Refill:
             if not self._stopping.is_set():
                 text = "topic %s: cannot refill the table now: %s"
                 log.warning(text, self._topic, error, exc_info=trace)
+                with suppress(RegattaError):
+                    self._run_on_loop(self._discard())
             kind = Internal if trace else Unavailable
             self.result.set_exception(
                 error if isinstance(error, RegattaError) else kind(str(error))
@@ -285,7 +289,13 @@ class Refill:
             self._engine.time_ms()  # raises unless all nodes support TTLs
         self._group = await self._engine.tables.for_restore(self._table, "")
         info = RestoreInfo(table=self._table, id=self._id)
-        return TableRestore(self._engine, self._group, info)
+        self._incoming = TableRestore(self._engine, self._group, info)
+        return self._incoming
+
+    async def _discard(self) -> None:
+        """Free the space of the new table, unless another restore has taken its place."""
+        if self._incoming and (await self._incoming.state()).position:
+            await self._incoming.cancel()
 
     async def _replace_table(self, incoming: TableRestore) -> bool:
         """Replace the old table, unless it is ahead of the new one by now."""

@@ -102,7 +102,7 @@ class Topic:
     def drop_partitions(self) -> None:
         """Remove all partitions, since other nodes may have them now."""
         self._remove(list(self.cursors))
-        self.lag, self.backlog = unknown, None
+        self.lag, self.backlog, self.obstacle = unknown, None, None
 
     def end_backlog(self) -> bool:
         """Remove the partitions that were borrowed for a backlog; return whether there were any."""

@@ -71,6 +71,8 @@ class RecordDecoder:
         except Exception as error:  # the parsers raise all kinds of errors
             form = settings.value_format if part == "value" else settings.key_format
             problem = " ".join((str(error) or type(error).__name__).split())[:problem_length_max]
+            if part == "key" and key and key.isascii() and key.decode().isprintable():
+                problem += " (keys that are plain text need key-format=raw)"
             raise Undecodable(f"its {part} cannot be read as {form}: {problem}") from None
         if not 1 <= len(key) <= limits.key_bytes_max:
             raise Undecodable(f"its key has {len(key):,} bytes")

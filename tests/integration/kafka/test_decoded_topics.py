@@ -7,22 +7,25 @@ import urllib.request
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import Any
 
 import pytest
+from confluent_kafka import Producer
 
-from regatta.base.errors import FailedPrecondition, ResourceExhausted
+from regatta.base.errors import FailedPrecondition
 from regatta.config.topic_settings import TopicSettings
 from regatta.kafka.consumer import Consumer
 from regatta.pb.members_pb2 import DECODED_TOPICS
 from regatta.tables.engine import Engine
-from testing.daemon import Certificate
+from regatta_client import InvalidArgument
+from testing.broker import Broker
+from testing.daemon import Certificate, Daemon
 from testing.schema_registry import StandInRegistry
 from testing.serializing import avro_record, avro_writer
 from testing.waiting import TIMEOUT_S, wait_until, wait_until_async
 from tests.integration.kafka.consuming import NODES, TOPIC, properties_of
 from tests.integration.kafka.faults import TopicDaemon
 from tests.integration.kafka.mock_cluster import MockCluster
+from tests.integration.replication.clusters import Site, sites
 from tests.unit.cluster.replica.neighbours import Neighbours
 from tests.unit.cluster.replica.nodes import engine_in, pairs
 
@@ -102,7 +105,7 @@ def run(node: TopicDaemon, *words: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-def page(node: TopicDaemon, path: str) -> str:
+def page(node: Daemon, path: str) -> str:
     with urllib.request.urlopen(f"http://127.0.0.1:{node.rest_port}{path}") as response:
         return response.read().decode()
 
@@ -192,6 +195,8 @@ def test_bad_record_stops_topic_until_it_may_be_skipped(
                 assert "offset 1, which cannot be decoded" in await blocked(consumer, "record")
                 with pytest.raises(FailedPrecondition, match="the refill stopped at partition 0"):
                     await consumer.refill(TABLE)
+                with engine.snapshot() as snapshot:
+                    assert snapshot.restoring(snapshot.find(TABLE).group) is None
                 await wait_for(engine, {b"1": b"1"})
             async with consuming(engine, cluster, JSON._replace(skips_errors=True)) as consumer:
                 await wait_for(engine, {b"1": b"1", b"3": b"3"})
@@ -275,24 +280,50 @@ def test_settings_wait_for_all_members(
     asyncio.run(scene())
 
 
-def test_topic_waits_for_space(
-    tmp_path: Path, cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    cluster.produce(TOPIC, [(b"1", b"1")])
+@pytest.fixture
+def site(tmp_path: Path, certificate: Certificate) -> Iterator[Site]:
+    yield from sites(tmp_path, certificate)
 
-    async def reject(*_: Any, **__: Any) -> None:
-        raise ResourceExhausted("the disk is nearly full")
 
-    async def scene() -> None:
-        async with engine_in(tmp_path) as engine:
-            monkeypatch.setattr(engine, "propose_batch", reject)
-            async with consuming(engine, cluster, JSON) as consumer:
-                assert "the disk is nearly full" in await blocked(consumer, "space")
-                monkeypatch.undo()
-                await wait_for(engine, {b"1": b"1"})
-                await wait_until_async(lambda: not consumer.notice)
+def test_renamed_table_with_quota_and_truncate(site: Site, broker: Broker, topic: str) -> None:
+    broker.create_topic(topic)
+    producer = Producer({"bootstrap.servers": broker.address})
 
-    asyncio.run(scene())
+    def produce(*records: tuple[bytes | None, bytes]) -> None:
+        for key, value in records:
+            producer.produce(topic, value, key)
+        assert producer.flush(TIMEOUT_S) == 0
+
+    flags = [f"--kafka.brokers={broker.address}", f"--kafka.topics={topic}"]
+    flags += [f"--kafka.group-id={topic}"]
+    flags += [f"--kafka.topic-setting=*.{one}" for one in ("table=t", "format=json", "debezium=1")]
+    core = site.node("core", *flags)
+    follower = site.node("follower", leaders=(core,))
+    site.start(core, follower)
+    there, here = site.client(core), site.client(follower)
+    with pytest.raises(InvalidArgument, match="table is read-only"):
+        there.table("t").put("key", "value")
+    there.table(topic).put("key", "value")
+    produce(row(1), row(2))
+    wait_until(lambda: "t" in [one.name for one in here.tables.list()])
+    with there.table("t").mirror() as near, here.table("t").mirror() as far:
+
+        def wait_for_mirrors(*numbers: int) -> None:
+            for mirror in (near, far):
+                wait_until(lambda mirror=mirror: dict(mirror) == rows(*numbers))
+
+        wait_for_mirrors(1, 2)
+        there.tables.set_quota("t", max_keys=2)
+        produce(row(3), TRUNCATE, row(4))
+        wait_until(lambda: "waiting for disk space or a higher quota" in page(core, "/readyz"))
+        assert there.table("t").get("3") is None
+        there.tables.set_quota("t", max_keys=3)
+        wait_for_mirrors(4)
+        wait_until(lambda: "quota" not in page(core, "/readyz"))
+    truncated = there.table("t").get("4").mod_revision - 1
+    for table in (there.table("t"), here.table("t")):
+        assert table.get("3", at=truncated - 1).value == b'{"id":3}'
+        assert table.get("3", at=truncated) is None
 
 
 def test_node_with_old_settings_stops_after_refill(tmp_path: Path, cluster: MockCluster) -> None:
