@@ -145,6 +145,14 @@ groups:
           summary: "Writes are stalled on the disk of {{ $labels.instance }}"
           description: The disk or memory is full. Writes resume as soon as space is available.
 
+      - alert: RegattaQuotaNearlyUsed
+        expr: max by (job, table, resource) (regatta_table_quota_used_ratio) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Table {{ $labels.table }} uses {{ $value | humanizePercentage }} of its quota of {{ $labels.resource }}"
+          description: Writes that exceed the quota will be rejected. Delete keys, or raise it with `regatta tables set-quota`.
+
       - alert: RegattaDataDamaged
         expr: regatta_damaged_tables > 0 or increase(regatta_scrub_findings_total[1h]) > 0
         labels: {severity: critical}

@@ -412,3 +412,13 @@ tests:
         exp_samples: [{labels: '{alertname="RegattaLeaderReplaced"}', value: 1}]
       - expr: *firing
         eval_time: 22m
+  - name: a table approaches its quota
+    interval: 1m
+    input_series:
+      - {series: 'regatta_table_quota_used_ratio{job="regatta", instance="a", table="t", resource="keys"}', values: 0.5x10 0.9x10}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+      - expr: *firing
+        eval_time: 18m
+        exp_samples: [{labels: '{alertname="RegattaQuotaNearlyUsed"}', value: 1}]

@@ -22,6 +22,10 @@ NO_HISTORY = (
     "some members run a version without history, or have never run: start or upgrade all nodes, "
     "then retry"
 )
+NO_FEATURE = (
+    "some members run a version without this feature, or have never run: start or upgrade all "
+    "nodes, then retry"
+)
 KEY_IS_RESERVED = "key has the prefix that is reserved for leases: use another key"
 HANDED_OVER = "a switchover has moved the writes to another cluster: nothing was written, so retry"
 NO_SWITCHOVERS = "some members run a version without this feature, or have never run: upgrade them"

@@ -400,3 +400,13 @@ rollback_forwarded_s_max = 3600.0  # for the leader cluster, if the client sets 
 rollback_idle_s_max = 60.0  # without progress, a staged rollback is cancelled
 rollback_step_keys = 64  # compared, copied or written at once; other requests wait for a step
 rollback_pause_s = 0.001  # between steps, so that the requests that waited run first
+
+# Replacements of tables, and quotas.
+replacement_operations_max = 10_000  # in one request
+replacement_step_keys = 1000  # copied by one entry: about 1 ms of the data thread
+replacement_idle_s_max = 600.0  # without a request, the hidden table is discarded
+# Differences that are written as one entry, in about 0.1 s of the data thread.
+replacement_changes_max = 50_000
+replacement_changes_bytes_max = 4 * MIB - 64 * KIB
+quota_keys_max = 2**32 - 1
+quota_bytes_max = 2**63 - 1

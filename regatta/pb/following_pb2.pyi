@@ -73,7 +73,7 @@ class FollowRequest(_message.Message):
 class FollowResponse(_message.Message):
     __slots__ = ("path", "tables", "as_of_ms", "batches", "ends", "listed_ms", "origin_time_ms", "names")
     class Table(_message.Message):
-        __slots__ = ("name", "revision", "is_deleted", "promoted_revision", "history_retention_ms", "as_of_ms", "problem", "delay_ms")
+        __slots__ = ("name", "revision", "is_deleted", "promoted_revision", "history_retention_ms", "as_of_ms", "problem", "delay_ms", "quota_bytes", "quota_keys")
         NAME_FIELD_NUMBER: _ClassVar[int]
         REVISION_FIELD_NUMBER: _ClassVar[int]
         IS_DELETED_FIELD_NUMBER: _ClassVar[int]
@@ -82,6 +82,8 @@ class FollowResponse(_message.Message):
         AS_OF_MS_FIELD_NUMBER: _ClassVar[int]
         PROBLEM_FIELD_NUMBER: _ClassVar[int]
         DELAY_MS_FIELD_NUMBER: _ClassVar[int]
+        QUOTA_BYTES_FIELD_NUMBER: _ClassVar[int]
+        QUOTA_KEYS_FIELD_NUMBER: _ClassVar[int]
         name: bytes
         revision: int
         is_deleted: bool
@@ -90,7 +92,9 @@ class FollowResponse(_message.Message):
         as_of_ms: int
         problem: str
         delay_ms: int
-        def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., is_deleted: _Optional[bool] = ..., promoted_revision: _Optional[int] = ..., history_retention_ms: _Optional[int] = ..., as_of_ms: _Optional[int] = ..., problem: _Optional[str] = ..., delay_ms: _Optional[int] = ...) -> None: ...
+        quota_bytes: int
+        quota_keys: int
+        def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., is_deleted: _Optional[bool] = ..., promoted_revision: _Optional[int] = ..., history_retention_ms: _Optional[int] = ..., as_of_ms: _Optional[int] = ..., problem: _Optional[str] = ..., delay_ms: _Optional[int] = ..., quota_bytes: _Optional[int] = ..., quota_keys: _Optional[int] = ...) -> None: ...
     class Batch(_message.Message):
         __slots__ = ("table", "previous", "revision", "checksum", "entries")
         TABLE_FIELD_NUMBER: _ClassVar[int]

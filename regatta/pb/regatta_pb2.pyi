@@ -336,6 +336,7 @@ class HistoryChange(_message.Message):
         TABLE_ROLLED_BACK: _ClassVar[HistoryChange.Kind]
         TABLE_DELETED: _ClassVar[HistoryChange.Kind]
         TABLE_COPIED: _ClassVar[HistoryChange.Kind]
+        TABLE_REPLACED: _ClassVar[HistoryChange.Kind]
     PUT: HistoryChange.Kind
     DELETE: HistoryChange.Kind
     EXPIRE: HistoryChange.Kind
@@ -345,6 +346,7 @@ class HistoryChange(_message.Message):
     TABLE_ROLLED_BACK: HistoryChange.Kind
     TABLE_DELETED: HistoryChange.Kind
     TABLE_COPIED: HistoryChange.Kind
+    TABLE_REPLACED: HistoryChange.Kind
     REVISION_FIELD_NUMBER: _ClassVar[int]
     TIME_MS_FIELD_NUMBER: _ClassVar[int]
     AUTHOR_FIELD_NUMBER: _ClassVar[int]
@@ -656,6 +658,141 @@ class UndeleteTableResponse(_message.Message):
     revision: int
     key_count: int
     def __init__(self, revision: _Optional[int] = ..., key_count: _Optional[int] = ...) -> None: ...
+
+class SetQuotaRequest(_message.Message):
+    __slots__ = ("name", "max_bytes", "max_keys")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MAX_KEYS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    max_bytes: int
+    max_keys: int
+    def __init__(self, name: _Optional[str] = ..., max_bytes: _Optional[int] = ..., max_keys: _Optional[int] = ...) -> None: ...
+
+class SetQuotaResponse(_message.Message):
+    __slots__ = ("quota",)
+    QUOTA_FIELD_NUMBER: _ClassVar[int]
+    quota: TableQuota
+    def __init__(self, quota: _Optional[_Union[TableQuota, _Mapping]] = ...) -> None: ...
+
+class QuotasRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class QuotasResponse(_message.Message):
+    __slots__ = ("quotas",)
+    QUOTAS_FIELD_NUMBER: _ClassVar[int]
+    quotas: _containers.RepeatedCompositeFieldContainer[TableQuota]
+    def __init__(self, quotas: _Optional[_Iterable[_Union[TableQuota, _Mapping]]] = ...) -> None: ...
+
+class TableQuota(_message.Message):
+    __slots__ = ("name", "max_bytes", "max_keys", "bytes", "keys")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MAX_KEYS_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    max_bytes: int
+    max_keys: int
+    bytes: int
+    keys: int
+    def __init__(self, name: _Optional[str] = ..., max_bytes: _Optional[int] = ..., max_keys: _Optional[int] = ..., bytes: _Optional[int] = ..., keys: _Optional[int] = ...) -> None: ...
+
+class StagingWriteRequest(_message.Message):
+    __slots__ = ("table", "operations", "id", "position", "copy", "must_exist", "forwarded_for", "forwarded_by")
+    class Copy(_message.Message):
+        __slots__ = ("key", "range_end", "unchanged_since")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        RANGE_END_FIELD_NUMBER: _ClassVar[int]
+        UNCHANGED_SINCE_FIELD_NUMBER: _ClassVar[int]
+        key: bytes
+        range_end: bytes
+        unchanged_since: int
+        def __init__(self, key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., unchanged_since: _Optional[int] = ...) -> None: ...
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    OPERATIONS_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    COPY_FIELD_NUMBER: _ClassVar[int]
+    MUST_EXIST_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
+    table: bytes
+    operations: _containers.RepeatedCompositeFieldContainer[_mvcc_pb2.RequestOp]
+    id: bytes
+    position: int
+    copy: StagingWriteRequest.Copy
+    must_exist: bool
+    forwarded_for: bytes
+    forwarded_by: bytes
+    def __init__(self, table: _Optional[bytes] = ..., operations: _Optional[_Iterable[_Union[_mvcc_pb2.RequestOp, _Mapping]]] = ..., id: _Optional[bytes] = ..., position: _Optional[int] = ..., copy: _Optional[_Union[StagingWriteRequest.Copy, _Mapping]] = ..., must_exist: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+
+class StagingWriteResponse(_message.Message):
+    __slots__ = ("header", "position")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    header: ResponseHeader
+    position: int
+    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., position: _Optional[int] = ...) -> None: ...
+
+class StagingCommitRequest(_message.Message):
+    __slots__ = ("table", "id", "position", "max_deleted", "dry_run", "forwarded_for", "forwarded_by")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    MAX_DELETED_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
+    table: bytes
+    id: bytes
+    position: int
+    max_deleted: float
+    dry_run: bool
+    forwarded_for: bytes
+    forwarded_by: bytes
+    def __init__(self, table: _Optional[bytes] = ..., id: _Optional[bytes] = ..., position: _Optional[int] = ..., max_deleted: _Optional[float] = ..., dry_run: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+
+class StagingCommitResponse(_message.Message):
+    __slots__ = ("header", "previous_revision", "created", "changed", "deleted", "unchanged", "is_swapped", "drops_history")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    PREVIOUS_REVISION_FIELD_NUMBER: _ClassVar[int]
+    CREATED_FIELD_NUMBER: _ClassVar[int]
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    DELETED_FIELD_NUMBER: _ClassVar[int]
+    UNCHANGED_FIELD_NUMBER: _ClassVar[int]
+    IS_SWAPPED_FIELD_NUMBER: _ClassVar[int]
+    DROPS_HISTORY_FIELD_NUMBER: _ClassVar[int]
+    header: ResponseHeader
+    previous_revision: int
+    created: int
+    changed: int
+    deleted: int
+    unchanged: int
+    is_swapped: bool
+    drops_history: bool
+    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., previous_revision: _Optional[int] = ..., created: _Optional[int] = ..., changed: _Optional[int] = ..., deleted: _Optional[int] = ..., unchanged: _Optional[int] = ..., is_swapped: _Optional[bool] = ..., drops_history: _Optional[bool] = ...) -> None: ...
+
+class StagingCancelRequest(_message.Message):
+    __slots__ = ("table", "id", "forwarded_for", "forwarded_by")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
+    table: bytes
+    id: bytes
+    forwarded_for: bytes
+    forwarded_by: bytes
+    def __init__(self, table: _Optional[bytes] = ..., id: _Optional[bytes] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+
+class StagingCancelResponse(_message.Message):
+    __slots__ = ("header",)
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    header: ResponseHeader
+    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ...) -> None: ...
 
 class ListTablesRequest(_message.Message):
     __slots__ = ()

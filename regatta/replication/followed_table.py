@@ -12,14 +12,19 @@ from functools import partial
 from regatta.base import clock, limits
 from regatta.base.errors import Aborted, DataLoss, FailedPrecondition, Internal, RegattaError
 from regatta.base.printable import printable, table_name
-from regatta.cluster.replica.table_commands import retention_command, upstream_command
+from regatta.cluster.replica.table_commands import (
+    quota_command,
+    retention_command,
+    upstream_command,
+)
 from regatta.pb.following_pb2 import FollowResponse, TablePosition
+from regatta.pb.members_pb2 import HISTORY, QUOTAS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.initial_copy import HistoryMismatch
 from regatta.replication.lag import Lag, Shortfall
 from regatta.replication.proposals import Proposals, check_entries
 from regatta.replication.table_states import Availability, FollowState, can_change
-from regatta.storage.table_meta import Upstream
+from regatta.storage.table_meta import TableOptions, Upstream
 from regatta.tables.engine import Engine, Replica, newest_revision
 
 log = logging.getLogger("regatta.following")
@@ -88,8 +93,8 @@ class FollowedTable:
         self.difference = ""  # found by the last comparison with the leader cluster
 
         # The leader cluster's option, and the replica that was last found to have it.
-        self._retention_ms: int | None = None
-        self._retention_set_in: Replica | None = None
+        self._options: TableOptions | None = None
+        self._options_set_in: Replica | None = None
 
         self._problem = self._logged_problem = ""
         self._retry_s = 0.0  # no work starts before this time
@@ -243,8 +248,8 @@ class FollowedTable:
         if replica is not self._replica or (replica is not None and not leads):
             self._replica, self.difference = replica, ""
             self.stop()
-        if replica is not None and leads and self._retention_set_in is not replica:
-            self._copy_retention(replica)
+        if replica is not None and leads and self._options_set_in is not replica:
+            self._copy_options(replica)
         needs_copy = self.upstream is not None and self.upstream.needs_copy
         if self.state is FollowState.STREAMING and (needs_copy or not self.lag.leader_revision):
             self._enter(FollowState.IDLE)
@@ -276,25 +281,27 @@ class FollowedTable:
             command = divergence_command(upstream, upstream.checksum)
             self._engine.change(replica, command).add_done_callback(asyncio.Future.exception)
 
-    def set_retention(self, retention_ms: int) -> None:
-        """Note the table's option history_retention_ms in the leader cluster."""
-        if retention_ms != self._retention_ms:
-            self._retention_ms, self._retention_set_in = retention_ms, None
+    def set_options(self, options: TableOptions) -> None:
+        """Note the table's options in the leader cluster."""
+        if options != self._options:
+            self._options, self._options_set_in = options, None
             self._wake()
 
-    def _copy_retention(self, replica: Replica) -> None:
-        """Propose the leader's retention, unless the table has it. `advance` retries this."""
+    def _copy_options(self, replica: Replica) -> None:
+        """Propose the leader's options, unless the table has them. `advance` retries this."""
         with self._engine.snapshot() as snapshot:
-            options = snapshot.table_meta(replica.id).options
-        if self._retention_ms in (None, options.history_retention_ms):
-            self._retention_set_in = replica
-        elif self._retention_ms is not None:
-            with suppress(RegattaError):
-                self._engine.require_history()
-                changed = self._engine.change(
-                    replica, retention_command(options, self._retention_ms)
-                )
-                changed.add_done_callback(asyncio.Future.exception)
+            own = snapshot.table_meta(replica.id).options
+        wanted, all_have = self._options or own, self._engine.peers.all_have
+        if wanted == own:
+            self._options_set_in = replica
+        commands = []
+        if wanted.history_retention_ms != own.history_retention_ms and all_have(HISTORY):
+            commands.append(retention_command(wanted.history_retention_ms))
+        if wanted.quotas != own.quotas and all_have(QUOTAS):
+            commands.append(quota_command(*wanted.quotas))
+        with suppress(RegattaError):
+            for command in commands:
+                self._engine.change(replica, command).add_done_callback(asyncio.Future.exception)
 
     def stop(self) -> None:
         """Cancel all work on the table, and return to IDLE."""

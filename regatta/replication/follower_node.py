@@ -35,6 +35,7 @@ from regatta.replication.roles import identity_of, mark_replaced
 from regatta.replication.selection import TablePatterns
 from regatta.replication.table_states import Availability
 from regatta.replication.throttle import Throttle
+from regatta.storage.table_meta import TableOptions
 from regatta.tables.engine import Engine, Replica, is_table_name
 from regatta.tables.history.epochs import are_rivals, epoch_of, log_base, replaces
 
@@ -599,7 +600,8 @@ class Follower:
                 return
             table = self._add_table(told.name)
         if told.HasField("history_retention_ms"):
-            table.set_retention(told.history_retention_ms)
+            options = told.history_retention_ms, told.quota_bytes, told.quota_keys
+            table.set_options(TableOptions(*options))
         if table.gone_s is not None:
             table.gone_s, self.version = None, self.version + 1
         if not table.lag.leader_revision:

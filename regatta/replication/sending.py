@@ -144,7 +144,8 @@ class ChangeStream:
                     offer = self._offers.find(snapshot, name)
                     told = response.tables.add(name=name, revision=offer.revision if offer else 0)
                     if offer:
-                        told.history_retention_ms = offer.table.meta.options.history_retention_ms
+                        options = offer.table.meta.options
+                        told.history_retention_ms, told.quota_bytes, told.quota_keys = options
                     self._add_shortfall(told)
                     if response.path and offer:
                         told.promoted_revision = self._offers.promoted_revision(offer)

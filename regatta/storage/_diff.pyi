@@ -19,12 +19,15 @@ class DiffScan:
         changes_max: int,
         keys_only: bool = False,
         now_ms: int = 0,
+        is_exact: bool = False,
+        with_writes: bool = False,
     ) -> DiffScan:
         """*before* and *after* are a table id and a revision of its era, or 0 for its newest.
 
         The page ends after *changes_max* differences, of which the first *listed_max* are encoded
         as the field *number*. With *now_ms*, the page also has the writes that lead from *before*
-        to *after* at that time.
+        to *after* at that time; *with_writes* gives them regardless of the time. With *is_exact*,
+        keys also differ in their expiry times.
         """
 
     @property
@@ -35,6 +38,9 @@ class DiffScan:
     def changed(self) -> int: ...
     @property
     def deleted(self) -> int: ...
+    @property
+    def unchanged(self) -> int:
+        """The number of equal keys, if *before* and *after* have different table ids."""
     @property
     def expired(self) -> int:
         """The number of keys that count as missing in *after*, since they expire by *now_ms*."""

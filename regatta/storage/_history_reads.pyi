@@ -17,8 +17,8 @@ def names_with_ended_eras(snapshot: ReadSnapshot) -> list[bytes]:
 def history_usage(snapshot: ReadSnapshot, name: bytes) -> HistoryUsage | None:
     """Return the disk space of a table name's history; None if it has nothing to trim."""
 
-def staging_groups(snapshot: ReadSnapshot) -> list[int]:
-    """Return the groups whose tables are being copied for a rollback."""
+def restoring_groups(snapshot: ReadSnapshot) -> list[int]:
+    """Return the groups that have an unfinished restore, rollback or replacement."""
 
 def revision_at(snapshot: ReadSnapshot, table_id: int, era: Era, time_ms: int) -> int:
     """Return the revision of an era's last change up to a time, or else the era's floor."""

@@ -53,6 +53,7 @@ class RestoreState(NamedTuple):
     id: bytes  # identifies the restore
     position: int  # bytes of backup records applied so far
     key_count: int
+    table_id: int = 0  # of the staged keys
 
 def stored_table(key: bytes, record: bytes) -> TableState:
     """Return the TableState in a group's record. Raises DataLoss if there is none."""

@@ -38,10 +38,16 @@ class Promotion(NamedTuple):
 
 
 class TableOptions(NamedTuple):
-    """The settings of a table; 0 selects the node's default."""
+    """The settings of a table."""
 
-    history_retention_ms: int = 0
-    quota_bytes: int = 0
+    history_retention_ms: int = 0  # 0 selects the node's default
+    quota_bytes: int = 0  # 0 for no limit
+    quota_keys: int = 0
+
+    @property
+    def quotas(self) -> tuple[int, int]:
+        """The limits on bytes and on keys."""
+        return self.quota_bytes, self.quota_keys
 
 
 class KeySpaceState(NamedTuple):

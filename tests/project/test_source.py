@@ -39,12 +39,13 @@ ALLOWED: dict[str, str] = {
     "tables.engine": "pb raft storage cluster.replica cluster.members tables",
     "tables.backups": "base.wire pb storage tables.snapshots tables.engine",
     "tables.rollback": "pb storage tables.history tables.engine",
+    "tables.replacement": "pb storage tables.engine tables.rollback",
     "kafka": "base.wire pb config.kafka_properties cluster.replica tables.engine tables.backups",
     "replication": "pb storage cluster.replica tables",
     "server.net": "base.http2 base.http1",
     "server.api": "base pb config.durations cluster.members tables.kv._permissions "
-    "tables.kv._txn_request tables.engine tables.backups tables.rollback replication "
-    "server.net",
+    "tables.kv._txn_request tables.engine tables.backups tables.rollback "
+    "tables.replacement replication server.net",
     "server.auth": "config tables.kv._permissions server.api",
     "server.workers": "base storage cluster.replica tables.kv server",
     "server.admin": "base cluster.peer tables.engine kafka server.net server.api server.workers",

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from regatta_client.aio.lock import AsyncElection as AsyncElection, AsyncLock as AsyncLock
     from regatta_client.aio.mirror import AsyncMirror as AsyncMirror
     from regatta_client.aio.session import AsyncSession as AsyncSession
+    from regatta_client.aio.staging import AsyncStaging as AsyncStaging
     from regatta_client.aio.table import AsyncTable as AsyncTable
     from regatta_client.aio.watch import AsyncWatch as AsyncWatch
     from regatta_client.blocking.batch import Batch as Batch
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from regatta_client.blocking.lock import Election as Election, Lock as Lock
     from regatta_client.blocking.mirror import Mirror as Mirror
     from regatta_client.blocking.session import Session as Session
+    from regatta_client.blocking.staging import Staging as Staging
     from regatta_client.blocking.table import Table as Table
     from regatta_client.blocking.watch import Watch as Watch
     from regatta_client.changes import Change as Change, Position as Position, Update as Update
@@ -31,6 +33,7 @@ if TYPE_CHECKING:
         HeldCount as HeldCount,
         Member as Member,
         MemberStatus as MemberStatus,
+        Quota as Quota,
         ReplicationStatus as ReplicationStatus,
         Status as Status,
         Switchover as Switchover,
@@ -81,6 +84,7 @@ if TYPE_CHECKING:
         Scan as Scan,
         TxnResult as TxnResult,
     )
+    from regatta_client.replacement import Replacement as Replacement
     from regatta_client.snapshot import Snapshot as Snapshot
     from regatta_client.values import Pair as Pair, Written as Written
 
@@ -95,6 +99,7 @@ _PLACES = {
     "AsyncLock": "aio.lock",
     "AsyncMirror": "aio.mirror",
     "AsyncSession": "aio.session",
+    "AsyncStaging": "aio.staging",
     "AsyncTable": "aio.table",
     "AsyncWatch": "aio.watch",
     "Batch": "blocking.batch",
@@ -104,6 +109,7 @@ _PLACES = {
     "Lock": "blocking.lock",
     "Mirror": "blocking.mirror",
     "Session": "blocking.session",
+    "Staging": "blocking.staging",
     "Table": "blocking.table",
     "Watch": "blocking.watch",
     "Change": "changes",
@@ -115,6 +121,7 @@ _PLACES = {
     "HeldCount": "cluster",
     "Member": "cluster",
     "MemberStatus": "cluster",
+    "Quota": "cluster",
     "ReplicationStatus": "cluster",
     "Status": "cluster",
     "Switchover": "cluster",
@@ -156,6 +163,7 @@ _PLACES = {
     "Result": "operations",
     "Scan": "operations",
     "TxnResult": "operations",
+    "Replacement": "replacement",
     "Snapshot": "snapshot",
     "Pair": "values",
     "Written": "values",

@@ -6,6 +6,21 @@ from typing import Any, NamedTuple
 UNKNOWN_LAG_MS = 10**12
 
 
+class Quota(NamedTuple):
+    """The limits of a table, 0 for none, and its use of them."""
+
+    name: str
+    max_bytes: int
+    max_keys: int
+    used_bytes: int  # both are 0 unless the caller may read or administer the whole table
+    used_keys: int
+
+
+def to_quota(message: Any) -> Quota:
+    """Convert a TableQuota message."""
+    return Quota(message.name, message.max_bytes, message.max_keys, message.bytes, message.keys)
+
+
 class TableInfo(NamedTuple):
     """The name of a table and the ID of its Raft group."""
 

@@ -57,6 +57,8 @@ HISTORY = Feature("history", version="", refusal="unknown ", is_probed=False)
 # Older nodes ignore these fields, which their responses show.
 READS_AT = HISTORY._replace(name="reads at a revision or time (at)")
 WATCH_HISTORY = HISTORY._replace(name="history in a watch (previous, every_key)")
+REPLACEMENTS = HISTORY._replace(name="replacing a table")
+QUOTAS = HISTORY._replace(name="quotas")
 SWITCHOVERS = HISTORY._replace(name="switchovers, rewinds and net releases")
 
 

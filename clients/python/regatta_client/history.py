@@ -14,12 +14,13 @@ Kind = Literal[
     "table-rolled-back",
     "table-deleted",
     "table-copied",
+    "table-replaced",
     "unknown",
 ]
 # Indexed by HistoryChange.Kind. A later version may have more kinds.
 KINDS: tuple[Kind, ...] = (
     *("put", "delete", "expire", "table-emptied", "table-restored", "table-rolled-back"),
-    *("table-deleted", "table-copied", "ttl-added"),
+    *("table-deleted", "table-copied", "ttl-added", "table-replaced"),
 )
 
 

@@ -8,6 +8,7 @@ from regatta.storage._deletions cimport Deletions
 from regatta.storage._lmdb_h cimport MDB_dbi, MDB_env, MDB_txn
 from regatta.storage._outcomes cimport Marks
 from regatta.storage._pairs cimport CommandStatus
+from regatta.storage._quotas cimport QUOTA_TEXT_SIZE
 from regatta.storage._tables cimport Tables
 
 cdef struct Execution:          # execution state; set the first three fields and zero the rest
@@ -21,6 +22,7 @@ cdef struct Execution:          # execution state; set the first three fields an
     int depth                   # nesting depth of sequences
     bint in_source              # within a command that has a source
     Slice comparison            # borrowed from the current entry; NULL data for none
+    char[QUOTA_TEXT_SIZE] quota_text    # the error of the last entry that exceeded a quota
 
 # Execute an entry's command; the group's applied index must be the entry's index. Returns 0 or an
 # LMDB code, and sets *status* for the client. Returns ITEM_UNDONE if the command is rejected after

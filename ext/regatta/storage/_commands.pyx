@@ -7,8 +7,8 @@ from regatta.base.wire._buffer cimport buffer_append
 from regatta.base.wire._command cimport (
     COMMAND_ADD_TTL, COMMAND_BATCH_FIELD, COMMAND_CANCEL_RESTORE, COMMAND_CLOSE_TABLE,
     COMMAND_COMPACT_HISTORY, COMMAND_COMPARE, COMMAND_CREATE_TABLE, COMMAND_DELETE,
-    COMMAND_DELETE_BATCH, COMMAND_EXPIRE, COMMAND_FINISH_RESTORE, COMMAND_HAND_OVER, COMMAND_INCREMENT,
-    COMMAND_INCREMENT_WITH_TTL, COMMAND_PUT, COMMAND_PUT_BATCH,
+    COMMAND_DELETE_BATCH, COMMAND_ETCD_TXN, COMMAND_EXPIRE, COMMAND_FINISH_RESTORE,
+    COMMAND_GRANT_LEASE, COMMAND_HAND_OVER, COMMAND_INCREMENT, COMMAND_INCREMENT_WITH_TTL, COMMAND_PUT, COMMAND_PUT_BATCH,
     COMMAND_RAISE_REVISION, COMMAND_REPLICATED, COMMAND_SEQUENCE, COMMAND_SEQUENCE_FIELD,
     COMMAND_SET_ROLE, COMMAND_STAGE_KEYS, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT,
     RESULT_MORE_FIELD, RESULT_NUMBER_FIELD, RESULT_REST_FIELD, Command, Pair, Restore,
@@ -34,7 +34,7 @@ from regatta.storage._deletions cimport (
 )
 from regatta.storage._env cimport cursor_close, cursor_open
 from regatta.storage._era_commands cimport era_begin, era_end, history_compact
-from regatta.storage._eras cimport END_COPIED, END_RESTORED, END_ROLLED_BACK, END_UNRECORDED
+from regatta.storage._eras cimport END_COPIED, END_REPLACED, END_RESTORED, END_ROLLED_BACK, END_UNRECORDED
 from regatta.storage._expiry_index cimport deadline_first
 from regatta.storage._increments cimport (
     DEADLINE_SIZE, NOT_A_NUMBER, NUMBER_SIZE_MAX, number_format, number_load, sum_fits,
@@ -57,14 +57,17 @@ from regatta.storage._positions cimport (
     SourcePosition, position_advance, position_claim, positions_compare, positions_drop,
     positions_replace,
 )
+from regatta.storage._quotas cimport exceeds_quota, has_quota, hidden_exceeds_quota
 from regatta.storage._record cimport USER_KEY_MAX, number_write
 from regatta.storage._recorder cimport Recorder, recorder_stamp
 from regatta.storage._replay cimport (
     COMMAND_UNKNOWN, MARKS_DAMAGED, Part, load_pairs, replay_replicated,
 )
-from regatta.storage._restoring cimport RESTORE_ID_SIZE, Restoring, restoring_drop, restoring_store
+from regatta.storage._restoring cimport (
+    RESTORE_ID_SIZE, Restoring, restoring_drop, restoring_load, restoring_store,
+)
 from regatta.storage._scan cimport Query, compare_bytes
-from regatta.storage._staging cimport staging_copy
+from regatta.storage._staging cimport staging_copy, staging_write
 from regatta.storage._txn cimport transact
 from regatta.storage._writer_thread cimport ITEM_UNDONE
 
@@ -111,17 +114,44 @@ cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, 
     if not is_allowed(run, group, &command, status):
         marks_set(&run.marks, MARK_NOTHING)
         return 0
+    if run.depth == 0 and has_quota(&group.meta) and is_limited(group, &command):
+        return run_within_quota(run, txn, group, message, &command, revision, status)
+    return dispatch(run, txn, group, message, &command, revision, status)
+
+
+cdef inline int dispatch(Execution *run, MDB_txn *txn, Group *group, Slice message, Command *command,
+                         uint64_t revision, CommandStatus *status) noexcept nogil:
     if command.type == COMMAND_CANCEL_RESTORE:
-        return cancel_restore(run, txn, group)
+        return cancel_replacement(run, txn, group, command) if command.is_replacement else cancel_restore(
+            run, txn, group)
     if is_of_key_space(command.type):
-        return key_space_run(run, txn, group, message, &command, status)
-    if group.meta.key_space.changed and has_puts(command.type) and count_versions(run, &command) < 0:
+        return key_space_run(run, txn, group, message, command, status)
+    if group.meta.key_space.changed and has_puts(command.type) and count_versions(run, command) < 0:
         return ENOMEM
     if command.has_restore:
-        return restore(run, txn, group, message, &command, revision, status)
+        return restore(run, txn, group, message, command, revision, status)
     if command.has_source:
-        return run_from_source(run, txn, group, message, &command, revision, status)
-    return execute(run, txn, group, message, &command, revision, status)
+        return run_from_source(run, txn, group, message, command, revision, status)
+    if command.is_replacement:
+        return write_differences(run, txn, group, message, command, revision, status)
+    return execute(run, txn, group, message, command, revision, status)
+
+
+cdef inline bint is_limited(const Group *group, const Command *command) noexcept nogil:
+    """Return whether quotas apply: not to renewals, backups, refills and another cluster's writes."""
+    if command.has_restore:
+        return command.type == COMMAND_FINISH_RESTORE and (command.is_replacement or group.local.is_staging)
+    return has_puts(command.type) or command.type == COMMAND_ETCD_TXN or command.type == COMMAND_GRANT_LEASE
+
+
+cdef int run_within_quota(Execution *run, MDB_txn *txn, Group *group, Slice message, Command *command,
+                          uint64_t revision, CommandStatus *status) noexcept nogil:
+    """Run a command, and have it undone if its net effect exceeds a quota."""
+    cdef Table before = group.table
+    cdef int code = dispatch(run, txn, group, message, command, revision, status)
+    if code == 0 and exceeds_quota(&group.meta, &before, &group.table, run.quota_text, status):
+        return ITEM_UNDONE
+    return code
 
 
 cdef inline bint has_puts(int type) noexcept nogil:
@@ -198,8 +228,8 @@ cdef inline bint is_allowed(const Execution *run, const Group *group, const Comm
             command.type == COMMAND_FINISH_RESTORE or changes_pairs(command.type)):
         status.code, status.text = UNAVAILABLE, HANDED_OVER
         return False
-    elif not is_followed or command.has_restore or not (
-            changes_pairs(command.type) or command.type == COMMAND_RAISE_REVISION):
+    elif not is_followed or command.has_restore and not command.is_replacement or not (
+            command.is_replacement or changes_pairs(command.type) or command.type == COMMAND_RAISE_REVISION):
         return True
     else:
         status.text = b"the table follows a leader cluster: write there; nothing was written"
@@ -593,6 +623,26 @@ cdef int cancel_restore(Execution *run, MDB_txn *txn, const Group *group) noexce
     return restoring_drop(txn, run.tables.meta, group.id)
 
 
+cdef int cancel_replacement(Execution *run, MDB_txn *txn, const Group *group, const Command *command) noexcept nogil:
+    """Cancel a restore unless another one has taken its place."""
+    cdef Slice id = command.restore.id
+    cdef Restoring found
+    cdef int code = restoring_load(txn, run.tables.meta, group.id, &found)
+    if code == 0 and id.size == RESTORE_ID_SIZE and memcmp(found.id, id.data, RESTORE_ID_SIZE) == 0:
+        return cancel_restore(run, txn, group)
+    return 0 if code == MDB_NOTFOUND else code
+
+
+cdef int write_differences(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
+                           uint64_t revision, CommandStatus *status) noexcept nogil:
+    """End a replacement with the writes that its proposer has computed as of the previous entry."""
+    if revision != command.previous_revision + 1:
+        status.code, status.text = ABORTED, b"another entry was applied first"
+        marks_set(&run.marks, MARK_NOTHING)
+        return 0
+    return cancel_restore(run, txn, group) or execute(run, txn, group, message, command, revision, status)
+
+
 cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
                  uint64_t revision, CommandStatus *status) noexcept nogil:
     """Execute a restore command on the staged table, which will replace the existing one."""
@@ -620,6 +670,9 @@ cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
         found.table, group.table = group.table, table
         if code == 0 and group.local.is_staging and command.type == COMMAND_PUT_BATCH:
             code = release_ended(txn, run, table.id, &found.table, message)
+        if code == 0 and command.is_replacement and hidden_exceeds_quota(
+                &group.meta, &table, &found.table, group.local.is_staging, run.quota_text, status):
+            return ITEM_UNDONE
     found.position = part.next
     return restoring_store(txn, run.tables.meta, group.id, &found) if code == 0 else code
 
@@ -687,6 +740,8 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
 
 cdef int end_cause(const Group *group, const Command *finish) noexcept nogil:
     """Return why the command *finish* ends a table's era."""
+    if finish.is_replacement:
+        return END_REPLACED
     if finish.meta.role != ROLE_FOLLOWED:
         return END_ROLLED_BACK if group.local.is_staging else END_RESTORED
     if group.meta.upstream.has_diverged or not has_upstream_revisions(group):
@@ -696,7 +751,7 @@ cdef int end_cause(const Group *group, const Command *finish) noexcept nogil:
 
 cdef int change(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
                 uint64_t revision, CommandStatus *status) noexcept nogil:
-    """Apply backup records (puts, deletes, renewals) or a chunk of the leader cluster's table."""
+    """Apply backup records (puts, deletes, renewals), a replacement's writes, or a chunk of a full copy."""
     cdef uint64_t deleted
     cdef Query query
     cdef Part part
@@ -706,6 +761,8 @@ cdef int change(Execution *run, MDB_txn *txn, Group *group, Slice message, const
         return replicate(run, txn, group, &part, message, status)
     if command.type == COMMAND_PUT_BATCH or command.type == COMMAND_DELETE_BATCH:
         return run_batch(run, txn, group, NULL, message, command, revision, status)
+    if command.type == COMMAND_TXN and command.is_replacement:
+        return staging_write(txn, run.data, &group.table, command, revision)
     if command.type in (COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_ADD_TTL):
         return touch(run, txn, group, message, command)
     if command.type != COMMAND_DELETE or not key_is_valid(command.kv.key, status):

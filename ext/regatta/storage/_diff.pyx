@@ -50,19 +50,23 @@ cdef class DiffScan:
     cdef tuple bounds           # owns the bytes of the queries
     cdef Side before, after
     cdef bint keys_only
+    cdef bint is_exact          # expiry times are compared, and written as they are
+    cdef bint has_writes
     cdef uint32_t number
     cdef size_t listed_left, changes_left, visits_left
     cdef uint64_t now_ms        # 0 unless the differences are for a rollback
     cdef Buffer listed_bytes, put_bytes, delete_bytes
     cdef Slice next_key         # where the next page begins; NULL data while this one is not full
-    cdef readonly uint64_t created, changed, deleted, expired
+    cdef readonly uint64_t created, changed, deleted, expired, unchanged
 
     def __cinit__(self, ReadSnapshot snapshot not None, tuple before not None, tuple after not None,
                   bytes key not None, bytes range_end not None, *, uint32_t number, size_t listed_max,
-                  size_t changes_max, bint keys_only=False, uint64_t now_ms=0):
+                  size_t changes_max, bint keys_only=False, uint64_t now_ms=0, bint is_exact=False,
+                  bint with_writes=False):
         cdef Query query
         self.snapshot, self.bounds = snapshot, (key, range_end)
         self.keys_only, self.number, self.now_ms = keys_only, number, now_ms
+        self.is_exact, self.has_writes = is_exact, with_writes or now_ms != 0
         self.listed_left, self.changes_left = listed_max, changes_max
         self.visits_left = limits.scan_visits_max
         memset(&query, 0, sizeof(query))
@@ -128,7 +132,7 @@ cdef class DiffScan:
                              consume(after) if order >= 0 else NULL)
 
     cdef inline bint _is_full(self) noexcept nogil:
-        cdef size_t size = self.put_bytes.size + self.delete_bytes.size if self.now_ms else self.listed_bytes.size
+        cdef size_t size = self.put_bytes.size + self.delete_bytes.size if self.has_writes else self.listed_bytes.size
         return self.visits_left == 0 or self.changes_left == 0 or size >= page_bytes_max
 
     cdef int _compare(self, Slice key, const Scan *before, const Scan *after) noexcept nogil:
@@ -141,7 +145,9 @@ cdef class DiffScan:
         if (before != NULL and record_open(&before.key, &before.value, &old) < 0
                 or after != NULL and record_open(&after.key, &after.value, &new) < 0):
             return UNDO_DAMAGED
-        if before != NULL and after != NULL and is_same(&old, &new):
+        if before != NULL and after != NULL and is_same(&old, &new) and (
+                not self.is_exact or old.deadline_ms == new.deadline_ms):
+            self.unchanged += 1
             return 0
         if self.now_ms and after != NULL and new.lease:
             code = lease_find(self.snapshot.txn, self.snapshot.environment.data, self.before.scan.table, new.lease)
@@ -167,9 +173,9 @@ cdef class DiffScan:
         self.deleted += after == NULL
         self.changed += before != NULL and after != NULL
         self.changes_left -= 1
-        if self._list(key, before, &old, after, &new) < 0 or self.now_ms and write_change(
+        if self._list(key, before, &old, after, &new) < 0 or self.has_writes and write_change(
                 &self.put_bytes if after != NULL else &self.delete_bytes, key,
-                old.mod_revision if before != NULL else 0, &new if after != NULL else NULL) < 0:
+                old.mod_revision if before != NULL and self.now_ms else 0, &new if after != NULL else NULL) < 0:
             return ENOMEM
         return 0
 

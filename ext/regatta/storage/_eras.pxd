@@ -19,6 +19,7 @@ cdef enum:                      # why an era has ended; as in regatta.v1.History
     END_ROLLED_BACK = 5
     END_DELETED = 6
     END_COPIED = 7
+    END_REPLACED = 9
 
 cdef enum:
     ENDED_ERA_COST = 16 << 10   # bytes charged for each, which limits their number

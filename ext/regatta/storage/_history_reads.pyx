@@ -97,12 +97,12 @@ def names_with_ended_eras(ReadSnapshot snapshot not None):
     return names
 
 
-def staging_groups(ReadSnapshot snapshot not None):
+def restoring_groups(ReadSnapshot snapshot not None):
     cdef OpenCursor on = cursor_on(snapshot, snapshot.environment.meta)
-    cdef MDB_val value, key = MDB_val(1, <char *>b"m")
+    cdef MDB_val value, key = MDB_val(1, <char *>b"r")
     cdef int code = cursor_get(on.cursor, &key, &value, MDB_SET_RANGE)
     groups = []
-    while code == 0 and key.mv_size == 9 and (<char *>key.mv_data)[0] == c'm':
+    while code == 0 and key.mv_size == 9 and (<char *>key.mv_data)[0] == c'r':
         groups.append(number_read(<uint8_t *>key.mv_data + 1))
         code = cursor_get(on.cursor, &key, &value, MDB_NEXT)
     check(0 if code == MDB_NOTFOUND else code)

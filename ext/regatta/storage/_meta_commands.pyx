@@ -4,7 +4,7 @@ from libc.string cimport memcpy, memset
 from regatta.base.wire._command cimport (
     COMMAND_END_FOLLOWING, COMMAND_HAND_OVER, COMMAND_HOLD, COMMAND_NOTE_PROMOTION, COMMAND_PROMOTE,
     COMMAND_RAISE_REVISION, COMMAND_RELEASE, COMMAND_REQUIRE_COPY, COMMAND_SET_OPTIONS,
-    COMMAND_SET_UPSTREAM, COMMAND_TAKE_OVER,
+    COMMAND_SET_QUOTA, COMMAND_SET_UPSTREAM, COMMAND_TAKE_OVER,
 )
 from regatta.base.wire._table_meta cimport (
     CLUSTER_ID_SIZE, ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, Promotion, Upstream, is_awaited,
@@ -36,7 +36,10 @@ cdef int meta_change(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *co
     elif command.type == COMMAND_RAISE_REVISION:
         return revision_raise(txn, meta, group, command.revision_floor)
     elif command.type == COMMAND_SET_OPTIONS:
-        group.meta.options = command.meta.options
+        group.meta.options.history_retention_ms = command.meta.options.history_retention_ms
+    elif command.type == COMMAND_SET_QUOTA:
+        group.meta.options.quota_bytes = command.meta.options.quota_bytes
+        group.meta.quota_keys = command.meta.quota_keys
     return 0
 
 

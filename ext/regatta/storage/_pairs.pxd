@@ -74,7 +74,7 @@ cdef int pairs_discard(MDB_txn *txn, MDB_dbi dbi, uint64_t table, size_t *pairs_
 cdef struct CommandStatus:      # the status of a command, in addition to its result message
     int code                    # gRPC code
     bint failure_branch         # for a transaction: a comparison was false
-    const char *text            # static; NULL if code is 0
+    const char *text            # outlives the batch; NULL if code is 0
 
 # Set *status* for one of the codes above or WORK_*, and return 0. Any other *code* is returned, and
 # ends the batch. *work* may be NULL if there was no limit.

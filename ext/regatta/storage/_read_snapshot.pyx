@@ -88,6 +88,7 @@ class RestoreState(NamedTuple):
     id: bytes
     position: int
     key_count: int
+    table_id: int = 0
 
 
 class HistoryState(NamedTuple):
@@ -251,7 +252,7 @@ cdef class ReadSnapshot:
         if code == MDB_NOTFOUND:
             return None
         check(code)
-        return RestoreState(found.id[:RESTORE_ID_SIZE], found.position, found.table.key_count)
+        return RestoreState(found.id[:RESTORE_ID_SIZE], found.position, found.table.key_count, found.table.id)
 
     def last_restored_key(self, uint64_t group_id):
         cdef uint8_t[TABLE_ID_SIZE] room
@@ -343,7 +344,7 @@ cdef object era_state(const Era *era):
 
 
 cdef object _table_meta(const TableMeta *meta):
-    if not (meta.role or meta.promotion.revision or meta.revision_offset
+    if not (meta.role or meta.promotion.revision or meta.revision_offset or meta.quota_keys
             or meta.options.history_retention_ms or meta.options.quota_bytes or meta.key_space.changed):
         return table_meta.DEFAULT
     upstream = promotion = None
@@ -355,7 +356,7 @@ cdef object _table_meta(const TableMeta *meta):
     if meta.promotion.revision:
         promotion = table_meta.Promotion(meta.promotion.revision, meta.promotion.last_index,
                                          meta.promotion.floor)
-    options = table_meta.TableOptions(meta.options.history_retention_ms, meta.options.quota_bytes)
+    options = table_meta.TableOptions(meta.options.history_retention_ms, meta.options.quota_bytes, meta.quota_keys)
     return table_meta.TableMeta(meta.role, upstream, promotion, meta.revision_offset, options,
                                 table_meta.KeySpaceState(meta.key_space.changed, meta.key_space.compacted))
 

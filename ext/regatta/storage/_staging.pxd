@@ -1,6 +1,6 @@
-"""Copies a table into its staged replacement, and keeps the copy current, for a large rollback.
+"""Copies a table into its staged replacement, and keeps the copy current, for a large rollback or update.
 
-The rollback then changes some keys of the copy, and finishes as a restore does. Writes to other
+The proposer then changes some keys of the copy, and finishes as a restore does. Writes to other
 keys continue meanwhile, and are applied to both tables. The record ``m`` + group id in ``meta`` holds
 the progress. Functions return 0, an LMDB code or CATALOGUE_DAMAGED.
 """
@@ -20,3 +20,6 @@ cdef int staging_copy(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Group *group, Ta
 cdef int staging_follow(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Group *group, Slice message,
                         uint64_t revision, Slice marks, Slice deletions) noexcept nogil
 cdef int staging_end(MDB_txn *txn, MDB_dbi meta, Group *group) noexcept nogil
+# Apply the puts and single deletes of a replacement's transaction to the *staged* table.
+cdef int staging_write(MDB_txn *txn, MDB_dbi data, Table *staged, const Command *command,
+                       uint64_t revision) noexcept nogil

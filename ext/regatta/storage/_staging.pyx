@@ -4,10 +4,13 @@ from libc.stdint cimport uint8_t, uint16_t, uint32_t
 from libc.string cimport memcmp, memcpy, memset
 
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
+from regatta.base.wire._command cimport (
+    OP_DELETE, OP_PUT, TXN_SUCCESS_FIELD, Operation, Pair, next_message, operation_decode, pair_of,
+)
 from regatta.storage._catalogue cimport CATALOGUE_DAMAGED
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, cursor_put, delete, get, put
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_val
-from regatta.storage._pairs cimport pair_index
+from regatta.storage._pairs cimport pair_index, pair_put_at, pairs_delete
 from regatta.storage._record cimport (
     CHECKSUM_SIZE, STORED_KEY_MAX, TABLE_ID_SIZE, USER_KEY_MAX, Record, checksum_matches,
     number_read, number_write, record_parse, stored_checksum, stored_key,
@@ -16,6 +19,7 @@ from regatta.storage._replay cimport MARKS_DAMAGED, Part, replay
 from regatta.storage._restoring cimport (
     RESTORE_ID_SIZE, Restoring, restoring_drop, restoring_load, restoring_store,
 )
+from regatta.storage._scan cimport Query
 from regatta.storage._undo cimport user_key
 
 cdef enum:
@@ -80,6 +84,31 @@ cdef int staging_end(MDB_txn *txn, MDB_dbi meta, Group *group) noexcept nogil:
     _key(room, group.id, &key)
     cdef int code = delete(txn, meta, &key)
     return 0 if code == MDB_NOTFOUND else code
+
+
+cdef int staging_write(MDB_txn *txn, MDB_dbi data, Table *staged, const Command *command,
+                       uint64_t revision) noexcept nogil:
+    cdef MDB_cursor *cursor = NULL
+    cdef Slice rest = command.txn, message
+    cdef Operation operation
+    cdef uint64_t deleted
+    cdef Query query
+    cdef Pair pair
+    cdef int code = cursor_open(txn, data, &cursor)
+    if code != 0:
+        return code
+    memset(&query, 0, sizeof(query))
+    while code == 0 and next_message(&rest, TXN_SUCCESS_FIELD, &message) > 0:
+        if operation_decode(message, &operation) < 0 or not 1 <= operation.key.size <= USER_KEY_MAX:
+            continue            # rejected before it was proposed
+        if operation.type == OP_PUT:
+            pair = pair_of(&operation, command)
+            code = pair_put_at(cursor, staged, NULL, &pair, revision, NULL, 0, NULL)
+        elif operation.type == OP_DELETE:
+            query.key = operation.key
+            code = pairs_delete(txn, data, staged, NULL, &query, NULL, 0, NULL, NULL, &deleted)
+    cursor_close(cursor)
+    return code
 
 
 # Copying.

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 TABLE_EVENTS = {
     "table-emptied": "all keys were deleted",
     "table-restored": "the table was restored",
+    "table-replaced": "the table was replaced",
     "table-rolled-back": "the table was rolled back",
     "table-deleted": "the table was deleted",
     "table-copied": "the table was copied from the leader cluster; single changes are not known",

@@ -21,12 +21,13 @@ from regatta.cli.output.text import counted, print_notice, print_text
 if TYPE_CHECKING:
     from regatta_client import Rollback, Table
 
-USAGE = "TABLE [KEY | --prefix P] --to REVISION|TIME [--yes | --dry-run] [flags]"
+USAGE = "TABLE [KEY | --prefix P] [--to REVISION|TIME] [--yes | --dry-run] [flags]"
 DESCRIPTION = f"""\
 Return a table, a key or a prefix to its state at an earlier revision or time: deleted keys come
 back, changed keys get their earlier values, and newer keys are deleted. This happens in one step,
 as a new revision, so it can be undone in turn, unless the preview warns that it cannot.
-`regatta history` shows which --to undoes a change.
+Without --to, it undoes the last change to these keys, such as `regatta load --replace`.
+`regatta history` shows which --to undoes an earlier change.
 
 The command shows what will change, and asks for confirmation; without a terminal, it requires
 --yes. If a selected key changes after the preview, nothing is written, and the exit code is 4.
@@ -49,6 +50,8 @@ def run(arguments: Sequence[str]) -> int:
     subject = selection.described(keys, options.table)
     with connected(options) as client, conflict_explained():
         table = client.table(os.fsencode(options.table))
+        if options.to is None:
+            options.to = before_last_change(table, keys)
         preview = table.rollback(
             options.to,
             **keys,
@@ -66,6 +69,15 @@ def run(arguments: Sequence[str]) -> int:
         else:
             print_notice("regatta: nothing was written")
     return SUCCESS
+
+
+def before_last_change(table: "Table", keys: selection.Selection) -> int:
+    """Return the revision before the last change to the keys. Raises CommandError without one."""
+    for change in table.history(**keys, limit=1, keys_only=True):
+        return change.revision - 1
+    raise CommandError(
+        "the history has no change to undo", "`regatta tables` shows how far the history reaches."
+    )
 
 
 @contextmanager
@@ -148,7 +160,9 @@ def parser() -> Parser:
     """Build the argument parser."""
     found = Parser("regatta rollback", USAGE, description=DESCRIPTION)
     selection.add_arguments(found)
-    moments.add_flag(found, "--to", "the revision or time to return to", required=True)
+    moments.add_flag(
+        found, "--to", "the revision or time to return to (default: before the last change)"
+    )
     found.add_argument("--yes", action="store_true", help="do not ask for confirmation")
     found.add_argument("--dry-run", action="store_true", help="only show what would change")
     found.add_argument(

@@ -10,7 +10,7 @@ from regatta.base import limits
 from regatta.base.errors import StartError
 from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.arguments.times import span_s, ttl_s_max
-from regatta.cli.client import table_listing, target
+from regatta.cli.client import quotas, table_listing, target
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats.encoding import as_utf8
@@ -33,7 +33,9 @@ A table's old and deleted values stay readable for its retention time. set-reten
 time to the value of --to; a shorter one drops the older history. While the history of a deleted
 table lasts, --deleted lists it, and undelete brings it back.
 
-raise-revision makes the revisions of tables continue above the number given by --above."""
+raise-revision makes the revisions of tables continue above the number given by --above.
+
+set-quota limits the size of tables or their number of keys, and quotas lists the limits."""
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -52,6 +54,8 @@ def run(arguments: Sequence[str]) -> int:
         elif options.action == RETAIN:
             kept_s = None if options.to == DEFAULT else options.to
             change(options.names, lambda name: client.table(name.encode()).set_retention(kept_s))
+        elif options.action in (quotas.SET, quotas.LIST):
+            quotas.run(client, options)
         elif options.action == RAISE:
             raise_revisions(client, options.names, options.above, options.format)
         elif options.yes or is_confirmed(f"Delete {', '.join(options.names)} with all keys?"):
@@ -61,7 +65,8 @@ def run(arguments: Sequence[str]) -> int:
 
 def check(options: argparse.Namespace) -> None:
     """Raise StartError unless the names and the flags fit the action."""
-    if (options.action == LIST) is bool(options.names):
+    quotas.check(options)
+    if options.action != quotas.LIST and (options.action == LIST) is bool(options.names):
         remedy = "`regatta tables create NAME` creates a table; `regatta tables` lists all tables."
         raise StartError(
             "list takes no table names, and the other actions require them", remedy, usage=True
@@ -121,10 +126,11 @@ def parser() -> Parser:
     found.add_argument(
         "action",
         nargs="?",
-        choices=(LIST, CREATE, DELETE, UNDELETE, RETAIN, RAISE),
+        choices=(LIST, CREATE, DELETE, UNDELETE, RETAIN, RAISE, quotas.SET, quotas.LIST),
         default=LIST,
         metavar="ACTION",
-        help="list (default), create, delete, undelete, set-retention or raise-revision",
+        help="list (default), create, delete, undelete, set-retention, raise-revision, set-quota "
+        "or quotas",
     )
     found.add_argument("names", type=as_utf8, nargs="*", metavar="NAME", help="table names")
     found.add_argument("--yes", action="store_true", help="delete without asking for confirmation")
@@ -143,6 +149,7 @@ def parser() -> Parser:
         metavar="N",
         help="for raise-revision: later writes get revisions above N",
     )
+    quotas.add_flags(found)
     add_format_flag(found)
     target.add_flags(found)
     return found

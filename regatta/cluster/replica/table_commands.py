@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 from regatta.pb import mvcc_pb2
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage import Position
-from regatta.storage.table_meta import TableMeta, TableOptions, TableRole, Upstream
+from regatta.storage.table_meta import TableMeta, TableRole, Upstream
 
 # Serializes a command in a form that all members of the cluster can apply.
 Encode = Callable[[Command], bytes]
@@ -31,10 +31,17 @@ def upstream_command(
     return Command(type=kind, meta=meta, previous_revision=previous_revision)
 
 
-def retention_command(options: TableOptions, retention_ms: int) -> Command:
-    """Return the command that changes the history retention in a table's *options*."""
-    changed = options._replace(history_retention_ms=retention_ms)
-    return Command(type=Command.SET_OPTIONS, meta={"options": changed._asdict()})
+def retention_command(retention_ms: int) -> Command:
+    """Return the command that changes a table's history retention."""
+    return Command(
+        type=Command.SET_OPTIONS, meta={"options": {"history_retention_ms": retention_ms}}
+    )
+
+
+def quota_command(quota_bytes: int, quota_keys: int) -> Command:
+    """Return the command that changes a table's quotas; 0 means no limit."""
+    options = {"quota_bytes": quota_bytes, "quota_keys": quota_keys}
+    return Command(type=Command.SET_QUOTA, meta={"options": options})
 
 
 def sources_of(positions: Iterable[Position], *, in_turn: bool = False) -> list[Command.Source]:

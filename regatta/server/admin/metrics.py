@@ -25,6 +25,7 @@ from regatta.base.http2 import memory_state
 from regatta.base.measure import Histogram, Lateness, NativeCalls, late_bounds_s
 from regatta.base.printable import table_name
 from regatta.server.admin.node_parts import NodeParts
+from regatta.server.admin.quota_metrics import QuotaGauges
 from regatta.server.admin.raft_metrics import GroupCounters, member_metrics, transport_metrics
 from regatta.server.admin.replication_metrics import replication_metrics
 from regatta.server.admin.totals import totals
@@ -420,6 +421,7 @@ def table_metrics(engine: Engine) -> Iterator[Metric]:
     applied = GaugeMetricFamily("regatta_applied_index", "Last applied log index.", labels=of_table)
     keys = GaugeMetricFamily("regatta_table_keys", "Keys in the table.", labels=of_table)
     size = GaugeMetricFamily("regatta_table_bytes", "Size of all keys and values.", labels=of_table)
+    quotas = QuotaGauges(of_table)
     counters = GroupCounters(engine, of_group)
     with engine.snapshot() as snapshot:
         groups = snapshot.groups(limits.metrics_tables_max + 1)
@@ -437,4 +439,5 @@ def table_metrics(engine: Engine) -> Iterator[Metric]:
         applied.add_metric(table, group.applied_index)
         keys.add_metric(table, group.key_count)
         size.add_metric(table, group.byte_count)
-    yield from (has_leader, term, applied, keys, size, *counters.families)
+        quotas.add(group, table)
+    yield from (has_leader, term, applied, keys, size, *quotas.families, *counters.families)

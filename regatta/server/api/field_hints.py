@@ -146,6 +146,7 @@ STRICT = (
     "regatta.v1.RollbackRequest",
     "regatta.v1.SetRetentionRequest",
     "regatta.v1.CompactRequest",
+    "regatta.v1.SetQuotaRequest",
 )
 # Fields that select everything if they are absent. An empty one is probably an unset variable.
 NEVER_EMPTY = ("regatta.v1.RollbackRequest.key",)
@@ -217,6 +218,12 @@ HINTS: dict[str, tuple[Hint, ...]] = {
     ),
     "regatta.v1.CompactRequest": (NAME, DRY_RUN, PAST[0]._replace(names="before rev at"), PAST[1]),
     "regatta.v1.UndeleteTableRequest": (NAME, DRY_RUN),
+    "regatta.v1.SetQuotaRequest": (
+        NAME,
+        Hint("bytes size quota_bytes", "max_bytes"),
+        Hint("keys quota_keys", "max_keys"),
+    ),
+    "regatta.v1.QuotasRequest": (NAME,),
     "mvcc.v1.RequestOp": (
         Hint("put set", "request_put"),
         Hint("get range scan", "request_range"),

@@ -103,6 +103,8 @@ ROUTES = {
     "/v1/tables/setretention": Route("/regatta.v1.Tables/SetRetention"),
     "/v1/tables/compact": Route("/regatta.v1.Tables/Compact"),
     "/v1/tables/undelete": Route("/regatta.v1.Tables/Undelete"),
+    "/v1/tables/setquota": Route("/regatta.v1.Tables/SetQuota"),
+    "/v1/tables/quotas": Route("/regatta.v1.Tables/Quotas"),
     "/v1/maintenance/hash": Route("/regatta.v1.Maintenance/Hash"),
     "/v1/maintenance/reset": Route("/regatta.v1.Maintenance/Reset", complete=_leave_out_header),
 }

@@ -2,11 +2,12 @@
 
 import asyncio
 import logging
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, ClassVar
 
 from regatta.base import limits
 from regatta.base.errors import (
+    NO_FEATURE,
     TABLE_NOT_FOUND,
     TABLE_READ_ONLY,
     FailedPrecondition,
@@ -15,6 +16,7 @@ from regatta.base.errors import (
     Unimplemented,
 )
 from regatta.base.printable import table_name
+from regatta.pb.members_pb2 import QUOTAS
 from regatta.pb.regatta_pb2 import (
     DESCRIPTOR,
     CompactRequest,
@@ -25,18 +27,23 @@ from regatta.pb.regatta_pb2 import (
     DeleteTableResponse,
     ListTablesRequest,
     ListTablesResponse,
+    QuotasRequest,
+    QuotasResponse,
     RaiseRevisionRequest,
     RaiseRevisionResponse,
+    SetQuotaRequest,
+    SetQuotaResponse,
     SetRetentionRequest,
     SetRetentionResponse,
     TableInfo,
+    TableQuota,
     UndeleteTableRequest,
     UndeleteTableResponse,
 )
 from regatta.server.api import response_sizes
 from regatta.server.api.call_context import Context
 from regatta.server.api.service import Policy
-from regatta.tables.engine import HISTORY_OFF, Engine, Moment, Timeline
+from regatta.tables.engine import HISTORY_OFF, Engine, Moment, TableState, Timeline
 from regatta.tables.rollback.rolling_back import Requester, undelete
 
 if TYPE_CHECKING:
@@ -49,6 +56,7 @@ TableRequest = (
     | DeleteTableRequest
     | RaiseRevisionRequest
     | SetRetentionRequest
+    | SetQuotaRequest
     | CompactRequest
     | UndeleteTableRequest
 )
@@ -60,15 +68,18 @@ class TablesService:
     descriptor = DESCRIPTOR.services_by_name["Tables"]
     policies: ClassVar[Mapping[str, Policy]] = {
         **dict.fromkeys(
-            ("Create", "Delete", "RaiseRevision", "SetRetention", "Compact"),
+            ("Create", "Delete", "RaiseRevision", "SetRetention", "SetQuota", "Compact"),
             Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
         ),
         # Its duration depends on the table.
         "Undelete": Policy(None, request_bytes_max=limits.short_request_bytes_max),
-        "List": Policy(
-            limits.read_timeout_s,
-            response_sizes.of_tables,
-            request_bytes_max=limits.short_request_bytes_max,
+        **dict.fromkeys(
+            ("List", "Quotas"),
+            Policy(
+                limits.read_timeout_s,
+                response_sizes.of_tables,
+                request_bytes_max=limits.short_request_bytes_max,
+            ),
         ),
     }
 
@@ -135,6 +146,57 @@ class TablesService:
         await self._engine.tables.set_retention(name, retention_ms)
         return SetRetentionResponse()
 
+    async def set_quota(self, request: SetQuotaRequest, context: Context) -> SetQuotaResponse:
+        """Change the limits that the request names, and keep the other one."""
+        name, engine = name_in(request), self._engine
+        if not (request.HasField("max_bytes") or request.HasField("max_keys")):
+            raise InvalidArgument("max_bytes or max_keys must be set; 0 removes a limit")
+        if request.max_bytes > limits.quota_bytes_max:
+            raise InvalidArgument(f"max_bytes must be at most {limits.quota_bytes_max}")
+        if request.max_keys > limits.quota_keys_max:
+            raise InvalidArgument(f"max_keys must be at most {limits.quota_keys_max}")
+        self._check_is_local(name, "set the quota")
+        if not engine.peers.all_have(QUOTAS):
+            raise FailedPrecondition(NO_FEATURE)
+        await engine.catch_up(name)
+        old = self._quota_of(name)
+        context.proposed = True
+        await engine.tables.set_quota(
+            name,
+            request.max_bytes if request.HasField("max_bytes") else old.max_bytes,
+            request.max_keys if request.HasField("max_keys") else old.max_keys,
+        )
+        return SetQuotaResponse(quota=self._quota_of(name))
+
+    async def quotas(self, request: QuotasRequest, context: Context) -> QuotasResponse:
+        """Return the quotas of one table, or of all visible tables that have one."""
+        await self._engine.tables.refresh(limits.learn_tables_s_max)
+        if request.name:
+            name = request.name.encode()
+            found = [(name, self._quota_of(name))]
+        else:
+            found = await asyncio.to_thread(self._all_quotas)
+        response = QuotasResponse()
+        for name, quota in found:
+            if not context.may_measure(name):
+                quota.bytes = quota.keys = 0
+            if context.may_see(name):
+                response.quotas.append(quota)
+        return response
+
+    def _quota_of(self, name: bytes) -> TableQuota:
+        with self._engine.snapshot() as snapshot:
+            table = snapshot.find(name)
+        if table is None:
+            raise NotFound(TABLE_NOT_FOUND)
+        return quota_of(table)
+
+    def _all_quotas(self) -> Sequence[tuple[bytes, TableQuota]]:
+        """Return the quotas by name. Runs in a thread, since it is slow with many tables."""
+        with self._engine.snapshot() as snapshot:
+            tables = sorted(one for one in snapshot.groups() if any(one.meta.options.quotas))
+        return [(one.name, quota_of(one)) for one in tables]
+
     async def compact(self, request: CompactRequest, context: Context) -> CompactResponse:
         """Drop the history of a table before a revision, on all nodes."""
         name, engine = name_in(request), self._engine
@@ -187,6 +249,17 @@ def name_in(request: TableRequest) -> bytes:
     if not request.name:
         raise InvalidArgument("name must be set")
     return request.name.encode()
+
+
+def quota_of(table: TableState) -> TableQuota:
+    """Return a table's quotas, and its use of them."""
+    return TableQuota(
+        name=table.name.decode(errors="backslashreplace"),
+        max_bytes=table.meta.options.quota_bytes,
+        max_keys=table.meta.options.quota_keys,
+        bytes=table.byte_count,
+        keys=table.key_count,
+    )
 
 
 def list_response(tables: list[tuple[bytes, int]]) -> ListTablesResponse:

@@ -93,8 +93,13 @@ def may_roll_back(rights: Rights, request: Any) -> bool:
     return may_watch(rights, request) and rights.allows(WRITE, request.table, *selected(request))
 
 
-def may_see_history(rights: Rights, request: Any) -> bool:
-    """Check a request for the status of one table's history, or of all visible tables."""
+def may_replace(rights: Rights, request: Any) -> bool:
+    """Check a replacement of a table, whose counts tell which keys the table has."""
+    return may_back_up(rights, request) and rights.allows(WRITE, request.table, *ALL_KEYS)
+
+
+def may_see_table(rights: Rights, request: Any) -> bool:
+    """Check a request for the history or the quota of one table, or of all visible tables."""
     return not request.name or rights.concerns(request.name.encode())
 
 
@@ -155,6 +160,8 @@ WHOLE_TABLE = Rule(may_back_up, "read the whole table")
 WHOLE_AT_POSITION = Rule(
     lambda rights, request: may_back_up(rights, request.position), "read the whole table"
 )
+REPLACES = Rule(may_replace, "read and write the whole table")
+TABLE_STATUS = Rule(may_see_table, "access this table")
 KNOWN = Rule(is_known, "do this")
 FOLLOWER = Rule(may_follow, "follow this cluster, which needs read permission on a whole table")
 TABLES = Rule(may_administer, "administer this table", is_act=True)
@@ -183,7 +190,11 @@ RULES = {
     "/regatta.v1.History/Changes": SELECTED_READS,
     "/regatta.v1.History/Diff": SELECTED_READS,
     "/regatta.v1.History/Rollback": Rule(may_roll_back, "read and write these keys"),
-    "/regatta.v1.History/Status": Rule(may_see_history, "access this table"),
+    "/regatta.v1.History/Status": TABLE_STATUS,
+    "/regatta.v1.Tables/Quotas": TABLE_STATUS,
+    "/regatta.v1.Staging/Write": REPLACES,
+    "/regatta.v1.Staging/Commit": REPLACES,
+    "/regatta.v1.Staging/Cancel": REPLACES,
     # Their responses omit tables on which the caller has no permissions.
     "/regatta.v1.Tables/List": KNOWN,
     "/regatta.v1.Cluster/Status": KNOWN,

@@ -41,6 +41,7 @@ from regatta.server.api.responses import stopping
 from regatta.server.api.rest import Rest
 from regatta.server.api.router import Router
 from regatta.server.api.service import Service, methods_of
+from regatta.server.api.staging import StagingService
 from regatta.server.api.standard import with_standard_services
 from regatta.server.api.tables import TablesService
 from regatta.server.api.timeouts import TimerWheel
@@ -68,7 +69,7 @@ from regatta.storage.opening import Stores, open_stores
 from regatta.storage.recovery_mark import check_ended
 from regatta.tables.engine import Engine, HistoryBounds
 from regatta.tables.kv.table_limit import TableLimit
-from regatta.tables.rollback.abandoned import cancel_abandoned_rollbacks
+from regatta.tables.replacement.abandoned import cancel_abandoned
 
 if TYPE_CHECKING:
     from regatta.server.auth.acl_file import AccessFile
@@ -245,7 +246,7 @@ async def running_engine(
     """Run the engine during the block, then close the storage."""
     try:
         engine.attach(asyncio.get_running_loop())
-        cancelling = asyncio.create_task(cancel_abandoned_rollbacks(engine))
+        cancelling = asyncio.create_task(cancel_abandoned(engine))
         try:
             yield
         finally:
@@ -409,6 +410,7 @@ def build_router(
         replication,
         replication.leader,
         HistoryService(engine, read_only, follower, age_s_max),
+        StagingService(engine, read_only, follower),
         EtcdForwarding(engine, follower, read_only),
         *original_services(engine, replication.leader.offers),
     ]

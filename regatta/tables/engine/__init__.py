@@ -1,7 +1,7 @@
 """The storage engine of a node: tables by name, reads, writes, and cluster participation."""
 
 from regatta.cluster.replica.replica import Applied, Replica
-from regatta.storage import META_GROUP, Position, RangeScan, ReadSnapshot, ReadTxn
+from regatta.storage import META_GROUP, Position, RangeScan, ReadSnapshot, ReadTxn, TableState
 from regatta.storage._diff import DiffScan
 from regatta.storage._expiry_reader import due_keys
 from regatta.storage._history_reads import names_with_ended_eras
@@ -45,6 +45,7 @@ __all__ = [
     "Replica",
     "SingleWrite",
     "TableFigures",
+    "TableState",
     "TableWatch",
     "Timeline",
     "TxnBytes",

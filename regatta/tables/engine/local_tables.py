@@ -29,7 +29,7 @@ from regatta.cluster.members import role_record
 from regatta.cluster.members.members_record import key as members_key
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.replica import Applied, Replica, Result
-from regatta.cluster.replica.table_commands import Encode, retention_command
+from regatta.cluster.replica.table_commands import Encode, quota_command, retention_command
 from regatta.pb.members_pb2 import ClusterRole
 from regatta.pb.mvcc_pb2 import Command, KeyValue, TableMeta
 from regatta.raft import Entry
@@ -449,9 +449,12 @@ class Tables:
     async def set_retention(self, name: bytes, retention_ms: int) -> None:
         """Set a table's option history_retention_ms. Raises NotFound, and write errors."""
         replica = await self.for_write(name, adds_data=False)
-        with ReadSnapshot(self._stores.data) as snapshot:
-            options = snapshot.table_meta(replica.id).options
-        await self._propose(replica, retention_command(options, retention_ms))
+        await self._propose(replica, retention_command(retention_ms))
+
+    async def set_quota(self, name: bytes, quota_bytes: int, quota_keys: int) -> None:
+        """Set a table's quotas, which all members must support. Raises NotFound, write errors."""
+        replica = await self.for_write(name, adds_data=False)
+        await self._propose(replica, quota_command(quota_bytes, quota_keys))
 
     async def compact(self, name: bytes, revision: int) -> None:
         """Drop the history before *revision* on all nodes, even if the table is deleted."""

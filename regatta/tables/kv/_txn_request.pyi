@@ -52,6 +52,9 @@ class TxnBytes:
     def check(self) -> None:
         """Validate the request and its parts. Raises the same errors as single requests."""
     @property
+    def has_plain_writes(self) -> bool:
+        """Whether `success` has only writes of single keys, without prev_kv and keep_ttl."""
+    @property
     def is_new(self) -> bool:
         """Whether versions without TTL support would misinterpret the command."""
     def command(self, time_ms: int) -> bytes:

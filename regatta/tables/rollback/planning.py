@@ -75,21 +75,32 @@ class RollbackPlan:
 
     async def check_unchanged(self, since: int) -> None:
         """Raise Aborted if a selected key has changed after the revision *since*."""
-        cursor: ChangeCursor | None = None
+        if changed := await newest_change(self.engine, self.client, self.name, self.keys, since):
+            raise keys_changed(f"in revision {changed}, after {since}")
 
-        def start(snapshot: ReadSnapshot) -> tuple[None, ChangePage]:
-            timeline = Timeline(snapshot, self.name)
-            timeline.view(Moment(since))  # raises unless all later changes are known
-            first = cursor or ChangeCursor(timeline.newest)
-            return None, ChangePage(timeline, self.keys._replace(keys_only=True), first, since, 1)
 
-        while True:
-            async with self.engine.reading(self.client) as reading:
-                _, page = await reading.begin(start)
-            if page.changes:
-                raise keys_changed(f"in revision {page.changes[0].revision}, after {since}")
-            if (cursor := page.rest) is None:
-                return
+async def newest_change(
+    engine: Engine, client: Hashable, name: bytes, keys: KeySelection, since: int
+) -> int:
+    """Return the last revision after *since* that has changed one of the keys, or 0.
+
+    Raises OutOfRange if the history does not reach back that far.
+    """
+    cursor: ChangeCursor | None = None
+
+    def start(snapshot: ReadSnapshot) -> tuple[None, ChangePage]:
+        timeline = Timeline(snapshot, name)
+        timeline.view(Moment(since))  # raises unless all later changes are known
+        first = cursor or ChangeCursor(timeline.newest)
+        return None, ChangePage(timeline, keys._replace(keys_only=True), first, since, 1)
+
+    while True:
+        async with engine.reading(client) as reading:
+            _, page = await reading.begin(start)
+        if page.changes:
+            return page.changes[0].revision
+        if (cursor := page.rest) is None:
+            return 0
 
 
 def keys_changed(when: str = "during the rollback") -> Aborted:

@@ -13,7 +13,7 @@ from google.protobuf.descriptor import Descriptor
 
 from regatta.cluster.members import members_record as members, role_record
 from regatta.cluster.peer import state_file
-from regatta.cluster.replica.table_commands import sources_of, upstream_command
+from regatta.cluster.replica.table_commands import quota_command, sources_of, upstream_command
 from regatta.etcd.pb import rpc_pb2 as rpc
 from regatta.kafka._topic_batch import Cursor, encode
 from regatta.pb import regatta_pb2 as pb
@@ -48,6 +48,7 @@ from regatta.tables.expiry.outages import Outage
 from regatta.tables.history._entry_batches import encode_batches
 from regatta.tables.kv._txn_request import TxnBytes
 from regatta.tables.kv._write_request import SingleWrite
+from regatta.tables.replacement.hidden_table import cancel_command
 from regatta.tables.snapshots.chunks import encode_head
 from tests.integration.kafka.batch_model import cursors_of, record
 from tests.unit.storage import key_spaces
@@ -135,6 +136,7 @@ def catalogue_log() -> Log:
         "cluster id": Command(kv=KeyValue(key=cluster_id_key, value=bytes(16) + CLUSTER)),
         "create etcd": table_creation(b"etcd", ID),
         "create etcd copy": followed_creation(b"etcd copy"),
+        "create replaced": table_creation(b"replaced", ID),
     }
 
 
@@ -165,7 +167,7 @@ def own_log() -> Log:
 def topic_log() -> Log:
     restore = Command.Restore(id=ID, incarnation=ID)
     positions = sources_of([Position("orders", 1, 5, 4, 1, ID, 3, NOW_MS)])
-    options = {"history_retention_ms": 60_000, "quota_bytes": 1 << 30}
+    options = {"history_retention_ms": 60_000}
     return {
         "cancel a restore": Command(type=Command.CANCEL_RESTORE),
         "finish a restore": Command(
@@ -173,6 +175,7 @@ def topic_log() -> Log:
         ),
         "raise the revision": Command(type=Command.RAISE_REVISION, revision_floor=5000),
         "set options": Command(type=Command.SET_OPTIONS, meta={"options": options}),
+        "set quotas": quota_command(1 << 30, 1000),
         "batch of a topic": topic_batch(),
         "part of a restore": restore_part(),
         "close": Command(type=Command.CLOSE_TABLE),
@@ -226,6 +229,26 @@ def staged_log() -> Log:
         "finish a rollback": part(Command.FINISH_RESTORE, 2),
         "put after it": single("Put", key=b"c", value=b"not copied yet"),
         "stage some keys": part(Command.STAGE_KEYS, 0, **selected),
+    }
+
+
+def replacement_log() -> Log:
+    staged = Command(type=Command.TXN, restore={"id": ID, "next": 1}, is_replacement=True)
+    staged.txn.success.add(request_put={"key": b"b", "value": b"staged"})
+    finish = Command.Restore(id=ID, previous=1, next=2, incarnation=ID)
+    differences = [Command(type=Command.PUT_BATCH, batch=[KeyValue(key=b"b", value=b"differs")])]
+    return {
+        "write differences": Command(
+            type=Command.SEQUENCE,
+            sequence=differences,
+            is_replacement=True,
+            previous_revision=FLOOR,
+        ),
+        "stage a replacement": staged,
+        "cancel another replacement": cancel_command(CLUSTER),
+        "finish a replacement": Command(
+            type=Command.FINISH_RESTORE, restore=finish, is_replacement=True
+        ),
     }
 
 
@@ -325,6 +348,7 @@ def data_lines(path: Path) -> list[str]:
         apply(machine, GROUP + 5, staged_log(), lines)
         sent = as_sent(machine, GROUP + 6, apply(machine, GROUP + 6, key_space_log(), lines))
         apply(machine, GROUP + 7, key_space_copy_log(sent), lines)
+        apply(machine, GROUP + 8, replacement_log(), lines)
         apply(machine, META_GROUP, role_log(), lines)
         machine.add_piece(GROUP, encode_head(PieceRequest(), table, 0, b""))
         settle(machine)

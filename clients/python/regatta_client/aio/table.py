@@ -15,6 +15,7 @@ from regatta_client.aio.batch import AsyncBatch
 from regatta_client.aio.history import AsyncPast
 from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.aio.scanning import AsyncScanning
+from regatta_client.aio.staging import AsyncReplaceable
 from regatta_client.arguments import (
     Text,
     check_count,
@@ -104,7 +105,7 @@ unguarded_s = 600.0  # until a guard is tried again on a table where it was deni
 progress_s = 10.0  # between the progress reports of a watch
 
 
-class AsyncTable(AsyncPast):
+class AsyncTable(AsyncPast, AsyncReplaceable):
     """A handle for a table. The first put creates the table if it does not exist."""
 
     _write_timeout_s: float | None = None  # overrides the client's timeout

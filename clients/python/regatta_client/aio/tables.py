@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from regatta_client import pb
+import builtins
+
+from regatta_client import features, pb
 from regatta_client.aio.nodes import AsyncNodes
-from regatta_client.cluster import TableInfo
+from regatta_client.cluster import Quota, TableInfo, to_quota
 
 
 class AsyncTables:
@@ -34,6 +36,25 @@ class AsyncTables:
             pb.RaiseRevisionResponse,
         )
         return answer.revision
+
+    async def set_quota(
+        self, name: str, *, max_bytes: int | None = None, max_keys: int | None = None
+    ) -> Quota:
+        """Limit a table's size or its number of keys. 0 removes a limit, and None keeps it."""
+        request = pb.SetQuotaRequest(name=name, max_bytes=max_bytes, max_keys=max_keys)
+        answer = await self._nodes.call(
+            "/regatta.v1.Tables/SetQuota", request, pb.SetQuotaResponse, feature=features.QUOTAS
+        )
+        return to_quota(answer.quota)
+
+    async def quotas(self, name: str = "") -> builtins.list[Quota]:
+        """Return the quota of one table, or those of all tables that have one."""
+        answer = await self._nodes.call(
+            *("/regatta.v1.Tables/Quotas", pb.QuotasRequest(name=name), pb.QuotasResponse),
+            is_read=True,
+            feature=features.QUOTAS,
+        )
+        return [to_quota(one) for one in answer.quotas]
 
     async def list(self) -> list[TableInfo]:
         """Return all tables that the caller may see, sorted by name."""

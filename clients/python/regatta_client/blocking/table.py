@@ -25,6 +25,7 @@ from regatta_client.blocking.batch import Batch
 from regatta_client.blocking.history import Past
 from regatta_client.blocking.nodes import Nodes
 from regatta_client.blocking.scanning import Scanning
+from regatta_client.blocking.staging import Replaceable
 from regatta_client.errors import (
     Aborted,
     DeadlineExceeded,
@@ -104,7 +105,7 @@ unguarded_s = 600.0  # until a guard is tried again on a table where it was deni
 progress_s = 10.0  # between the progress reports of a watch
 
 
-class Table(Past):
+class Table(Past, Replaceable):
     """A handle for a table. The first put creates the table if it does not exist."""
 
     _write_timeout_s: float | None = None  # overrides the client's timeout

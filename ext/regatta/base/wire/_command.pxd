@@ -40,6 +40,7 @@ cdef enum:
     COMMAND_TAKE_OVER = 125
     COMMAND_REQUIRE_COPY = 126
     COMMAND_SET_ROLE = 127
+    COMMAND_SET_QUOTA = 128
     # The two steps of a promotion in format 6. Only the decoder produces these types.
     COMMAND_NOTE_PROMOTION = -1
     COMMAND_END_FOLLOWING = -2
@@ -126,6 +127,7 @@ cdef struct Command:
     bint closes_table           # format 6 only
     Slice txn                   # an mvcc.v1.Txn, or for ETCD_TXN a TxnRequest
     bint has_leases
+    bint is_replacement
     bint counts_versions        # not encoded: set by whoever applies it to a key space
     size_t answer_bytes_max     # limit for a transaction's responses; 0 for the default
     uint64_t time_ms            # start time of TTLs; for EXPIRE, the latest expiry time to delete
@@ -231,7 +233,7 @@ cdef inline bint empties_table(const Command *command) noexcept nogil:
 # Return whether this version can apply commands of this type.
 cdef inline bint is_known(int type) noexcept nogil:
     return (COMMAND_END_FOLLOWING <= type <= COMMAND_SEQUENCE
-            or COMMAND_TOUCH <= type <= COMMAND_SET_ROLE)
+            or COMMAND_TOUCH <= type <= COMMAND_SET_QUOTA)
 
 
 # Return the revision in an encoded CommandResult of the entry *index*.

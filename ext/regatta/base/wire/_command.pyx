@@ -95,6 +95,8 @@ cdef int _fields_decode(Slice message, Command *command) noexcept nogil:
                 command.compact_revision = field.value
             elif field.number == 120:
                 command.has_leases = field.value != 0
+            elif field.number == 121:
+                command.is_replacement = field.value != 0
         elif field.kind == KIND_BYTES:
             if field.number == 3:
                 if _pair_merge(field.bytes, &command.kv) < 0:

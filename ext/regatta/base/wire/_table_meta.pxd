@@ -25,7 +25,7 @@ cdef struct Promotion:          # all zeroes unless the table was promoted, or h
 
 cdef struct TableOptions:
     uint64_t history_retention_ms
-    uint64_t quota_bytes
+    uint64_t quota_bytes        # 0 for none
 
 cdef struct KeySpace:           # all zeroes unless the table is served through etcd's API
     uint64_t changed            # revision of the last change to a key
@@ -33,7 +33,7 @@ cdef struct KeySpace:           # all zeroes unless the table is served through 
 
 cdef struct TableMeta:          # stored verbatim, little-endian; has no padding
     uint32_t role               # ROLE_*
-    uint32_t unused
+    uint32_t quota_keys         # an option; 0 for none
     Upstream upstream
     Promotion promotion
     uint64_t revision_offset

@@ -16,7 +16,7 @@ cdef int meta_merge(Slice message, TableMeta *meta) noexcept nogil:
         elif field.kind == KIND_VARINT and field.number == 4:
             meta.revision_offset = field.value
         elif field.kind == KIND_BYTES and field.number == 5:
-            code = _numbers_merge(field.bytes, &meta.options.history_retention_ms, 2)
+            code = _options_merge(field.bytes, meta)
         elif field.kind == KIND_BYTES and field.number == 6:
             code = _numbers_merge(field.bytes, &meta.key_space.changed, 2)
         if code >= 0:
@@ -44,6 +44,13 @@ cdef int _upstream_merge(Slice message, Upstream *upstream) noexcept nogil:
             elif field.number == 7:
                 upstream.needs_copy = field.value != 0
         code = field_next(&message, &field)
+    return code
+
+
+cdef int _options_merge(Slice message, TableMeta *meta) noexcept nogil:
+    cdef uint64_t[3] numbers = [meta.options.history_retention_ms, meta.options.quota_bytes, meta.quota_keys]
+    cdef int code = _numbers_merge(message, numbers, 3)
+    meta.options, meta.quota_keys = TableOptions(numbers[0], numbers[1]), <uint32_t>numbers[2]
     return code
 
 

@@ -8,8 +8,8 @@ from libc.stdint cimport int64_t, uint8_t, uint64_t
 from libc.string cimport memcpy
 
 from regatta.base.wire._command cimport (
-    OP_DELETE, OP_PUT, TXN_COMPARE_FIELD, TXN_FAILURE_FIELD, Comparison, Operation,
-    comparison_decode, next_message, operation_decode,
+    OP_DELETE, OP_PUT, TXN_COMPARE_FIELD, TXN_FAILURE_FIELD, TXN_SUCCESS_FIELD, Comparison,
+    Operation, comparison_decode, next_message, operation_decode,
 )
 from regatta.base.wire._reader cimport (
     KIND_BYTES, KIND_GROUP, KIND_GROUP_END, Field, Slice, field_next, fields_left, read_field,
@@ -165,6 +165,17 @@ cdef class TxnBytes:
             fault = self.fault_of(number, &value)
             if fault != SOUND:
                 raise error_of(fault, value)
+
+    @property
+    def has_plain_writes(self):
+        cdef Slice rest = self.write.message, part
+        cdef Operation operation
+        while next_message(&rest, TXN_SUCCESS_FIELD + 1, &part) == 1:
+            operation_decode(part, &operation)
+            if (operation.type not in (OP_PUT, OP_DELETE) or operation.range_end.size or operation.prev_kv
+                    or operation.keeps_deadline):
+                return False
+        return True
 
     cdef Fault fault_of(self, int number, int *value) noexcept nogil:
         """Return the first validation error in one of the transaction's lists."""

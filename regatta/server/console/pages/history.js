@@ -14,6 +14,7 @@ const kinds = {
   TTL_ADDED: ["TTL added", "warn"],
   TABLE_EMPTIED: ["table emptied", "bad"],
   TABLE_RESTORED: ["table restored", "warn"],
+  TABLE_REPLACED: ["table replaced", "warn"],
   TABLE_ROLLED_BACK: ["table rolled back", "warn"],
   TABLE_DELETED: ["table deleted", "bad"],
   TABLE_COPIED: ["table copied", "warn"],

@@ -11,11 +11,11 @@ from regatta.base.errors import FailedPrecondition, NotFound, OutOfRange
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.regatta_pb2 import ChangesRequest, DiffRequest, RollbackRequest
 from regatta.server.api.history import HistoryService
-from regatta.storage._history_reads import staging_groups
+from regatta.storage._history_reads import restoring_groups
 from regatta.storage.eras import HISTORY_OFF
 from regatta.tables.engine import Engine
 from regatta.tables.history.trimmer import HistoryBounds
-from regatta.tables.rollback.abandoned import cancel_abandoned_rollbacks
+from regatta.tables.replacement.abandoned import cancel_abandoned
 from regatta.tables.rollback.rolling_back import Requester, undelete
 from testing import virtual_time
 from testing.waiting import wait_until_async
@@ -25,7 +25,7 @@ from tests.unit.tables.history.scenes import caller, fill, marks, read
 
 def is_staging(engine: Engine) -> bool:
     with engine.snapshot() as snapshot:
-        return bool(staging_groups(snapshot))
+        return bool(restoring_groups(snapshot))
 
 
 def test_history_has_no_gap_after_unrecorded_change(tmp_path: Path) -> None:
@@ -117,7 +117,7 @@ def test_abandoned_rollback_is_cancelled(tmp_path: Path) -> None:
             await write(engine, begin)
             assert is_staging(engine)
             begun_s = clock.monotonic()
-            cancelling = asyncio.create_task(cancel_abandoned_rollbacks(engine))
+            cancelling = asyncio.create_task(cancel_abandoned(engine))
             await asyncio.sleep(1.5 * limits.rollback_idle_s_max)
             assert is_staging(engine)
             await wait_until_async(lambda: engine.data.entry_count == 10)

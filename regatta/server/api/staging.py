@@ -1,0 +1,194 @@
+"""The service regatta.v1.Staging: replaces the contents of a table in one step."""
+
+import logging
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, ClassVar, TypeVar
+
+from regatta.base import limits
+from regatta.base.errors import (
+    NO_FEATURE,
+    TABLE_READ_ONLY,
+    FailedPrecondition,
+    InvalidArgument,
+    Unimplemented,
+)
+from regatta.base.printable import table_name
+from regatta.pb.members_pb2 import REPLACEMENTS
+from regatta.pb.regatta_pb2 import (
+    DESCRIPTOR,
+    StagingCancelRequest,
+    StagingCancelResponse,
+    StagingCommitRequest,
+    StagingCommitResponse,
+    StagingWriteRequest,
+    StagingWriteResponse,
+)
+from regatta.replication.forwarding import UpstreamWriter
+from regatta.server.api.call_context import Context
+from regatta.server.api.kv import header_of
+from regatta.server.api.service import Policy
+from regatta.tables.engine import Engine, KeySelection, TxnBytes
+from regatta.tables.replacement.commit import commit
+from regatta.tables.replacement.hidden_table import HiddenTable
+
+if TYPE_CHECKING:
+    from regatta.replication.follower_node import Follower
+
+log = logging.getLogger("regatta.engine")
+
+Request = StagingWriteRequest | StagingCommitRequest | StagingCancelRequest
+Response = TypeVar("Response", StagingWriteResponse, StagingCommitResponse, StagingCancelResponse)
+id_bytes = 16
+max_deleted_default = 0.5
+
+
+def decode_write(message: bytes) -> StagingWriteRequest:
+    """Decode a request, unless it has so many parts that this would block the event loop."""
+    try:
+        TxnBytes(message, limits.replacement_operations_max)
+    except InvalidArgument:
+        raise InvalidArgument(
+            f"operations: a request may have {limits.replacement_operations_max} operations: "
+            "send more requests"
+        ) from None
+    request = StagingWriteRequest.FromString(message)
+    request.DiscardUnknownFields()  # they could be the other fields of a transaction
+    return request
+
+
+class StagingService:
+    """Handlers of regatta.v1.Staging."""
+
+    descriptor = DESCRIPTOR.services_by_name["Staging"]
+    # The duration of a copy and of a commit depends on the table.
+    policies: ClassVar[Mapping[str, Policy]] = {
+        "Write": Policy(None, decode=decode_write),
+        "Commit": Policy(None, request_bytes_max=limits.short_request_bytes_max),
+        "Cancel": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
+    }
+
+    def __init__(
+        self,
+        engine: Engine,
+        read_only: frozenset[bytes] = frozenset(),
+        follower: "Follower | None" = None,
+    ) -> None:
+        """*read_only* names the tables that only Kafka writes to."""
+        self._engine, self._read_only, self._follower = engine, read_only, follower
+
+    async def write(self, request: StagingWriteRequest, context: Context) -> StagingWriteResponse:
+        """Write to the hidden table."""
+        self._check(request)
+        writes = checked_writes(request)
+        if follower := self._forwarding(request):
+            return await self._forward(follower, "Write", request, StagingWriteResponse, context)
+        creates = not (request.position or request.must_exist)
+        hidden = await self._hidden(request, request.position, context, creates=creates)
+        if request.HasField("copy"):
+            copy = request.copy
+            keys = KeySelection(copy.key or b"\0", copy.range_end if copy.key else b"\0")
+            await hidden.copy(context.client, keys, copy.unchanged_since)
+        else:
+            await hidden.write(writes.command(self._engine.time_ms() if writes.is_new else 0))
+        header = header_of(self._engine, hidden.group)
+        return StagingWriteResponse(header=header, position=hidden.position)
+
+    async def commit(
+        self, request: StagingCommitRequest, context: Context
+    ) -> StagingCommitResponse:
+        """Make the table equal to the hidden table, or report what that would change."""
+        self._check(request)
+        if not request.position:
+            raise InvalidArgument("position must be set: a replacement needs at least one Write")
+        share = request.max_deleted if request.HasField("max_deleted") else max_deleted_default
+        if not 0 <= share <= 1:
+            raise InvalidArgument("max_deleted must be between 0 and 1")
+        context.proposed = not request.dry_run
+        if follower := self._forwarding(request):
+            return await self._forward(follower, "Commit", request, StagingCommitResponse, context)
+        hidden = await self._hidden(request, request.position, context)
+        response = await commit(hidden, context.client, share, dry_run=request.dry_run)
+        if revision := response.header.revision:
+            log.info(
+                "replaced table %s in revision %d for %s: %d keys created, %d changed, %d deleted",
+                *(table_name(request.table), revision, context.caller_name),
+                *(response.created, response.changed, response.deleted),
+            )
+        response.header.CopyFrom(header_of(self._engine, hidden.group, revision))
+        return response
+
+    async def cancel(
+        self, request: StagingCancelRequest, context: Context
+    ) -> StagingCancelResponse:
+        """Discard the hidden table, if it still exists."""
+        self._check(request)
+        if follower := self._forwarding(request):
+            return await self._forward(follower, "Cancel", request, StagingCancelResponse, context)
+        hidden = await self._hidden(request, 0, context)
+        await hidden.cancel()
+        return StagingCancelResponse(header=header_of(self._engine, hidden.group))
+
+    def _check(self, request: Request) -> None:
+        if not request.table:
+            raise InvalidArgument("table must be set")
+        if len(request.id) != id_bytes:
+            raise InvalidArgument(f"id must be {id_bytes} bytes, got {len(request.id)}")
+        if request.table in self._read_only:
+            raise InvalidArgument(TABLE_READ_ONLY)
+
+    async def _hidden(
+        self, request: Request, position: int, context: Context, *, creates: bool = False
+    ) -> HiddenTable:
+        engine = self._engine
+        if position > limits.raised_revision_max:
+            raise InvalidArgument("position must be that of the previous response")
+        if not engine.peers.all_have(REPLACEMENTS):
+            raise FailedPrecondition(NO_FEATURE)
+        replica = await engine.tables.for_write(
+            request.table, adds_data=creates, client=context.peer
+        )
+        return HiddenTable(engine, replica, request.id, position, context.author(request))
+
+    def _forwarding(self, request: Request) -> "Follower | None":
+        """Return this cluster's follower if the request is for its leader cluster."""
+        follower = self._follower
+        return None if follower is None or follower.is_local(request.table) else follower
+
+    async def _forward(
+        self,
+        follower: "Follower",
+        method: str,
+        request: Request,
+        kind: type[Response],
+        context: Context,
+    ) -> Response:
+        writer = UpstreamWriter(self._engine, follower)
+        path, encoded = f"/{self.descriptor.full_name}/{method}", request.SerializeToString()
+        left_s = context.left_s(limits.rollback_forwarded_s_max)
+        await writer.check(request.table)
+        try:
+            return kind.FromString(
+                await writer.write(
+                    path, request.table, encoded, left_s, (), context.author(request)
+                )
+            )
+        except Unimplemented:
+            raise FailedPrecondition(
+                "the leader cluster runs a version that cannot replace tables, and nothing was "
+                "written: upgrade the leader cluster"
+            ) from None
+
+
+def checked_writes(request: StagingWriteRequest) -> TxnBytes:
+    """Return the operations of a request as a transaction. Raises InvalidArgument."""
+    writes = TxnBytes(request.SerializeToString(), limits.replacement_operations_max)
+    writes.check()
+    if not writes.has_plain_writes:
+        raise InvalidArgument(
+            "operations must be puts and deletes of single keys, without prev_kv and keep_ttl"
+        )
+    if request.HasField("copy") and (request.position or request.operations):
+        raise InvalidArgument("copy may only be set in the first request, without operations")
+    if max(len(request.copy.key), len(request.copy.range_end)) > limits.key_bytes_max:
+        raise InvalidArgument(f"copy: a key must be at most {limits.key_bytes_max} bytes")
+    return writes

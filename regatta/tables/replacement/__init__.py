@@ -1,0 +1,1 @@
+"""Replaces the contents of a table in one step, with keys that a client has staged."""

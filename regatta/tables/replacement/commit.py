@@ -1,0 +1,142 @@
+"""Makes a table equal to its hidden table, in one log entry.
+
+If the differences fit into that entry, it contains them, so that watchers and follower clusters
+receive nothing else. Otherwise it swaps the two tables, and they read the table again.
+"""
+
+import secrets
+from collections.abc import Hashable
+from dataclasses import dataclass, field
+
+from regatta.base import limits
+from regatta.base.errors import Aborted, FailedPrecondition
+from regatta.pb.mvcc_pb2 import Command
+from regatta.pb.regatta_pb2 import StagingCommitResponse
+from regatta.storage import ReadSnapshot, TableState
+from regatta.storage.replacement_ids import id_bytes
+from regatta.tables.engine import DiffScan
+from regatta.tables.replacement.hidden_table import HiddenTable
+
+COUNTS = ("created", "changed", "deleted", "unchanged")
+comparisons_max = 3  # then the table is written too often to send its differences
+proposals_max = 10  # for one comparison, while entries that change no keys come first
+
+
+@dataclass(slots=True)
+class Comparison:
+    """The differences between a table and its hidden table."""
+
+    table: TableState  # as of the start of the comparison
+    response: StagingCommitResponse = field(default_factory=StagingCommitResponse)
+    # The field `batch` of two commands; incomplete if the response says is_swapped.
+    puts: bytes = b""
+    deletes: bytes = b""
+
+    @property
+    def change_count(self) -> int:
+        """The number of keys that differ."""
+        return self.response.created + self.response.changed + self.response.deleted
+
+    def is_current(self, table: TableState) -> bool:
+        """Return whether no key of the table has changed since the comparison began."""
+        return (table.table_id, table.era.changed) == (self.table.table_id, self.table.era.changed)
+
+
+async def commit(
+    hidden: HiddenTable, client: Hashable, max_deleted: float, *, dry_run: bool
+) -> StagingCommitResponse:
+    """Replace the table. The header of the response has only the revision."""
+    await hidden.engine.catch_up(hidden.name)
+    for left in reversed(range(comparisons_max)):
+        found = await compare(hidden, client)
+        response = found.response
+        check_deleted(response, max_deleted)
+        revision = 0 if dry_run else await write_differences(hidden, found)
+        if revision is None and (response.is_swapped or not left):
+            response.is_swapped = True
+            revision = (await hidden.swap(secrets.token_bytes(id_bytes))).revision
+        if revision is not None:
+            break
+    response.header.revision = revision or 0
+    response.previous_revision = revision - 1 if revision else found.table.local_revision
+    history = hidden.engine.history
+    response.drops_history = bool(found.change_count) and (
+        history.is_off(found.table)
+        or (response.is_swapped and found.table.byte_count > history.budget)
+    )
+    return response
+
+
+async def compare(hidden: HiddenTable, client: Hashable) -> Comparison:
+    """Count the differences, and collect them for as long as they fit into one entry."""
+    with hidden.engine.snapshot() as snapshot:
+        found = Comparison(hidden.find(snapshot)[0])
+    response = found.response
+    key: bytes | None = b"\0"
+
+    def start(snapshot: ReadSnapshot) -> tuple[None, DiffScan]:
+        table, staged = hidden.find(snapshot)
+        return None, DiffScan(
+            *(snapshot, (table.table_id, 0), (staged.table_id, 0), key or b"\0", b"\0"),
+            number=0,
+            listed_max=0,
+            changes_max=limits.scan_visits_max,
+            is_exact=True,
+            with_writes=not response.is_swapped,
+        )
+
+    while key is not None:
+        async with hidden.engine.reading(client) as reading:
+            _, scan = await reading.begin(start)
+            _, puts, deletes, key = scan.take()
+        for name in COUNTS:
+            setattr(response, name, getattr(response, name) + getattr(scan, name))
+        found.puts += puts
+        found.deletes += deletes
+        response.is_swapped = (
+            found.change_count > limits.replacement_changes_max
+            or len(found.puts) + len(found.deletes) > limits.replacement_changes_bytes_max
+        )
+    return found
+
+
+def check_deleted(counts: StagingCommitResponse, max_deleted: float) -> None:
+    """Raise FailedPrecondition if the replacement deletes more than that share of the keys."""
+    key_count = counts.changed + counts.deleted + counts.unchanged
+    if counts.deleted and counts.deleted / key_count > max_deleted:
+        raise FailedPrecondition(
+            f"max_deleted: the replacement would delete {counts.deleted:,} of the table's "
+            f"{key_count:,} keys, which is more than {max_deleted * 100:g}%, and nothing was "
+            "changed: check that the input is complete, or force the replacement"
+        )
+
+
+async def write_differences(hidden: HiddenTable, found: Comparison) -> int | None:
+    """Return the revision of the write, or 0 if there is nothing to write.
+
+    Returns None if the differences are too large, or the table has changed since they were found.
+    """
+    if found.response.is_swapped:
+        return None
+    for _ in range(proposals_max):
+        with hidden.engine.snapshot() as snapshot:
+            table, _ = hidden.find(snapshot)
+        if not found.is_current(table):
+            break
+        if not found.change_count:
+            await hidden.cancel()
+            return 0
+        try:
+            return (await hidden.propose(sequence_of(found, table.local_revision))).revision
+        except Aborted:
+            continue
+    return None
+
+
+def sequence_of(found: Comparison, revision: int) -> bytes:
+    """Return the command that writes the differences, if the table is at *revision*."""
+    command = Command(type=Command.SEQUENCE, is_replacement=True, previous_revision=revision)
+    for kind, batch in (Command.DELETE_BATCH, found.deletes), (Command.PUT_BATCH, found.puts):
+        if batch:
+            command.sequence.add(type=kind).MergeFromString(batch)
+    return command.SerializeToString()

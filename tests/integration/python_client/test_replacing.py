@@ -1,0 +1,109 @@
+"""Replacing a table, and quotas, through the Python client."""
+
+import asyncio
+
+import pytest
+
+from regatta_client import (
+    Aborted,
+    AsyncClient,
+    Client,
+    Delete,
+    FailedPrecondition,
+    NotFound,
+    Put,
+    ResourceExhausted,
+    Table,
+)
+from testing.daemon import Daemon
+from tests.integration.python_client.shared_node import options
+
+ONE_WAY = True
+
+
+def numbered(count: int, value: bytes) -> dict[bytes, bytes]:
+    return {b"%06d" % number: value for number in range(count)}
+
+
+def test_watcher_gets_only_the_differences_in_one_revision(table: Table) -> None:
+    new = {b"a": b"value of a", b"b": b"changed", b"c": b"created"}
+    with table.watch() as watch, table.mirror() as mirror:
+        done = table.replace(new)
+        assert dict(mirror) == new
+        update = next(one for one in watch.updates() if one.changes)
+    assert done[2:] == (1, 1, 1, 1, False, False)
+    assert [(one.key, one.value, one.revision) for one in update.changes] == [
+        (b"ab", None, done.revision),
+        (b"b", b"changed", done.revision),
+        (b"c", b"created", done.revision),
+    ]
+    table.rollback(done.previous_revision)
+    assert list(table.keys()) == [b"a", b"ab", b"b"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("count", "is_swapped"), [(49_000, False), (51_000, True)])
+def test_mirror_has_the_new_keys_when_replace_returns(table: Table, count, is_swapped) -> None:
+    with table.mirror() as mirror:
+        done = table.replace(numbered(count, b"new"), force=True)
+        assert (done.is_swapped, dict(mirror)) == (is_swapped, numbered(count, b"new"))
+
+
+def test_error_in_the_rows_changes_nothing(table: Table) -> None:
+    def failing():
+        yield from numbered(15_000, b"").items()
+        raise OSError("the export broke off")
+
+    with pytest.raises(OSError, match="broke off"):
+        table.replace(failing(), force=True)
+    assert table.count() == 3
+
+
+def test_guard_can_be_overridden_without_staging_again(table: Table) -> None:
+    with table.stage() as staging:
+        with pytest.raises(FailedPrecondition, match="3 of the table's 3 keys"):
+            staging.commit()
+        assert staging.commit(force=True).deleted == 3
+        with pytest.raises(ValueError, match="has ended"):
+            staging.commit()
+    with pytest.raises(ValueError, match="between 0 and 1"):
+        table.replace({}, max_deleted=50)
+
+
+def test_staging_with_a_failed_write_cannot_be_committed(db: Client, table: Table) -> None:
+    assert db.tables.set_quota(table.name.decode(), max_keys=4)[2::2] == (4, 3)
+    with table.stage() as staging:
+        staging.put_many({"a": "1", "b": "1"})
+        with pytest.raises(ResourceExhausted, match="quota of 4 keys"):
+            staging.put_many(numbered(5, b""))
+        with pytest.raises(ValueError, match="has ended"):
+            staging.commit()
+    assert db.tables.quotas() == db.tables.quotas(table.name.decode())
+
+
+def test_copy_changes_only_the_written_keys(table: Table) -> None:
+    since = table.revision
+    with table.stage(copy=True, prefix="a", unchanged_since=since) as staging:
+        staging.write([Delete("ab"), Put("ac", "new", ttl_s=3600)])
+        staging.commit()
+    assert [(one.key, bool(one.deadline_ms)) for one in table.scan()] == [
+        (b"a", False),
+        (b"ac", True),
+        (b"b", False),
+    ]
+    with pytest.raises(Aborted), table.stage(copy=True, prefix="a", unchanged_since=since) as late:
+        late.commit()
+
+
+def test_dry_run_creates_no_table(db: Client) -> None:
+    with pytest.raises(NotFound):
+        db.table("missing").replace({"a": "1"}, dry_run=True)
+
+
+def test_async_client_replaces_a_table(node: Daemon, table: Table) -> None:
+    async def run() -> int:
+        async with AsyncClient(**options(node)) as db:
+            return (await db.table(table.name).replace({"a": "1", "b": "2"}, ttl_s=3600)).changed
+
+    assert asyncio.run(run()) == 2
+    assert dict(table.items()) == {b"a": b"1", b"b": b"2"}
