@@ -64,7 +64,7 @@ VALUE = {"application/octet-stream": {"schema": STRING | {"format": "binary"}}}
 
 # Request fields, by name. All others allow any value of their type.
 REQUIRED = ("table", "key", "name", "above")
-OPTIONAL_TABLE = ("HashRequest", "ResetRequest", "HistoryStatusRequest")
+OPTIONAL_TABLE = ("HashRequest", "ResetRequest", "HistoryStatusRequest", "QuotasRequest")
 OPTIONAL_KEY = ("WatchRequest", "ChangesRequest", "DiffRequest", "RollbackRequest")
 BYTES_MAX = {
     "table": limits.table_name_bytes_max,
@@ -76,6 +76,8 @@ RANGES = dict.fromkeys(("limit", *REVISION_FILTERS), (0, 2**63 - 1)) | {
     "ttl_ms": (0, limits.ttl_ms_max),
     "add_ttl_ms": (0, limits.ttl_ms_max),
     "retention_ms": (0, 1000 * limits.history_retention_s_max),
+    "max_bytes": (0, limits.quota_bytes_max),
+    "max_keys": (0, limits.quota_keys_max),
     "above": (1, limits.raised_revision_max),
 }
 RANGES |= dict.fromkeys(("time_ms", "from_time_ms", "to_time_ms"), (0, 2**63 - 1))
@@ -361,6 +363,8 @@ def rules_of(message: Descriptor) -> Iterator[Json]:
         yield {"oneOf": [all_set(name) for name in ALTERNATIVES[message.name]]}
     if message.name == "RequestOp":
         yield {"anyOf": [{"required": [field.name]} for field in message.fields]}
+    if message.name == "SetQuotaRequest":
+        yield {"anyOf": [{"required": [name]} for name in ("max_bytes", "max_keys")]}
     if message.name == "Compare":
         yield from target_rules(message)
 

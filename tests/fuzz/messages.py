@@ -6,7 +6,7 @@ from random import Random
 
 from regatta.base.errors import FailedPrecondition
 from regatta.cluster.replica.format6 import downgrade
-from regatta.cluster.replica.table_commands import upstream_command
+from regatta.cluster.replica.table_commands import quota_command, upstream_command
 from regatta.pb.mvcc_pb2 import Command, Compare, KeyValue, RequestOp, Txn
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.storage.table_meta import Upstream
@@ -228,13 +228,30 @@ def meta_command(chance: Random) -> Command:
 
 
 def history_command(chance: Random) -> Command:
-    """Return a command that compacts the history or stages keys for a rollback."""
+    """Return a command that compacts the history or stages keys, or one that sets a quota."""
+    if chance.random() < 0.15:
+        return quota_command(pick(chance, (0, 100, MASK)), below(chance, 5))
+    if chance.random() < 0.3:
+        return replacement_command(chance)
     if chance.random() < 0.5:
         revision = pick(chance, NUMBERS) & MASK
         return Command(table=TABLE, type=Command.COMPACT_HISTORY, compact_revision=revision)
     found = Command(table=TABLE, type=Command.STAGE_KEYS, restore=restore(chance))
     found.kv.key, found.range_end = pick(chance, KEYS), pick(chance, ENDS)
     found.pairs_max = below(chance, 4)
+    return found
+
+
+def replacement_command(chance: Random) -> Command:
+    """Return a command of a replacement, in any order."""
+    found = command(chance)
+    if chance.random() < 0.3:
+        found = Command(type=pick(chance, (Command.CANCEL_RESTORE, Command.FINISH_RESTORE)))
+    if chance.random() < 0.8:
+        found.restore.CopyFrom(restore(chance))
+    if found.type == Command.FINISH_RESTORE:
+        found.restore.incarnation = b"3" * 16
+    found.is_replacement, found.previous_revision = True, below(chance, 20)
     return found
 
 

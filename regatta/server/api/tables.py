@@ -171,6 +171,7 @@ class TablesService:
     async def quotas(self, request: QuotasRequest, context: Context) -> QuotasResponse:
         """Return the quotas of one table, or of all visible tables that have one."""
         await self._engine.tables.refresh(limits.learn_tables_s_max)
+        found: Sequence[tuple[bytes, TableQuota]]
         if request.name:
             name = request.name.encode()
             found = [(name, self._quota_of(name))]

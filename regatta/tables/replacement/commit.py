@@ -23,7 +23,7 @@ proposals_max = 10  # for one comparison, while entries that change no keys come
 
 
 @dataclass(slots=True)
-class Comparison:
+class Differences:
     """The differences between a table and its hidden table."""
 
     table: TableState  # as of the start of the comparison
@@ -67,10 +67,10 @@ async def commit(
     return response
 
 
-async def compare(hidden: HiddenTable, client: Hashable) -> Comparison:
+async def compare(hidden: HiddenTable, client: Hashable) -> Differences:
     """Count the differences, and collect them for as long as they fit into one entry."""
     with hidden.engine.snapshot() as snapshot:
-        found = Comparison(hidden.find(snapshot)[0])
+        found = Differences(hidden.find(snapshot)[0])
     response = found.response
     key: bytes | None = b"\0"
 
@@ -111,7 +111,7 @@ def check_deleted(counts: StagingCommitResponse, max_deleted: float) -> None:
         )
 
 
-async def write_differences(hidden: HiddenTable, found: Comparison) -> int | None:
+async def write_differences(hidden: HiddenTable, found: Differences) -> int | None:
     """Return the revision of the write, or 0 if there is nothing to write.
 
     Returns None if the differences are too large, or the table has changed since they were found.
@@ -133,7 +133,7 @@ async def write_differences(hidden: HiddenTable, found: Comparison) -> int | Non
     return None
 
 
-def sequence_of(found: Comparison, revision: int) -> bytes:
+def sequence_of(found: Differences, revision: int) -> bytes:
     """Return the command that writes the differences, if the table is at *revision*."""
     command = Command(type=Command.SEQUENCE, is_replacement=True, previous_revision=revision)
     for kind, batch in (Command.DELETE_BATCH, found.deletes), (Command.PUT_BATCH, found.puts):

@@ -48,6 +48,7 @@ HOLDERS = {
     "`write` on the keys": r".*write-(keys|table|all)",
     "`read` and `write` on the keys": r"read\+write-(keys|table|all)",
     "`read` on the table": r"read.*-(table|all)",
+    "`read` and `write` on the table": r"read\+write-(table|all)",
     "`read` on some table": r"read.*-(table|other|all)",
     "`read` on all tables": r"read.*-all",
     "`admin` on the table": r"admin-(table|all)",
@@ -90,7 +91,7 @@ def filled(request: Message) -> Message:
             setattr(request, field.name, b"orders" if field.type == field.TYPE_BYTES else "orders")
         elif field.name == "key":
             request.key = b"k"
-        elif field.name == "position":
+        elif field.name == "position" and field.message_type:
             filled(request.position)
     return request
 

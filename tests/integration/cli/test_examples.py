@@ -20,7 +20,7 @@ from tests.integration.cli.user import ROOT, User
 
 pytestmark = pytest.mark.long
 
-PAGES = ("changes.md", "command-line.md")
+PAGES = ("changes.md", "command-line.md", "publishing.md", "quotas.md")
 PIECE = re.compile(r"^```sh\n(.*?)^```\n(?:```text\n(.*?)^```$)?", re.MULTILINE | re.DOTALL)
 END = re.compile(r"[&|<>)]")  # ends a command in a shell line
 

@@ -201,3 +201,15 @@ def test_node_without_history_is_named_as_cause(tmp_path: Path, certificate: Cer
             done = user.run(*line.split())
             assert "does not support" in failure(done)[1], line
             assert (done.code, "Upgrade all nodes" in done.err) == (FAILED, True), line
+
+
+def test_rollback_without_to_undoes_last_change(user: User, users: Table) -> None:
+    name = users.name.decode()
+    assert failure(user.run("rollback", name, "--yes"))[1] == "the history has no change to undo"
+    for key, value in ("a", "1"), ("a", "2"), ("b", "1"):
+        users.put(key, value)
+    assert user.run("rollback", name, "a", "--yes").code == SUCCESS
+    assert dict(users.items()) == {b"a": b"1", b"b": b"1"}
+    users.replace({f"{number}": "" for number in range(50_001)}, force=True)
+    assert user.run("rollback", name, "--yes").code == SUCCESS
+    assert dict(users.items()) == {b"a": b"1", b"b": b"1"}

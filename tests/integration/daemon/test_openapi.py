@@ -57,6 +57,8 @@ REQUESTS: list[tuple[str, dict[str, Any]]] = [
     ("/v1/history/rollback", PAIR | {"to_revision": "3"}),
     ("/v1/history/status", {}),
     ("/v1/tables/setretention", {"name": "table", "retention_ms": "3600000"}),
+    ("/v1/tables/setquota", {"name": "table", "max_keys": 1000}),
+    ("/v1/tables/quotas", {}),
     ("/v1/tables/compact", {"name": "table", "revision": 3}),
     ("/v1/tables/raiserevision", {"name": "table", "above": "1000"}),
     ("/v1/tables/delete", {"name": "table"}),

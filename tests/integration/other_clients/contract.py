@@ -257,6 +257,28 @@ def history() -> list[Case]:
     ]
 
 
+def replacements() -> list[Case]:
+    """Return the cases of Staging, and of quotas."""
+    name, names = "published", {"table": b"published", "id": bytes(16)}
+    first = pb.StagingWriteRequest(**names, operations=[{"request_put": {"key": b"key"}}])
+    commit = pb.StagingCommitRequest(**names, position=1)
+    other = pb.PutRequest(table=b"published", key=b"other")
+    return [
+        Case("Staging/Write", "a key", first),
+        Case("Staging/Commit", "that key", commit),
+        Case("Staging/Commit", "again", commit, ("ABORTED", "the staged keys were discarded")),
+        Case("Staging/Write", "no id", pb.StagingWriteRequest(table=b"t"), (BAD, "id must be")),
+        Case("Staging/Write", "no keys", pb.StagingWriteRequest(**names)),
+        Case("Staging/Commit", "no keys", commit, (PRECONDITION, "max_deleted: the replacement")),
+        Case("Staging/Cancel", "no keys", pb.StagingCancelRequest(**names)),
+        Case("Tables/SetQuota", "one key", pb.SetQuotaRequest(name=name, max_keys=1)),
+        Case("Tables/SetQuota", "no limit", pb.SetQuotaRequest(name=name), (BAD, "max_bytes or")),
+        Case("Tables/Quotas", "all tables", pb.QuotasRequest()),
+        Case("KV/Put", "over a quota", other, ("RESOURCE_EXHAUSTED", "the table would exceed")),
+        Case("Tables/Delete", "the published table", pb.DeleteTableRequest(name=name)),
+    ]
+
+
 def backups() -> list[Case]:
     """Return the cases of backups and restores, which leave the table unchanged."""
 
@@ -326,6 +348,7 @@ CASES = [
     *transactions(),
     *deletes(),
     *history(),
+    *replacements(),
     *tables(),
     Case("Cluster/MemberList", "all", pb.MemberListRequest()),
     Case("Cluster/Status", "with settings", pb.StatusRequest(config=True)),

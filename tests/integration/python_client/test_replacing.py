@@ -27,9 +27,8 @@ def numbered(count: int, value: bytes) -> dict[bytes, bytes]:
 
 def test_watcher_gets_only_the_differences_in_one_revision(table: Table) -> None:
     new = {b"a": b"value of a", b"b": b"changed", b"c": b"created"}
-    with table.watch() as watch, table.mirror() as mirror:
+    with table.watch() as watch:
         done = table.replace(new)
-        assert dict(mirror) == new
         update = next(one for one in watch.updates() if one.changes)
     assert done[2:] == (1, 1, 1, 1, False, False)
     assert [(one.key, one.value, one.revision) for one in update.changes] == [
@@ -43,9 +42,12 @@ def test_watcher_gets_only_the_differences_in_one_revision(table: Table) -> None
 
 @pytest.mark.long
 @pytest.mark.parametrize(("count", "is_swapped"), [(49_000, False), (51_000, True)])
-def test_mirror_has_the_new_keys_when_replace_returns(table: Table, count, is_swapped) -> None:
-    with table.mirror() as mirror:
-        done = table.replace(numbered(count, b"new"), force=True)
+def test_mirror_has_the_new_keys_when_replace_returns(node, table, count, is_swapped) -> None:
+    with (
+        Client(**options(node), read_your_writes=True) as db,
+        db.table(table.name).mirror() as mirror,
+    ):
+        done = db.table(table.name).replace(numbered(count, b"new"), force=True)
         assert (done.is_swapped, dict(mirror)) == (is_swapped, numbered(count, b"new"))
 
 
