@@ -49,8 +49,8 @@ def repeating(*checks: Callable[[], None]) -> Iterator[None]:
         done.set()
         for thread in threads:
             thread.join()
-    if errors:
-        raise errors[0]
+        if errors:
+            raise errors[0]
 
 
 def changes_of(seen: list[bytes]) -> bytes:
@@ -76,7 +76,7 @@ def test_follower_never_shows_a_mix_of_a_million_rows(site: Site, changed_each: 
         reads.append(only_edition(pair.value for pair in follower.get_many(sample)))
 
     def scan() -> None:
-        values = list(follower.values())
+        values = [pair.value for pair in follower.scan()]
         assert len(values) == count
         scans.append(only_edition(values[::changed_each]))
 
@@ -88,8 +88,8 @@ def test_follower_never_shows_a_mix_of_a_million_rows(site: Site, changed_each: 
             lookups.append(only_edition(values))
 
     def wait_for(value: bytes) -> None:
-        for seen in reads, scans, lookups:
-            wait_until(lambda seen=seen: seen[-1:] == [value], f"edition {value}")
+        for name, seen in ("reads", reads), ("scans", scans), ("lookups", lookups):
+            wait_until(lambda seen=seen: seen[-1:] == [value], f"edition {value} in {name}")
         assert dict(mirror) == dict(edition(count, value, changed_each))
 
     with follower.mirror() as mirror, repeating(read, scan, look_up):
