@@ -398,12 +398,13 @@ scan_visits_max = 250_000  # keys that a stream or a diff visits in one read sna
 rollback_listed_max = 100  # differences in the response to a rollback
 rollback_forwarded_s_max = 3600.0  # for the leader cluster, if the client sets no timeout
 rollback_idle_s_max = 60.0  # without progress, a staged rollback is cancelled
-rollback_step_keys = 64  # compared, copied or written at once; other requests wait for a step
+rollback_step_keys = 64  # compared or written at once; other requests wait for a step
+rollback_copy_keys = 512  # copied at once, which takes about as long
 rollback_pause_s = 0.001  # between steps, so that the requests that waited run first
 
 # Replacements of tables, and quotas.
 replacement_operations_max = 10_000  # in one request
-replacement_step_keys = 1000  # copied by one entry: about 1 ms of the data thread
+replacement_step_keys = 2000  # copied or rolled back by one entry: about 2 ms of the data thread
 replacement_idle_s_max = 600.0  # without a request, the hidden table is discarded
 # Differences that are written as one entry, in about 0.1 s of the data thread.
 replacement_changes_max = 50_000

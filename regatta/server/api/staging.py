@@ -2,7 +2,7 @@
 
 import logging
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, ClassVar, TypeVar
+from typing import TYPE_CHECKING, ClassVar, NamedTuple, TypeVar
 
 from regatta.base import limits
 from regatta.base.errors import (
@@ -42,18 +42,28 @@ id_bytes = 16
 max_deleted_default = 0.5
 
 
-def decode_write(message: bytes) -> StagingWriteRequest:
-    """Decode a request, unless it has so many parts that this would block the event loop."""
+class StagedWrites(NamedTuple):
+    """A StagingWriteRequest whose operations stay encoded, since they are slow to decode."""
+
+    table: bytes
+    head: StagingWriteRequest  # without the operations
+    writes: TxnBytes
+
+
+def decode_write(message: bytes) -> StagedWrites:
+    """Decode a request. Raises InvalidArgument if it has too many operations, or other ones."""
     try:
-        TxnBytes(message, limits.replacement_operations_max)
+        writes = TxnBytes(message, limits.replacement_operations_max)
     except InvalidArgument:
         raise InvalidArgument(
             f"operations: a request may have {limits.replacement_operations_max} operations: "
             "send more requests"
         ) from None
-    request = StagingWriteRequest.FromString(message)
-    request.DiscardUnknownFields()  # they could be the other fields of a transaction
-    return request
+    if (head := writes.without_plain_writes()) is None:
+        raise InvalidArgument(
+            "operations must be puts and deletes of single keys, without prev_kv and keep_ttl"
+        )
+    return StagedWrites(writes.table, StagingWriteRequest.FromString(head), writes)
 
 
 class StagingService:
@@ -76,12 +86,13 @@ class StagingService:
         """*read_only* names the tables that only Kafka writes to."""
         self._engine, self._read_only, self._follower = engine, read_only, follower
 
-    async def write(self, request: StagingWriteRequest, context: Context) -> StagingWriteResponse:
+    async def write(self, staged: StagedWrites, context: Context) -> StagingWriteResponse:
         """Write to the hidden table."""
+        _, request, writes = staged
         self._check(request)
-        writes = checked_writes(request)
+        check_writes(request, writes)
         if follower := self._forwarding(request):
-            return await self._forward(follower, "Write", request, StagingWriteResponse, context)
+            return await self._forward(follower, request, StagingWriteResponse, context, writes)
         creates = not (request.position or request.must_exist)
         hidden = await self._hidden(request, request.position, context, creates=creates)
         if request.HasField("copy"):
@@ -105,7 +116,7 @@ class StagingService:
             raise InvalidArgument("max_deleted must be between 0 and 1")
         context.proposed = not request.dry_run
         if follower := self._forwarding(request):
-            return await self._forward(follower, "Commit", request, StagingCommitResponse, context)
+            return await self._forward(follower, request, StagingCommitResponse, context)
         hidden = await self._hidden(request, request.position, context)
         response = await commit(hidden, context.client, share, dry_run=request.dry_run)
         if revision := response.header.revision:
@@ -123,7 +134,7 @@ class StagingService:
         """Discard the hidden table, if it still exists."""
         self._check(request)
         if follower := self._forwarding(request):
-            return await self._forward(follower, "Cancel", request, StagingCancelResponse, context)
+            return await self._forward(follower, request, StagingCancelResponse, context)
         hidden = await self._hidden(request, 0, context)
         await hidden.cancel()
         return StagingCancelResponse(header=header_of(self._engine, hidden.group))
@@ -157,13 +168,15 @@ class StagingService:
     async def _forward(
         self,
         follower: "Follower",
-        method: str,
         request: Request,
         kind: type[Response],
         context: Context,
+        writes: TxnBytes | None = None,
     ) -> Response:
         writer = UpstreamWriter(self._engine, follower)
-        path, encoded = f"/{self.descriptor.full_name}/{method}", request.SerializeToString()
+        method = kind.__name__.removeprefix("Staging").removesuffix("Response")
+        path = f"/{self.descriptor.full_name}/{method}"
+        encoded = writes.message if writes else request.SerializeToString()
         left_s = context.left_s(limits.rollback_forwarded_s_max)
         await writer.check(request.table)
         try:
@@ -179,16 +192,10 @@ class StagingService:
             ) from None
 
 
-def checked_writes(request: StagingWriteRequest) -> TxnBytes:
-    """Return the operations of a request as a transaction. Raises InvalidArgument."""
-    writes = TxnBytes(request.SerializeToString(), limits.replacement_operations_max)
+def check_writes(request: StagingWriteRequest, writes: TxnBytes) -> None:
+    """Raise InvalidArgument or FailedPrecondition for an invalid operation or copy."""
     writes.check()
-    if not writes.has_plain_writes:
-        raise InvalidArgument(
-            "operations must be puts and deletes of single keys, without prev_kv and keep_ttl"
-        )
-    if request.HasField("copy") and (request.position or request.operations):
+    if request.HasField("copy") and (request.position or not writes.reads_only):
         raise InvalidArgument("copy may only be set in the first request, without operations")
     if max(len(request.copy.key), len(request.copy.range_end)) > limits.key_bytes_max:
         raise InvalidArgument(f"copy: a key must be at most {limits.key_bytes_max} bytes")
-    return writes

@@ -51,9 +51,12 @@ class TxnBytes:
         """An upper bound on the total size of the responses, whichever list runs."""
     def check(self) -> None:
         """Validate the request and its parts. Raises the same errors as single requests."""
-    @property
-    def has_plain_writes(self) -> bool:
-        """Whether `success` has only writes of single keys, without prev_kv and keep_ttl."""
+    def without_plain_writes(self) -> bytes | None:
+        """Return the request without its lists.
+
+        Returns None unless it has only `success`, with writes of single keys that have neither
+        prev_kv nor keep_ttl.
+        """
     @property
     def is_new(self) -> bool:
         """Whether versions without TTL support would misinterpret the command."""

@@ -39,6 +39,7 @@ class RollbackPlan:
     revision: int
     to_revision: int
     now_ms: int
+    step_keys: int  # compared or written at once
 
     async def writes(self, listed_max: int = 0) -> AsyncIterator[Writes]:
         """Yield all writes in key order. Up to *listed_max* are also listed as differences."""
@@ -58,7 +59,7 @@ class RollbackPlan:
                 *(snapshot, now[1:], earlier[1:], key, self.keys.range_end),
                 number=DIFFERENCES_FIELD,
                 listed_max=listed_max,
-                changes_max=limits.rollback_step_keys,
+                changes_max=self.step_keys,
                 now_ms=self.now_ms,
             )
 

@@ -88,7 +88,13 @@ def plan_of(
         if readable(timeline.table).meta.role == TableRole.KAFKA:
             raise InvalidArgument(TABLE_READ_ONLY)
         revisions = timeline.newest, timeline.view(to).revision
-    return RollbackPlan(engine, requester.client, name, keys, *revisions, engine.time_ms())
+        ended = era_before(snapshot, name)
+    # A swap is undone in larger steps: its load has delayed other requests more than they do.
+    is_swap = ended and ended.cause == HistoryChange.TABLE_REPLACED and revisions[1] < ended.end
+    step_keys = limits.replacement_step_keys if is_swap else limits.rollback_step_keys
+    return RollbackPlan(
+        engine, requester.client, name, keys, *revisions, engine.time_ms(), step_keys
+    )
 
 
 def exceeds_budget(engine: Engine, name: bytes) -> bool:

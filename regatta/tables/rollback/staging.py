@@ -74,7 +74,7 @@ class StagedRollback:
             type=Command.STAGE_KEYS,
             kv=KeyValue(key=keys.key),
             range_end=keys.range_end,
-            pairs_max=limits.rollback_step_keys,
+            pairs_max=max(self._plan.step_keys, limits.rollback_copy_keys),
         )
         return CommandResult.FromString((await self._propose(command)).result).more
 

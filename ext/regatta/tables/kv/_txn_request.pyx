@@ -166,16 +166,21 @@ cdef class TxnBytes:
             if fault != SOUND:
                 raise error_of(fault, value)
 
-    @property
-    def has_plain_writes(self):
-        cdef Slice rest = self.write.message, part
+    def without_plain_writes(self):
+        cdef Slice rest = self.write.message
+        cdef const uint8_t *begin = rest.data
         cdef Operation operation
-        while next_message(&rest, TXN_SUCCESS_FIELD + 1, &part) == 1:
-            operation_decode(part, &operation)
-            if (operation.type not in (OP_PUT, OP_DELETE) or operation.range_end.size or operation.prev_kv
-                    or operation.keeps_deadline):
-                return False
-        return True
+        cdef Field field
+        cdef list others = []
+        while field_next(&rest, &field) == 1:
+            if field.kind != KIND_BYTES or not TXN_COMPARE_FIELD <= field.number - 1 <= TXN_FAILURE_FIELD:
+                others.append(begin[:rest.data - begin])
+            elif (field.number - 1 != TXN_SUCCESS_FIELD or operation_decode(field.bytes, &operation) < 0
+                  or operation.type not in (OP_PUT, OP_DELETE) or operation.range_end.size or operation.prev_kv
+                  or operation.keeps_deadline):
+                return None
+            begin = rest.data
+        return b"".join(others)
 
     cdef Fault fault_of(self, int number, int *value) noexcept nogil:
         """Return the first validation error in one of the transaction's lists."""

@@ -92,6 +92,7 @@ def test_large_rollback_pauses_between_steps(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "rollback_step_keys", 4)
+    monkeypatch.setattr(limits, "rollback_copy_keys", 4)
     monkeypatch.setattr(limits, "rollback_pause_s", 1.0)
 
     async def run() -> None:

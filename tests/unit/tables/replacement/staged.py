@@ -9,7 +9,7 @@ from regatta.pb.regatta_pb2 import (
     StagingCommitResponse,
     StagingWriteRequest,
 )
-from regatta.server.api.staging import StagingService
+from regatta.server.api.staging import StagingService, decode_write
 from regatta.tables.engine import Engine
 from tests.unit.cluster.replica.nodes import TABLE
 from tests.unit.tables.history.scenes import caller
@@ -29,7 +29,9 @@ class Staged:
             for key, value in rows.items()
         ]
         request = StagingWriteRequest(**self._names() | {"operations": operations} | fields)
-        self.position = (await self.service.write(request, caller())).position
+        self.position = (
+            await self.service.write(decode_write(request.SerializeToString()), caller())
+        ).position
         return self
 
     async def commit(self, **fields) -> StagingCommitResponse:

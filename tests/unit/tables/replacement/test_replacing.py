@@ -257,6 +257,7 @@ async def test_idle_hidden_table_is_deleted(engine):
         ({"table": b""}, "table must be set"),
         ({"position": 2**64 - 1}, "position must be"),
         ({"copy": {}, "position": 1}, "copy may only"),
+        ({"copy": {}, "operations": [{"request_put": {"key": b"a"}}]}, "copy may only"),
         ({"copy": {"key": bytes(1025)}}, "copy: a key"),
         ({"operations": [{"request_put": {}}]}, "key must be set"),
         ({"operations": [{"request_range": {"key": b"a"}}]}, "single keys"),
@@ -289,5 +290,6 @@ def test_write_has_limited_operations_and_no_comparisons():
     operation = RequestOp(request_put={"key": b"a"})
     with pytest.raises(InvalidArgument, match="operations: a request may have 10000"):
         decode_write(StagingWriteRequest(operations=[operation] * 10_001).SerializeToString())
-    txn = TxnRequest(compare=[{"key": b"a"}], success=[operation], failure=[operation])
-    assert decode_write(txn.SerializeToString()) == StagingWriteRequest(operations=[operation])
+    for others in {"compare": [{"key": b"a"}]}, {"failure": [operation]}:
+        with pytest.raises(InvalidArgument, match="puts and deletes of single keys"):
+            decode_write(TxnRequest(success=[operation], **others).SerializeToString())
