@@ -51,6 +51,12 @@ class TxnBytes:
         """An upper bound on the total size of the responses, whichever list runs."""
     def check(self) -> None:
         """Validate the request and its parts. Raises the same errors as single requests."""
+    def without_plain_writes(self) -> bytes | None:
+        """Return the request without its lists.
+
+        Returns None unless it has only `success`, with writes of single keys that have neither
+        prev_kv nor keep_ttl.
+        """
     @property
     def is_new(self) -> bool:
         """Whether versions without TTL support would misinterpret the command."""

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import builtins
 import math
 
 from regatta_client import features, pb
 from regatta_client.aio.nodes import AsyncNodes
-from regatta_client.cluster import Refilled, TableInfo
+from regatta_client.cluster import Quota, Refilled, TableInfo, to_quota
 
 
 class AsyncTables:
@@ -36,6 +37,25 @@ class AsyncTables:
             pb.RaiseRevisionResponse,
         )
         return answer.revision
+
+    async def set_quota(
+        self, name: str, *, max_bytes: int | None = None, max_keys: int | None = None
+    ) -> Quota:
+        """Limit a table's size or its number of keys. 0 removes a limit, and None keeps it."""
+        request = pb.SetQuotaRequest(name=name, max_bytes=max_bytes, max_keys=max_keys)
+        answer = await self._nodes.call(
+            "/regatta.v1.Tables/SetQuota", request, pb.SetQuotaResponse, feature=features.QUOTAS
+        )
+        return to_quota(answer.quota)
+
+    async def quotas(self, name: str = "") -> builtins.list[Quota]:
+        """Return the quota of one table, or those of all tables that have one."""
+        answer = await self._nodes.call(
+            *("/regatta.v1.Tables/Quotas", pb.QuotasRequest(name=name), pb.QuotasResponse),
+            is_read=True,
+            feature=features.QUOTAS,
+        )
+        return [to_quota(one) for one in answer.quotas]
 
     async def refill(self, name: str, *, timeout_s: float = math.inf) -> Refilled:
         """Read a table's Kafka topic again with the node's settings, and then replace the table.

@@ -8,8 +8,8 @@ from libc.stdint cimport int64_t, uint8_t, uint64_t
 from libc.string cimport memcpy
 
 from regatta.base.wire._command cimport (
-    OP_DELETE, OP_PUT, TXN_COMPARE_FIELD, TXN_FAILURE_FIELD, Comparison, Operation,
-    comparison_decode, next_message, operation_decode,
+    OP_DELETE, OP_PUT, TXN_COMPARE_FIELD, TXN_FAILURE_FIELD, TXN_SUCCESS_FIELD, Comparison,
+    Operation, comparison_decode, next_message, operation_decode,
 )
 from regatta.base.wire._reader cimport (
     KIND_BYTES, KIND_GROUP, KIND_GROUP_END, Field, Slice, field_next, fields_left, read_field,
@@ -165,6 +165,22 @@ cdef class TxnBytes:
             fault = self.fault_of(number, &value)
             if fault != SOUND:
                 raise error_of(fault, value)
+
+    def without_plain_writes(self):
+        cdef Slice rest = self.write.message
+        cdef const uint8_t *begin = rest.data
+        cdef Operation operation
+        cdef Field field
+        cdef list others = []
+        while field_next(&rest, &field) == 1:
+            if field.kind != KIND_BYTES or not TXN_COMPARE_FIELD <= field.number - 1 <= TXN_FAILURE_FIELD:
+                others.append(begin[:rest.data - begin])
+            elif (field.number - 1 != TXN_SUCCESS_FIELD or operation_decode(field.bytes, &operation) < 0
+                  or operation.type not in (OP_PUT, OP_DELETE) or operation.range_end.size or operation.prev_kv
+                  or operation.keeps_deadline):
+                return None
+            begin = rest.data
+        return b"".join(others)
 
     cdef Fault fault_of(self, int number, int *value) noexcept nogil:
         """Return the first validation error in one of the transaction's lists."""
