@@ -18,17 +18,19 @@ import tempfile
 import time
 from base64 import b64encode
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
 
+import grpc
 from confluent_kafka import KafkaException
 from google.protobuf.json_format import ParseDict
 from google.protobuf.message_factory import GetMessageClass
 
 from bench.kafka import compare, topics
 from bench.kafka.compare import Source, WrongResult
-from bench.kafka.daemon import TopicDaemon
+from bench.kafka.daemon import CATCH_UP_TIMEOUT_S, TopicDaemon
 from bench.kafka.reads import Reads
 from regatta.pb.regatta_pb2 import RangeRequest
 from testing import processes
@@ -40,6 +42,7 @@ from testing.serializing import avro_record, avro_writer, compiled, frame
 
 CASES = ("raw", "json", "avro", "protobuf", "debezium-json", "debezium-avro")
 RATE_GOAL, P99_RATIO_GOAL = 50_000, 2.0
+LOOK_S = 0.1
 IDLE_TOPIC, IDLE_KEYS = "idle", 10_000
 
 FIRST = topics.key_of(0)  # replaced in each record by its own key, which is as long
@@ -147,12 +150,25 @@ def check(daemon: TopicDaemon, table: str, record_count: int) -> None:
                 raise WrongResult(f"{table}: stored {pair.value!r} for {key!r}")
 
 
+def wait_for_keys(daemon: TopicDaemon, table: str, count: int) -> None:
+    """Wait for all records; first for the last one, since polling the metrics costs CPU time."""
+    request = RangeRequest(table=table.encode(), key=topics.key_of(count - 1))
+    deadline_s = time.monotonic() + CATCH_UP_TIMEOUT_S
+    with daemon.channel() as channel:
+        while time.monotonic() < deadline_s:
+            with suppress(grpc.RpcError):  # until the table exists
+                if KV(channel).range(request).kvs:
+                    return daemon.wait_until_applied(table, count)
+            time.sleep(LOOK_S)
+    raise WrongResult(f"{table} did not catch up:\n{daemon.stderr[-5000:]}")
+
+
 def rates(daemon: TopicDaemon, topic: str, record_count: int) -> tuple[float, float]:
     """Return the records per second of CPU time, and per second."""
     with daemon:
         begin_s = daemon.wait_until_assigned(topic)
         begin_cpu_s = processes.tree_cpu_s(daemon.process_id)
-        daemon.wait_until_applied(topic, record_count)
+        wait_for_keys(daemon, topic, record_count)
         took_s = time.time() - begin_s
         cpu_s = processes.tree_cpu_s(daemon.process_id) - begin_cpu_s
         check(daemon, topic, record_count)
@@ -166,7 +182,7 @@ def reads(daemon: TopicDaemon, topic: str, given: argparse.Namespace) -> tuple[R
         daemon.wait_until_applied(IDLE_TOPIC, IDLE_KEYS)
         during = compare.read(daemon, IDLE_TOPIC, given.disturbed_seconds, options)
         is_over = daemon.position(topic) == given.records
-        daemon.wait_until_applied(topic, given.records)
+        wait_for_keys(daemon, topic, given.records)
         time.sleep(compare.SETTLE_S)
         after = compare.read(daemon, IDLE_TOPIC, given.disturbed_seconds, options)
     return None if is_over else during, after

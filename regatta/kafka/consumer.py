@@ -53,6 +53,7 @@ client_log = log.getChild("client")
 client_log.addFilter(RepeatFilter())
 
 records_max = 1_000  # per poll, and therefore per topic batch
+slice_records = 111  # consume() holds the GIL; this costs little next to decoding
 batch_bytes_max = 4 * 1024 * 1024  # size of a topic batch's command, unless one record is larger
 poll_s = 0.2  # wait for a record; may delay shutdown by as much
 upkeep_s = 1.0  # between commits to the group, and updates of metrics
@@ -228,7 +229,7 @@ class Consumer:
             self._submit_ordered(client, [])
             return False
         generation = self._generation
-        others = client.consume(records_max - 1, 0)
+        others = self._available(client)
         if generation != self._generation:
             # Partitions were reassigned during the poll. These records may predate that, and
             # applying them could skip earlier records.
@@ -241,6 +242,17 @@ class Consumer:
                 self._submit_topic(client, self._topics[name], some)
         self._submit(client, messages)
         return True
+
+    def _available(self, client: Client) -> list[Message]:
+        """Return the rest of a poll, without waiting."""
+        if not self._decoded:
+            return client.consume(records_max - 1, 0)
+        found: list[Message] = []
+        while len(found) + slice_records < records_max:
+            found += (some := client.consume(slice_records, 0))
+            if len(some) < slice_records:
+                break
+        return found
 
     def _submit_ordered(self, client: Client, messages: list[Message]) -> list[Message]:
         """Pass records through the orderings of their topics, and return all other messages."""

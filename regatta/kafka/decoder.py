@@ -10,7 +10,6 @@ import os
 import select
 import subprocess
 import sys
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from importlib.util import find_spec
@@ -18,7 +17,7 @@ from typing import Any, NamedTuple
 
 from confluent_kafka import Message
 
-from regatta.base import limits
+from regatta.base import clock, limits
 from regatta.base.errors import StartError
 from regatta.base.python_path import python_path
 from regatta.config.topic_settings import JSON, RAW, TopicSettings
@@ -138,7 +137,7 @@ class Decoder:
 
     def _ask(self, request: Any) -> Any:
         """Send a request, and return the response. Raises ProcessFailed."""
-        process, deadline_s = self._process, time.monotonic() + limits.decoder_timeout_s
+        process, deadline_s = self._process, clock.monotonic() + limits.decoder_timeout_s
         assert process is not None
         assert process.stdin is not None
         assert process.stdout is not None
@@ -182,7 +181,7 @@ def wait_for(pipe: int, event: int, deadline_s: float) -> None:
     """Wait until a pipe is ready. Raises TimeoutError."""
     poller = select.poll()
     poller.register(pipe, event)
-    if not poller.poll(1000 * max(deadline_s - time.monotonic(), 0)):
+    if not poller.poll(1000 * max(deadline_s - clock.monotonic(), 0)):
         raise TimeoutError
 
 

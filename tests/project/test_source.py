@@ -40,7 +40,8 @@ ALLOWED: dict[str, str] = {
     "tables.backups": "base.wire pb storage tables.snapshots tables.engine",
     "tables.rollback": "pb storage tables.history tables.engine",
     "tables.replacement": "pb storage tables.engine tables.rollback",
-    "kafka": "base.wire pb config.kafka_properties cluster.replica tables.engine tables.backups",
+    "kafka": "base.wire pb config.kafka_properties config.topic_settings cluster.replica "
+    "tables.engine tables.backups",
     "replication": "pb storage cluster.replica tables",
     "server.net": "base.http2 base.http1",
     "server.api": "base pb config.durations cluster.members tables.kv._permissions "
@@ -87,6 +88,10 @@ GO_BY_IT = {
     "regatta/cli/subcommands/dump.py",
     "regatta/cli/subcommands/report.py",
     "regatta/kafka/descriptions.py",
+    # These only convert the times in records.
+    "regatta/kafka/decoding/json_format.py",
+    "regatta/kafka/decoding/protobuf_format.py",
+    "regatta/kafka/decoding/scalars.py",
     "regatta/server/node/certificate_authority.py",
     "regatta/server/net/certificate_expiry.py",
     "regatta/storage/revision_floors.py",

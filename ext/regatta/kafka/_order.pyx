@@ -6,6 +6,8 @@ from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.stdint cimport int32_t, int64_t
 from libc.string cimport memmove
 
+from regatta.kafka._sharing cimport share_gil
+
 from collections import deque
 
 from confluent_kafka import TIMESTAMP_CREATE_TIME, TIMESTAMP_NOT_AVAILABLE, KafkaError, Message
@@ -63,7 +65,9 @@ cdef inline Py_ssize_t length_of(content) except -1:
 def split_by_topic(list messages not None, topics):
     cdef dict found = {topic: [] for topic in topics}
     cdef list others = []
-    for message in messages:
+    cdef Py_ssize_t i
+    for i, message in enumerate(messages):
+        share_gil(i)
         error = error_of(message)
         if error is None or error.code() == KafkaError._PARTITION_EOF:
             (<list>found.get(topic_of(message), others)).append(message)
@@ -206,8 +210,9 @@ cdef class Merge:
         cdef list events = []
         cdef Lane lane
         cdef int64_t offset, time_ms
-        cdef Py_ssize_t size
-        for message in messages:
+        cdef Py_ssize_t i, size
+        for i, message in enumerate(messages):
+            share_gil(i)
             lane = self.lanes.get(partition_of(message))
             if lane is None:
                 continue
@@ -244,6 +249,7 @@ cdef class Merge:
         for i in range(head_count // 2 - 1, -1, -1):
             sift_down(heads, head_count, i)
         while head_count and len(taken) < count_max:
+            share_gil(len(taken))
             lane = <Lane>heads[0].lane
             queued = lane.queue[lane.first]
             size += queued.size
@@ -334,6 +340,7 @@ cdef class RecentKeys:
         cdef list accepted = []
         self.forget()
         for i, message in enumerate(messages):
+            share_gil(i)
             if error_of(message) is not None:
                 continue
             partition, time_ms = partition_of(message), time_of(message)

@@ -1,5 +1,7 @@
 """Takes the keys and values out of Kafka messages, and puts decoded ones back. See the stub."""
 
+from regatta.kafka._sharing cimport share_gil
+
 from confluent_kafka import Message
 
 cdef object error_of = Message.error
@@ -24,6 +26,7 @@ def take_parts(list messages not None, Py_ssize_t size_max, bint is_key_framed,
                 key = content + key
             elif is_value_framed and name == "__value_schema_id" and content and value is not None:
                 value = content + value
+        share_gil(len(keys))
         keys.append(key)
         values.append(value)
         size += len(key or b"") + len(value or b"")
@@ -33,5 +36,6 @@ def take_parts(list messages not None, Py_ssize_t size_max, bint is_key_framed,
 def put_parts(list messages not None, list keys not None, list values not None):
     cdef Py_ssize_t i
     for i in range(min(len(messages), len(keys), len(values))):
+        share_gil(i)
         set_key(messages[i], keys[i])
         set_value(messages[i], values[i])

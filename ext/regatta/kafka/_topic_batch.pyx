@@ -22,6 +22,7 @@ from regatta.base.wire._sized cimport (
     number_size, number_write,
 )
 from regatta.base.wire._varint cimport varint_size, varint_write
+from regatta.kafka._sharing cimport share_gil
 
 from confluent_kafka import TIMESTAMP_NOT_AVAILABLE, Message
 
@@ -212,7 +213,9 @@ cdef class PolledRecords:
         cdef Cursor cursor = None
         cdef PartitionRecords partition_records = None
         cdef int64_t offset
-        for message in messages:
+        cdef Py_ssize_t i
+        for i, message in enumerate(messages):
+            share_gil(i)
             if error_of(message) is not None:
                 self.polled.events.append(message)
                 continue

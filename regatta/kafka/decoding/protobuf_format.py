@@ -49,7 +49,7 @@ class ProtobufReader:
 
     def __call__(self, data: bytes, is_event: bool) -> Any:
         """Return the content of what follows the framing: message indexes, and a message."""
-        size = data[0] // 2 + 1  # unless an index takes several bytes
+        size = data[0] // 2 + 1 if data else 1  # unless an index takes several bytes
         if (found := self._readers.get(data[:size])) is None:
             source = BytesIO(data)
             indexes, size = SchemaId._read_index_array(source), source.tell()

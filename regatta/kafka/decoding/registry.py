@@ -1,6 +1,5 @@
 """Fetches schemas in the background, so that a slow registry holds up only who needs it."""
 
-import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Any, NamedTuple
@@ -9,6 +8,7 @@ from uuid import UUID
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 from confluent_kafka.schema_registry.error import SchemaRegistryError
 
+from regatta.base import clock
 from regatta.config.kafka_properties import without_secrets
 from regatta.config.topic_settings import AVRO, PROTOBUF
 from regatta.kafka.decoding.avro_format import avro_reader
@@ -84,21 +84,21 @@ class Registry:
     def _find(self, key: tuple[str, bytes]) -> Reader:
         """Return a new reader. Raises Unreadable or SchemaUnavailable."""
         failure = self._failures.get(key)
-        if failure and failure.kind is Unreadable and time.monotonic() < failure.at_s + verdict_s:
+        if failure and failure.kind is Unreadable and clock.monotonic() < failure.at_s + verdict_s:
             raise Unreadable(failure.problem)
         if key not in self._fetches:
             remember(self._fetches, key, self._threads.submit(self._fetch, *key))
             if failure is None or failure.kind is Unreadable:
-                begin_s = time.monotonic()
+                begin_s = clock.monotonic()
                 wait([self._fetches[key]], max(self._patience_s, 0))
-                self._patience_s -= time.monotonic() - begin_s
+                self._patience_s -= clock.monotonic() - begin_s
         if self._fetches[key].done():
             found = self._fetches.pop(key).result()
             if not isinstance(found, Failure):
                 self._failures.pop(key, None)
                 remember(self._readers, key, found)
                 return found
-            remember(self._failures, key, found._replace(at_s=time.monotonic()))
+            remember(self._failures, key, found._replace(at_s=clock.monotonic()))
             raise found.kind(found.problem)
         if failure and failure.kind is SchemaUnavailable:
             raise SchemaUnavailable(failure.problem)

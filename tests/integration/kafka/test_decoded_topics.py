@@ -110,7 +110,6 @@ def page(node: Daemon, path: str) -> str:
         return response.read().decode()
 
 
-@pytest.mark.smoke
 def test_raw_table_is_decoded_by_a_confirmed_refill(
     tmp_path: Path, certificate: Certificate, cluster: MockCluster
 ) -> None:
@@ -207,6 +206,7 @@ def test_bad_record_stops_topic_until_it_may_be_skipped(
     asyncio.run(scene())
 
 
+@pytest.mark.smoke
 def test_partitions_are_merged_by_decoded_key(tmp_path: Path, cluster: MockCluster) -> None:
     # The later record is in another partition, and its key has other bytes.
     for number, (old, new) in enumerate([(0, 3), (3, 0)]):

@@ -297,7 +297,7 @@ def test_avro_reads_what_fastavro_writes(node: dict[str, Any]) -> None:
 def test_avro_arrays_with_sized_blocks_and_too_many_entries() -> None:
     read = reader_of({"type": "array", "items": "int"})
     assert read(b"\3\4\2\4" + b"\2\6" + b"\0", False) == [1, 2, 3]
-    with pytest.raises(Unreadable, match="more than 1,048,576 entries"):
+    with pytest.raises(Unreadable, match="more than 2,097,152 values"):
         reader_of({"type": "array", "items": "null"})(b"\xfe" * 7 + b"\1\0", False)
 
 

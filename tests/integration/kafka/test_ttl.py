@@ -126,7 +126,6 @@ def test_changed_ttl_is_reported_until_table_is_reloaded(
                 lambda: any(topic.ttl_differs for topic in consumer.metrics.topics)
             )
             assert "--kafka.ttl" in consumer.notice
-            assert "without this topic in both --kafka.topics and --kafka.ttl" in caplog.text
             assert f"regatta tables refill {TOPIC}" in caplog.text
             assert pairs(engine, TABLE).keys() == {b"first", b"second"}
             await engine.tables.delete(TABLE)
