@@ -5,10 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from bench.kafka import compare, consume, topics
+from bench.kafka import compare, consume, decoded, topics
 from bench.kafka.daemon import Daemons, TopicDaemon
 from testing.broker import Broker
 from testing.daemon import Certificate
+from testing.schema_registry import StandInRegistry
 
 pytestmark = pytest.mark.long
 
@@ -76,6 +77,17 @@ def test_reads_follow_schedule_and_find_their_keys(
     assert reads.took_s >= 0.9
     assert 0 < reads.p50_ms <= reads.p99_ms <= reads.longest_ms
     assert 0 < reads.process_cpu_s < reads.took_s
+
+
+@pytest.mark.parametrize("case", ["protobuf", "debezium-avro"])
+def test_decoded_rows_are_checked_and_measured(
+    source: compare.Source, tmp_path: Path, case: str
+) -> None:
+    given = argparse.Namespace(records=RECORDS, partitions=2, reads=0)
+    with StandInRegistry() as registry:
+        name, per_core, *_ = decoded.measure(source, registry, case, given, tmp_path).split()
+    assert name == case
+    assert int(per_core.replace(",", "")) > 0
 
 
 def test_digest_detects_one_wrong_value() -> None:

@@ -8,6 +8,7 @@ import os
 import signal
 import struct
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from io import BytesIO
@@ -292,6 +293,23 @@ def test_avro_reads_what_fastavro_writes(node: dict[str, Any]) -> None:
     schema, output = fastavro.parse_schema(NESTED), BytesIO()
     fastavro.schemaless_writer(output, schema, node)
     assert reader_of(schema)(output.getvalue(), False) == node
+
+
+def test_damaged_avro_is_rejected_or_read_as_by_fastavro() -> None:
+    schema, output, chance = fastavro.parse_schema(NESTED), BytesIO(), Random(1)
+    node = {"number": "text", "flag": True, "code": b"ab", "codes": [b"cd"], "color": "RED"}
+    node |= {"colors": {"a": "BLUE"}, "day": 1, "other": -1, "next": None}
+    fastavro.schemaless_writer(output, schema, node | {"next": node})
+    read, read_count = reader_of(schema), 0
+    for _ in range(20_000):
+        data = bytearray(output.getvalue())
+        at = chance.randrange(len(data))
+        data[at : at + chance.randrange(3)] = chance.randbytes(chance.randrange(3))
+        with suppress(Unreadable, ValueError, OverflowError):
+            found = read(bytes(data), False)
+            assert found == fastavro.schemaless_reader(BytesIO(data), schema, None)
+            read_count += 1
+    assert 1_000 < read_count < 19_000
 
 
 def test_avro_arrays_with_sized_blocks_and_too_many_entries() -> None:
