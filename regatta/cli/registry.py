@@ -17,6 +17,7 @@ GROUPS = {
         "lock": "run a command while holding a lock",
         "load": "import keys from a file, including exports of other stores",
         "dump": "export a table as JSON lines",
+        "sync": "make keys equal to the files of a directory, in one step",
         "tables": "list, create, delete and undelete tables, and set their retention",
     },
     "History commands": {

@@ -27,6 +27,7 @@ ACTION_SYNONYMS = {
 }
 OPERANDS = {
     "put": ("TABLE", "KEY", "VALUE"),
+    "sync": ("TABLE", "DIRECTORY"),
     **dict.fromkeys(("get", "del", "incr", "touch"), ("TABLE", "KEY")),
     **dict.fromkeys(("scan", "watch", "txn", "load", "dump"), ("TABLE",)),
     **dict.fromkeys(("history", "diff", "rollback", "compact"), ("TABLE",)),
@@ -121,7 +122,7 @@ def corrected_flag(word: str, waiting: deque[str], parser: Parser) -> str:
 def filled(command: str, operands: list[str], flags: Sequence[str]) -> list[list[str]]:
     """Add placeholders for missing operands, which are either the last ones or the table."""
     slots = list(OPERANDS.get(command, ()))
-    if INSTEAD_OF_KEYS & {flag.partition("=")[0] for flag in flags}:
+    if "KEY" in slots and INSTEAD_OF_KEYS & {flag.partition("=")[0] for flag in flags}:
         del slots[1:]
     if len(operands) >= len(slots):
         return [operands]

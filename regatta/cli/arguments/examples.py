@@ -72,6 +72,14 @@ EXAMPLES = {
         ("write a compressed dump", "regatta dump users | gzip >users.jsonl.gz"),
         ("compare two tables", "diff <(regatta dump users) <(regatta dump people)"),
     ),
+    "sync": (
+        ("store the files that have changed", "regatta sync config ./config"),
+        ("also delete keys that have no file", "regatta sync config ./app --prefix app/ --delete"),
+        (
+            "fail if keys and files differ, without showing values",
+            "regatta sync config ./config --delete --dry-run --exit-code --keys",
+        ),
+    ),
     "history": (
         ("show who changed a key, and when", "regatta history users ada"),
         ("find the revision that undoes a mistake", "regatta history users --prefix eu/"),

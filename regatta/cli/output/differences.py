@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from regatta.cli.formats.encoding import escape, readable
 from regatta.cli.formats.json_lines import field, to_json, version_fields
 from regatta.cli.output.pairs import as_list
-from regatta.cli.output.text import time_text, write
+from regatta.cli.output.text import is_terminal, time_text, write
 
 if TYPE_CHECKING:
     from regatta_client import Difference, HistoryChange, Pair
@@ -40,6 +40,16 @@ def event_of(changed: "Difference | HistoryChange") -> str:
     if changed.after is None:
         return DELETED
     return CREATED if changed.before is None else CHANGED
+
+
+def text_lines(found: "Iterable[Difference]", *, keys_only: bool) -> Iterator[str]:
+    """Yield the text lines for a terminal or for a pipe."""
+    is_for_people = is_terminal()
+    for one in found:
+        if is_for_people:
+            yield from for_people(one, keys_only=keys_only)
+        else:
+            yield "\t".join([event_of(one), *columns(one, keys_only=keys_only)])
 
 
 def for_people(changed: "Difference | HistoryChange", *, keys_only: bool) -> Iterator[str]:

@@ -31,6 +31,7 @@ LINES = {
     "touch": ["t a --ttl=1h", "t --ttl=1h"],
     "load": ["t pairs"],
     "dump": ["t"],
+    "sync": ["synced . --delete", "t . --dry-run"],
     "tables": [
         *("create new", "delete new --yes", "undelete new", "raise-revision t --above=5"),
         "set-retention t --to=1h",

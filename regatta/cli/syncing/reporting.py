@@ -1,0 +1,124 @@
+"""Prints the difference of a sync, its summary, and the command that undoes it."""
+
+import argparse
+import itertools
+from collections.abc import Iterator
+from contextlib import suppress
+
+from regatta.base.printable import printable
+from regatta.cli.arguments.hint_line import quoted
+from regatta.cli.formats.encoding import escape, readable
+from regatta.cli.formats.json_lines import field, to_json
+from regatta.cli.output import differences
+from regatta.cli.output.pairs import as_list
+from regatta.cli.output.text import counted, discard, print_notice, write
+from regatta.cli.syncing.attempts import Sync
+from regatta_client import Difference, RegattaError, Table
+
+COUNTS = ("created", "changed", "deleted")
+CONNECTION_FLAGS = ("context", "address", "ca", "cert", "key", "token_file")  # not the token
+NO_UNDO = "regatta: this sync cannot be rolled back: the table has no history of its earlier state"
+
+
+def report(table: Table, sync: Sync, options: argparse.Namespace) -> None:
+    """Print the difference on standard output, and the rest on standard error."""
+    undo = undo_command(table, sync, options) if sync.steps else None
+    try:
+        print_differences(sync, options, undo)
+    except BrokenPipeError:
+        discard()  # the exit code still matters
+    finally:
+        print_notice(summary(sync, options.table))
+        if sync.steps:
+            print_notice(f"to undo: {undo}" if undo else NO_UNDO)
+
+
+def print_differences(sync: Sync, options: argparse.Namespace, undo: str | None) -> None:
+    """Print the differences in the format that the flags select."""
+    found = itertools.chain.from_iterable(plan.differences() for plan in sync.plans)
+    objects = (json_fields(one, keys_only=options.keys) for one in found)
+    if options.format == "text":
+        differences.print_lines(differences.text_lines(found, keys_only=options.keys))
+    elif options.format == "jsonl":
+        differences.print_objects(objects, options.format)
+    else:
+        head = to_json(result_fields(sync) | {"undo": undo, "differences": None})
+        listed = as_list(to_json(one).encode() + b"\n" for one in objects)
+        write(itertools.chain([head.removesuffix("null}").encode()], listed, [b"}\n"]))
+
+
+def json_fields(difference: Difference, *, keys_only: bool) -> dict[str, object]:
+    """Return the JSON fields of a difference. A file has no revisions."""
+    found = differences.difference_fields(difference, keys_only=keys_only)
+    if difference.after is not None:
+        found["after"] = {} if keys_only else field("value", difference.after.value)
+    return found
+
+
+def counts_of(sync: Sync) -> dict[str, int]:
+    """Return the numbers of created, changed and deleted keys."""
+    return {name: sum(getattr(plan, name) for plan in sync.plans) for name in COUNTS}
+
+
+def result_fields(sync: Sync) -> dict[str, object]:
+    """Return the JSON fields of the summary."""
+    return {
+        "revision": sync.plans[0].revision,
+        "written_revision": sync.steps[-1].revision if sync.steps else 0,
+        **counts_of(sync),
+        "unchanged": sync.plans[0].unchanged,
+        "is_staged": any(step.is_staged for step in sync.steps),
+    }
+
+
+def summary(sync: Sync, table_name: str) -> str:
+    """Describe what was written, or else what would be."""
+    plan, name = sync.plans[0], printable(table_name)
+    verbs = COUNTS if sync.steps else ("to create", "to change", "to delete")
+    counts = zip(counts_of(sync).values(), verbs, strict=True)
+    parts = [f"{counted(count, 'key')} {verb}" for count, verb in counts if count]
+    listed = ", ".join([*(parts or ["nothing to change"]), f"{plan.unchanged:,} unchanged"])
+    if sync.steps:
+        new = "" if plan.has_table else "the new table "
+        return f"synced {new}{name} as revision {sync.steps[-1].revision}: {listed}"
+    if not plan.has_table:
+        return f"the table {name} does not exist: {listed}"
+    return f"compared with revision {plan.revision} of {name}: {listed}"
+
+
+def undo_command(table: Table, sync: Sync, options: argparse.Namespace) -> str | None:
+    """Return the shell command that undoes a sync, or None if the history cannot."""
+    plan, to = sync.plans[0], sync.steps[0].previous_revision
+    flags = list(prefix_flags(plan.scope.prefix))
+    if not (plan.has_table and to):  # there is no earlier revision, and there were no keys
+        command, flags = "del", flags or ["--all"]
+    elif any(step.drops_history for step in sync.steps) or not has_history(table):
+        return None
+    else:
+        command, flags = "rollback", [*flags, f"--to={to}"]
+    for name in CONNECTION_FLAGS:
+        if value := getattr(options, name):
+            flags.append(f"--{name.replace('_', '-')}={value}")
+    if options.insecure:
+        flags.append("--insecure")
+    name = options.table
+    words = [*flags, "--", name] if name.startswith("-") else [name, *flags]
+    return printable(" ".join(map(quoted, ["regatta", command, *words])))
+
+
+def prefix_flags(prefix: bytes) -> Iterator[str]:
+    """Yield the flags that select a prefix of any bytes."""
+    if not prefix:
+        return
+    text = readable(prefix)
+    if text.encode() != prefix:
+        yield "--in=escaped"
+        text = escape(prefix)
+    yield f"--prefix={text}"
+
+
+def has_history(table: Table) -> bool:
+    """Return whether a table keeps a history; assume that it does if the check fails."""
+    with suppress(RegattaError):
+        return table.history_status().retention_s > 0
+    return True
