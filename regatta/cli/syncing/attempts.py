@@ -48,8 +48,8 @@ class Sync:
             except DirectoryChanged as changed:
                 problem, exit_code = f"{changed} has changed while it was read", FAILED
                 remedy = "Stop the program that writes it, or use --exclude."
-            except Aborted:
-                problem, exit_code = "another client has changed the keys", CONDITION_FALSE
+            except Aborted as error:
+                problem, exit_code = error.text, CONDITION_FALSE
                 remedy = "Run the command again, or stop the writers that `regatta history` shows."
             else:
                 return
@@ -81,4 +81,4 @@ class Sync:
                 print_notice("regatta: the sync may still take effect; --dry-run shows if it has")
             raise
         if writing.may_be_mixed(self._table, plan, step):
-            raise Aborted("the keys have changed")
+            raise Aborted(writing.CONFLICT)

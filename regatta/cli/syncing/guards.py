@@ -1,11 +1,15 @@
 """Builds the comparisons with which a transaction detects writes since the keys were compared."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from regatta.base import limits
 from regatta.cli.syncing.planning import Plan
 from regatta_client import Condition, Key, pb
 from regatta_client.values import ZERO, behind
+
+# A node counts a range as 1 ms of work, and rejects the writes of a table that has 2 s waiting.
+ranges_max = 200
 
 
 class Guard(NamedTuple):
@@ -15,8 +19,8 @@ class Guard(NamedTuple):
     is_complete: bool  # they detect every change of a selected key
 
 
-class RangeCondition(Condition):
-    """A comparison of the mod_revision of all keys in a range. That of an empty range is 0."""
+class NoNewerKey(Condition):
+    """The condition that no key of a range was written after a revision. It misses deletes."""
 
     end, revision = b"", 0
 
@@ -27,13 +31,13 @@ class RangeCondition(Condition):
             key=self.key,
             range_end=self.end,
             target="MOD_REVISION",
-            mod_revision=self.revision,
+            mod_revision=self.revision + 1,
         )
 
 
-def range_condition(start: bytes, end: bytes, how: str, revision: int) -> Condition:
-    """Return a condition on the keys from *start* up to *end*."""
-    condition = RangeCondition(start, how, None)
+def no_newer_key(start: bytes, end: bytes, revision: int) -> Condition:
+    """Return the condition for the keys from *start* up to *end*."""
+    condition = NoNewerKey(start, "LESS", None)
     condition.end, condition.revision = end, revision
     return condition
 
@@ -41,15 +45,19 @@ def range_condition(start: bytes, end: bytes, how: str, revision: int) -> Condit
 def guards_of(plan: Plan) -> Iterator[Guard]:
     """Yield the guards that a plan can have, the strictest first. The later ones are smaller."""
     if (revisions := plan.revisions) is not None:
-        if plan.scope.deletes:
-            yield Guard(list(whole_range(plan.start, plan.end, revisions)), is_complete=True)
-        else:
+        others = [key for key, revision in revisions.items() if revision is None]
+        if not plan.scope.deletes:
             keys = (plan.scope.prefix + path for path in plan.directory.paths)
             conditions = [Key(key).mod_revision == (revisions.get(key) or 0) for key in keys]
             yield Guard(conditions, is_complete=True)
-        if None not in revisions.values():  # other keys may be written all the time
-            no_newer_key = range_condition(plan.start, plan.end, "LESS", plan.revision + 1)
-            yield Guard([no_newer_key], is_complete=not revisions)  # it cannot see a delete
+        # Without --delete, other clients may create keys between those of the files all the time.
+        if len(others) < (ranges_max if plan.scope.deletes else 1):
+            gaps = ranges_without(plan.start, plan.end, others)
+            ranges = [no_newer_key(start, end, plan.revision) for start, end in gaps]
+            still_exist = [Key(key).exists() for key, one in revisions.items() if one is not None]
+            if plan.scope.deletes and 2 * len(still_exist) <= limits.txn_compare_pairs_max:
+                yield Guard([*ranges, *still_exist], is_complete=True)
+            yield Guard(ranges, is_complete=not still_exist)
     conditions = [
         Key(one.key).mod_revision == (one.before.mod_revision if one.before else 0)
         for one in plan.differences()
@@ -57,20 +65,13 @@ def guards_of(plan: Plan) -> Iterator[Guard]:
     yield Guard(conditions, is_complete=False)
 
 
-def whole_range(
-    start: bytes, end: bytes, revisions: Mapping[bytes, int | None]
-) -> Iterator[Condition]:
-    """Yield conditions that a range is unchanged, except for its keys whose revision is None.
-
-    Each condition covers at most one key, together with the gaps around it. It fails if that key
-    is changed or deleted, or if another is created.
-    """
-    pending = None  # the revision of the key that the range from *start* has so far
-    for key, revision in revisions.items():
-        if (pending is not None or revision is None) and start < key:
-            yield range_condition(start, key, "EQUAL", pending or 0)
-            start = key
-        pending = revision
-        if revision is None and (start := behind(key)) in (end, ZERO):
+def ranges_without(
+    start: bytes, end: bytes, keys: Iterable[bytes]
+) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the parts of a range that remain without some of its keys, which must be sorted."""
+    for key in keys:
+        if start < key:
+            yield start, key
+        if (start := behind(key)) in (end, ZERO):
             return
-    yield range_condition(start, end, "EQUAL", pending or 0)
+    yield start, end

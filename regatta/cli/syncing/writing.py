@@ -4,14 +4,16 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from regatta.base import limits
+from regatta.cli.exits import DENIED, CommandError
 from regatta.cli.syncing.guards import Guard, guards_of
-from regatta.cli.syncing.planning import Plan
+from regatta.cli.syncing.planning import Plan, catch_up
 from regatta_client import (
     Aborted,
     Condition,
     Delete,
     Difference,
     InvalidArgument,
+    PermissionDenied,
     Put,
     RegattaError,
     ResourceExhausted,
@@ -21,6 +23,7 @@ from regatta_client import (
 # The rest is for the table's name, and for the fields that a follower cluster adds.
 txn_bytes_max = limits.request_bytes_max - 4 * limits.KIB
 field_bytes_max = 5  # the tag and the length of a comparison or an operation
+CONFLICT = "another client has changed the keys"
 
 
 class Step(NamedTuple):
@@ -59,7 +62,7 @@ def transact(table: Table, plan: Plan) -> Step | None:
                 continue
             raise
         if not done.succeeded:
-            raise Aborted("the keys have changed")
+            raise Aborted(CONFLICT)
         return Step(done.revision, done.revision - 1, is_isolated=guard.is_complete)
     return None
 
@@ -85,7 +88,32 @@ def is_too_large(error: RegattaError) -> bool:
 
 def stage(table: Table, plan: Plan) -> Step:
     """Write a plan to a hidden copy of the table, and switch to that."""
-    raise RegattaError("the difference is too large for one transaction")
+    prefix = plan.scope.prefix
+    try:
+        with table.stage(copy=True, prefix=prefix, unchanged_since=plan.revision) as staging:
+            staging.write(map(operation, plan.differences()))
+            if not plan.revision:  # nothing was checked, and only later writes discard the copy
+                check_is_still_empty(table, plan)
+            done = staging.commit(force=True)
+    except Aborted:
+        raise Aborted(f"{CONFLICT}, or is replacing the table") from None
+    except PermissionDenied as error:
+        raise CommandError(
+            f"the difference is too large for one transaction, so it must be staged: {error.text}",
+            "Sync fewer files at a time, or ask for read and write permission on the whole table.",
+            exit_code=DENIED,
+        ) from None
+    return Step(
+        done.revision, done.previous_revision, is_staged=True, drops_history=done.drops_history
+    )
+
+
+def check_is_still_empty(table: Table, plan: Plan) -> None:
+    """Raise Aborted if a table that was missing has a selected key by now."""
+    catch_up(table, plan.start)
+    found = table.scan(prefix=plan.scope.prefix, keys_only=True, linearizable=True)
+    if any(plan.selects(one.key) for one in found):
+        raise Aborted(CONFLICT)
 
 
 def may_be_mixed(table: Table, plan: Plan, step: Step) -> bool:

@@ -224,6 +224,31 @@ def test_undo_names_the_same_node_or_is_not_offered(user: User, users: Table) ->
 
 
 @long
+@pytest.mark.parametrize(
+    ("count", "size_bytes", "is_staged"),
+    [(4_000, 1, False), (9_999, 1, False), (10_001, 1, True), (9, limits.value_bytes_max, True)],
+)
+def test_large_difference_is_one_revision(
+    user: User, users: Table, count: int, size_bytes: int, is_staged: bool
+) -> None:
+    old = users.put_many(before := {"p/gone": "0", "q": "0"})
+    names = [str(number) for number in range(count - 1)]
+    fill(user.home / "files", dict.fromkeys(names, "x" * size_bytes))
+    flags = "--prefix=p/", "--delete", "--force", "--keys", "-o=json"
+    done = sync(user, users, *flags)
+    found = json.loads(done.out)
+    assert (found["is_staged"], len(found["differences"])) == (is_staged, count)
+    assert texts(users) == {f"p/{name}": "x" * size_bytes for name in names} | {"q": "0"}
+    changes = users.history(since=old, keys_only=True)
+    assert {change.revision for change in changes} == {found["written_revision"]}
+    fill(user.home / "files", {"0": "y"})
+    found = json.loads(sync(user, users, *flags).out)
+    assert (found["is_staged"], found["changed"], users["p/0"]) == (False, 1, b"y")
+    undo(user, done)
+    assert texts(users) == before
+
+
+@long
 def test_limits_are_checked_before_anything_is_written(user: User, users: Table) -> None:
     longest = "/".join(["x" * 203] * 5) + "abc"
     files = fill(user.home / "files", {"a": bytes(limits.value_bytes_max), longest: ""})

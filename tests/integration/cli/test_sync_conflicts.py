@@ -1,7 +1,6 @@
 """`regatta sync` leaves no mix if keys or files change while it runs."""
 
 import itertools
-import random
 import subprocess
 from collections.abc import Iterator
 from functools import partial
@@ -9,11 +8,13 @@ from pathlib import Path
 
 import pytest
 
+from regatta.base import limits
 from regatta.cli.exits import CONDITION_FALSE, FAILED, NO_ANSWER, SUCCESS, CommandError
 from regatta.cli.syncing import attempts
 from regatta.cli.syncing.directory import Directory
-from regatta.cli.syncing.guards import whole_range
-from regatta_client import Client, Get, Table
+from regatta.cli.syncing.guards import ranges_without
+from regatta_client import Client, Table
+from regatta_client.values import includes
 from testing.daemon import Certificate, Daemon
 from testing.waiting import TIMEOUT_S
 from tests.integration.cli.syncing import fill, sync_with, texts
@@ -37,22 +38,15 @@ def limited(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) 
         yield client
 
 
-def test_guard_fails_for_exactly_the_changes_of_selected_keys(users: Table) -> None:
-    draw, keys = random.Random(1), [b"a", b"b", b"b\0", b"b\0\0", b"c", b"d", b"e", b"f"]
-    for _ in range(300):
-        users.delete_range(everything=True)
-        for _ in range(2):
-            users.put_many(dict.fromkeys(draw.sample(keys, draw.randrange(5)), "1"))
-        revisions = {
-            one.key: draw.choice([one.mod_revision, None]) for one in users.scan(start="b", end="f")
-        }
-        guard = list(whole_range(b"b", b"f", revisions))
-        assert len(guard) <= len(revisions) + 1
-        assert users.txn(when=guard, then=Get("a")).succeeded
-        key = draw.choice(keys)
-        is_changed = bool(draw.choice([users.delete, partial(users.put, value="1")])(key))
-        is_selected = b"b" <= key < b"f" and revisions.get(key, 0) is not None
-        assert users.txn(when=guard, then=Get("a")).succeeded != (is_changed and is_selected)
+@pytest.mark.parametrize("bounds", [(b"b", b"c\0"), (b"\0", b"\0")])
+def test_ranges_have_all_keys_but_those_left_out(bounds: tuple[bytes, bytes]) -> None:
+    keys = [b"\0", b"a", b"b", b"b\0", b"b\0\0", b"c", b"d", b"\xff" * limits.key_bytes_max]
+    inside = [key for key in keys if includes(bounds, key)]
+    for count in range(len(inside) + 1):
+        for others in itertools.combinations(inside, count):
+            ranges = list(ranges_without(*bounds, others))
+            covered = [key for one in ranges for key in keys if includes(one, key)]
+            assert covered == [key for key in inside if key not in others]
 
 
 @pytest.mark.parametrize("deletes", [False, True])
@@ -104,14 +98,14 @@ def test_changing_file_restarts_comparison(
 
 
 @pytest.mark.parametrize("has_history", [True, False])
-@pytest.mark.parametrize("has_other_key", [False, True])
+@pytest.mark.parametrize("other_count", [0, 1, 10])
 @pytest.mark.parametrize("how", ["put", "delete", "elsewhere"])
 def test_mix_that_small_guard_misses_is_repaired(
-    limited: Client, tmp_path: Path, how: str, has_other_key: bool, has_history: bool
+    limited: Client, tmp_path: Path, how: str, other_count: int, has_history: bool
 ) -> None:
-    table = limited.table(f"{how}-{has_other_key}-{has_history}")
+    table = limited.table(f"{how}-{other_count}-{has_history}")
     files = {str(number): "0" for number in range(20)}
-    for key in [*files, *["x.own"] * has_other_key]:
+    for key in [*files, *(f"{number}.own" for number in range(other_count))]:
         table.put(f"p/{key}", "0")
     if not has_history:
         table.set_retention(0)
@@ -123,8 +117,23 @@ def test_mix_that_small_guard_misses_is_repaired(
     }[how]
     sync, _ = sync_with(table, tmp_path, write, prefix=b"p/")
     assert texts(table).items() >= {f"p/{key}": value for key, value in files.items()}.items()
-    is_missed = how == "delete" or (how == "put" and has_other_key)
+    is_missed = how == "delete" or (how == "put" and other_count == 10)
     assert [step.is_staged for step in sync.steps] == [False] * (2 if is_missed else 1)
+
+
+@pytest.mark.parametrize("has_table", [True, False])
+@pytest.mark.parametrize("key", ["p/0", "p/other", "q"])
+def test_staged_sync_detects_write_to_its_prefix(
+    limited: Client, tmp_path: Path, key: str, has_table: bool
+) -> None:
+    table = limited.table(f"staged-{key[-1]}-{has_table}")
+    if has_table:
+        table.put("p/0", "1")
+    fill(tmp_path, files := dict.fromkeys(map(str, range(20)), "1"))
+    sync, count = sync_with(table, tmp_path, partial(table.put, key, "2"), prefix=b"p/")
+    assert ([step.is_staged for step in sync.steps], count) == ([True], 1 if key == "q" else 2)
+    expected = {f"p/{name}": value for name, value in files.items()}
+    assert texts(table) == expected | ({"q": "2"} if key == "q" else {})
 
 
 def test_concurrent_commands_leave_one_of_the_directories(user: User, users: Table) -> None:
@@ -157,6 +166,9 @@ def test_follower_cluster_compares_with_leaders_newest_state(
             assert texts(table) == {"a": "1"}
             table.put("a", "drift")
             sync_with(site.client(edge).table("config"), tmp_path / "files")
+        fill(tmp_path / "large", large := dict.fromkeys("abc", "x" * limits.value_bytes_max))
+        assert user.run("sync", "large", "large", "--keys").code == SUCCESS
+        assert texts(site.client(edge).table("large")) == large
         assert user.run("replication", "hold", "config").code == SUCCESS
         table.put("a", "drift")
         code, problem = failure(user.run("sync", "config", "files", "--dry-run", "--exit-code"))

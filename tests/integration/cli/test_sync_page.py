@@ -82,6 +82,10 @@ def test_recipe_publishes_the_newest_commit(tmp_path: Path, certificate: Certifi
         assert job(detect_drift, "checks").code == CONDITION_FALSE
         assert job(publish).code == SUCCESS
 
-        commit({}, "git rm -q config/a config/c")
+        commit({f"config/large{number}": "x" * (2 << 20) for number in range(2)})
+        done = job(publish)
+        assert (done.code, "permission on the whole table" in done.err) == (DENIED, True)
+
+        commit({}, "git rm -q config/a config/c config/large*")
         assert job(preview, "checks").code == job(publish).code == FAILED
         assert shell("regatta scan config") == published
