@@ -21,7 +21,7 @@ from regatta.cli.output.text import counted, print_notice
 from regatta.cli.syncing import exclusions
 
 if TYPE_CHECKING:
-    from regatta.cli.syncing.planning import Plan
+    from regatta.cli.syncing.planning import SyncPlan
 
 USAGE = "TABLE DIRECTORY [--prefix P] [--delete] [--dry-run] [flags]"
 DESCRIPTION = """\
@@ -87,7 +87,7 @@ def ends_in_word(prefix: bytes) -> bool:
     return prefix[-1:].isalnum() or not prefix[-1:].isascii()
 
 
-def check_deleted_share(options: argparse.Namespace, plan: "Plan") -> None:
+def check_deleted_share(options: argparse.Namespace, plan: "SyncPlan") -> None:
     """Raise CommandError if a plan deletes more of the selected keys than the flags allow."""
     selected = plan.changed + plan.deleted + plan.unchanged
     if options.force or plan.deleted <= options.max_deleted * selected:

@@ -9,8 +9,8 @@ from regatta.cli.exits import CONDITION_FALSE, FAILED, CommandError
 from regatta.cli.output.text import print_notice
 from regatta.cli.syncing import writing
 from regatta.cli.syncing.directory import Directory, DirectoryChanged
-from regatta.cli.syncing.planning import Plan, Scope
-from regatta.cli.syncing.writing import Step
+from regatta.cli.syncing.planning import Scope, SyncPlan
+from regatta.cli.syncing.writing import SyncStep
 from regatta_client import Aborted, Table
 
 attempts_max = 5
@@ -23,12 +23,12 @@ class Sync:
     def __init__(self, table: Table, directory: bytes, scope: Scope, *, keys_only: bool) -> None:
         self._table, self._directory, self._scope = table, directory, scope
         self._keys_only = keys_only
-        self._plans: list[Plan] = []  # that of each step, and at most one that was not written
+        self._plans: list[SyncPlan] = []  # that of each step, and at most one that was not written
         # A second step repairs the mix of the first with a write that its guard could not detect.
-        self.steps: list[Step] = []
+        self.steps: list[SyncStep] = []
 
     @property
-    def plans(self) -> list[Plan]:
+    def plans(self) -> list[SyncPlan]:
         """The plans that were written, or else the one that a dry run or a refusal shows."""
         return self._plans[: len(self.steps) or 1]
 
@@ -37,7 +37,7 @@ class Sync:
         for plan in self._plans:
             plan.close()
 
-    def run(self, check: Callable[[Plan], None], *, dry_run: bool) -> None:
+    def run(self, check: Callable[[SyncPlan], None], *, dry_run: bool) -> None:
         """Make the keys equal to the files, unless *check* raises an error for the plan.
 
         Raises CommandError or RegattaError.
@@ -60,11 +60,11 @@ class Sync:
         problem = f"aborted after {attempts_max} attempts: {problem}; {result}"
         raise CommandError(problem, remedy, exit_code=exit_code)
 
-    def _attempt(self, check: Callable[[Plan], None], *, dry_run: bool) -> None:
+    def _attempt(self, check: Callable[[SyncPlan], None], *, dry_run: bool) -> None:
         scope = self._scope
         path_bytes_max = limits.key_bytes_max - len(scope.prefix)
         directory = Directory(self._directory, scope.exclusions, path_bytes_max)
-        self._plans.append(plan := Plan(scope, directory, keeps_old_values=not self._keys_only))
+        self._plans.append(plan := SyncPlan(scope, directory, keeps_old_values=not self._keys_only))
         try:
             plan.compare(self._table)
         except BaseException:

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from regatta.base import limits
-from regatta.cli.syncing.planning import Plan
+from regatta.cli.syncing.planning import SyncPlan
 from regatta_client import Condition, Key, pb
 from regatta_client.values import ZERO, behind
 
@@ -12,7 +12,7 @@ from regatta_client.values import ZERO, behind
 ranges_max = 200
 
 
-class Guard(NamedTuple):
+class TxnGuard(NamedTuple):
     """The conditions of a transaction."""
 
     conditions: list[Condition]
@@ -42,27 +42,27 @@ def no_newer_key(start: bytes, end: bytes, revision: int) -> Condition:
     return condition
 
 
-def guards_of(plan: Plan) -> Iterator[Guard]:
+def guards_of(plan: SyncPlan) -> Iterator[TxnGuard]:
     """Yield the guards that a plan can have, the strictest first. The later ones are smaller."""
     if (revisions := plan.revisions) is not None:
         others = [key for key, revision in revisions.items() if revision is None]
         if not plan.scope.deletes:
             keys = (plan.scope.prefix + path for path in plan.directory.paths)
             conditions = [Key(key).mod_revision == (revisions.get(key) or 0) for key in keys]
-            yield Guard(conditions, is_complete=True)
+            yield TxnGuard(conditions, is_complete=True)
         # Without --delete, other clients may create keys between those of the files all the time.
         if len(others) < (ranges_max if plan.scope.deletes else 1):
             gaps = ranges_without(plan.start, plan.end, others)
             ranges = [no_newer_key(start, end, plan.revision) for start, end in gaps]
             still_exist = [Key(key).exists() for key, one in revisions.items() if one is not None]
             if plan.scope.deletes and 2 * len(still_exist) <= limits.txn_compare_pairs_max:
-                yield Guard([*ranges, *still_exist], is_complete=True)
-            yield Guard(ranges, is_complete=not still_exist)
+                yield TxnGuard([*ranges, *still_exist], is_complete=True)
+            yield TxnGuard(ranges, is_complete=not still_exist)
     conditions = [
         Key(one.key).mod_revision == (one.before.mod_revision if one.before else 0)
         for one in plan.differences()
     ]
-    yield Guard(conditions, is_complete=False)
+    yield TxnGuard(conditions, is_complete=False)
 
 
 def ranges_without(

@@ -25,7 +25,7 @@ class Scope(NamedTuple):
     deletes: bool  # keys without a file are selected, too
 
 
-class Plan:
+class SyncPlan:
     """The difference between the keys at one revision and the files at one moment.
 
     It stores the values, so what is shown and written is what was compared.

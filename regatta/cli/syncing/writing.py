@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.cli.exits import DENIED, CommandError
-from regatta.cli.syncing.guards import Guard, guards_of
-from regatta.cli.syncing.planning import Plan, catch_up
+from regatta.cli.syncing.guards import TxnGuard, guards_of
+from regatta.cli.syncing.planning import SyncPlan, catch_up
 from regatta_client import (
     Aborted,
     Condition,
@@ -26,7 +26,7 @@ field_bytes_max = 5  # the tag and the length of a comparison or an operation
 CONFLICT = "another client has changed the keys"
 
 
-class Step(NamedTuple):
+class SyncStep(NamedTuple):
     """A difference that has been written."""
 
     revision: int
@@ -36,7 +36,7 @@ class Step(NamedTuple):
     is_isolated: bool = True  # it would have failed after any other write to the selected keys
 
 
-def write(table: Table, plan: Plan) -> Step:
+def write(table: Table, plan: SyncPlan) -> SyncStep:
     """Write a plan. Raises Aborted, and writes nothing, if the keys have changed meanwhile."""
     return transact(table, plan) or stage(table, plan)
 
@@ -47,7 +47,7 @@ def operation(difference: Difference) -> Put | Delete:
     return Delete(key) if after is None else Put(key, after.value)
 
 
-def transact(table: Table, plan: Plan) -> Step | None:
+def transact(table: Table, plan: SyncPlan) -> SyncStep | None:
     """Write a plan with the strictest guard that fits. Return None if it is too large for any."""
     if plan.write_count >= limits.txn_operations_max or plan.written_bytes > txn_bytes_max:
         return None
@@ -63,11 +63,11 @@ def transact(table: Table, plan: Plan) -> Step | None:
             raise
         if not done.succeeded:
             raise Aborted(CONFLICT)
-        return Step(done.revision, done.revision - 1, is_isolated=guard.is_complete)
+        return SyncStep(done.revision, done.revision - 1, is_isolated=guard.is_complete)
     return None
 
 
-def fits(guard: Guard, operations: list[Put | Delete]) -> bool:
+def fits(guard: TxnGuard, operations: list[Put | Delete]) -> bool:
     """Return whether a transaction is within the default limits. A node's may be lower."""
     return (
         len(guard.conditions) + len(operations) <= limits.txn_operations_max
@@ -86,7 +86,7 @@ def is_too_large(error: RegattaError) -> bool:
     return any(sign in error.text for sign in signs)
 
 
-def stage(table: Table, plan: Plan) -> Step:
+def stage(table: Table, plan: SyncPlan) -> SyncStep:
     """Write a plan to a hidden copy of the table, and switch to that."""
     prefix = plan.scope.prefix
     try:
@@ -103,12 +103,12 @@ def stage(table: Table, plan: Plan) -> Step:
             "Sync fewer files at a time, or ask for read and write permission on the whole table.",
             exit_code=DENIED,
         ) from None
-    return Step(
+    return SyncStep(
         done.revision, done.previous_revision, is_staged=True, drops_history=done.drops_history
     )
 
 
-def check_is_still_empty(table: Table, plan: Plan) -> None:
+def check_is_still_empty(table: Table, plan: SyncPlan) -> None:
     """Raise Aborted if a table that was missing has a selected key by now."""
     catch_up(table, plan.start)
     found = table.scan(prefix=plan.scope.prefix, keys_only=True, linearizable=True)
@@ -116,7 +116,7 @@ def check_is_still_empty(table: Table, plan: Plan) -> None:
         raise Aborted(CONFLICT)
 
 
-def may_be_mixed(table: Table, plan: Plan, step: Step) -> bool:
+def may_be_mixed(table: Table, plan: SyncPlan, step: SyncStep) -> bool:
     """Return whether another client may have changed a selected key just before the step."""
     if step.is_isolated or step.previous_revision == plan.revision:
         return False
