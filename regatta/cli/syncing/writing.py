@@ -1,0 +1,131 @@
+"""Writes the difference of a sync in one step: as a transaction, or else through a staged copy."""
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from regatta.base import limits
+from regatta.cli.exits import DENIED, CommandError
+from regatta.cli.syncing.guards import TxnGuard, guards_of
+from regatta.cli.syncing.planning import SyncPlan, catch_up
+from regatta_client import (
+    Aborted,
+    Condition,
+    Delete,
+    Difference,
+    InvalidArgument,
+    PermissionDenied,
+    Put,
+    RegattaError,
+    ResourceExhausted,
+    Table,
+)
+
+# The rest is for the table's name, and for the fields that a follower cluster adds.
+txn_bytes_max = limits.request_bytes_max - 4 * limits.KIB
+field_bytes_max = 5  # the tag and the length of a comparison or an operation
+CONFLICT = "another client has changed the keys"
+
+
+class SyncStep(NamedTuple):
+    """A difference that has been written."""
+
+    revision: int
+    previous_revision: int  # to which a rollback returns
+    is_staged: bool = False
+    drops_history: bool = False
+    is_isolated: bool = True  # it would have failed after any other write to the selected keys
+
+
+def write(table: Table, plan: SyncPlan) -> SyncStep:
+    """Write a plan. Raises Aborted, and writes nothing, if the keys have changed meanwhile."""
+    return transact(table, plan) or stage(table, plan)
+
+
+def operation(difference: Difference) -> Put | Delete:
+    """Return the write that removes a difference."""
+    key, _, after = difference
+    return Delete(key) if after is None else Put(key, after.value)
+
+
+def transact(table: Table, plan: SyncPlan) -> SyncStep | None:
+    """Write a plan with the strictest guard that fits. Return None if it is too large for any."""
+    if plan.write_count >= limits.txn_operations_max or plan.written_bytes > txn_bytes_max:
+        return None
+    operations = [operation(one) for one in plan.differences()]
+    for guard in guards_of(plan):
+        if not fits(guard, operations):
+            continue
+        try:
+            done = table.txn(when=guard.conditions, then=operations)
+        except (InvalidArgument, ResourceExhausted) as error:
+            if is_too_large(error):
+                continue
+            raise
+        if not done.succeeded:
+            raise Aborted(CONFLICT)
+        return SyncStep(done.revision, done.revision - 1, is_isolated=guard.is_complete)
+    return None
+
+
+def fits(guard: TxnGuard, operations: list[Put | Delete]) -> bool:
+    """Return whether a transaction is within the default limits. A node's may be lower."""
+    return (
+        len(guard.conditions) + len(operations) <= limits.txn_operations_max
+        and encoded_size(guard.conditions) + encoded_size(operations) <= txn_bytes_max
+    )
+
+
+def encoded_size(parts: Iterable[Condition | Put | Delete]) -> int:
+    """Return an upper bound for the bytes that these parts take in a request."""
+    return sum(one.to_message().ByteSize() + field_bytes_max for one in parts)
+
+
+def is_too_large(error: RegattaError) -> bool:
+    """Return whether a node has rejected a transaction because of its size."""
+    signs = "--txn.max-operations", "comparisons read more than", "transaction visits more than"
+    return any(sign in error.text for sign in signs)
+
+
+def stage(table: Table, plan: SyncPlan) -> SyncStep:
+    """Write a plan to a hidden copy of the table, and switch to that."""
+    prefix = plan.scope.prefix
+    try:
+        with table.stage(copy=True, prefix=prefix, unchanged_since=plan.revision) as staging:
+            staging.write(map(operation, plan.differences()))
+            if not plan.revision:  # nothing was checked, and only later writes discard the copy
+                check_is_still_empty(table, plan)
+            done = staging.commit(force=True)
+    except Aborted:
+        raise Aborted(f"{CONFLICT}, or is replacing the table") from None
+    except PermissionDenied as error:
+        raise CommandError(
+            f"the difference is too large for one transaction, so it must be staged: {error.text}",
+            "Sync fewer files at a time, or ask for read and write permission on the whole table.",
+            exit_code=DENIED,
+        ) from None
+    return SyncStep(
+        done.revision, done.previous_revision, is_staged=True, drops_history=done.drops_history
+    )
+
+
+def check_is_still_empty(table: Table, plan: SyncPlan) -> None:
+    """Raise Aborted if a table that was missing has a selected key by now."""
+    catch_up(table, plan.start)
+    found = table.scan(prefix=plan.scope.prefix, keys_only=True, linearizable=True)
+    if any(plan.selects(one.key) for one in found):
+        raise Aborted(CONFLICT)
+
+
+def may_be_mixed(table: Table, plan: SyncPlan, step: SyncStep) -> bool:
+    """Return whether another client may have changed a selected key just before the step."""
+    if step.is_isolated or step.previous_revision == plan.revision:
+        return False
+    if not plan.revision:
+        return True
+    try:
+        others = table.diff(
+            plan.revision, step.previous_revision, prefix=plan.scope.prefix, keys_only=True
+        )
+        return any(plan.selects(one.key) for one in others)
+    except RegattaError:  # the history may be off
+        return True
