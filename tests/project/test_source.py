@@ -64,6 +64,7 @@ ALLOWED: dict[str, str] = {
     "cli.importers": "*",
     "cli.processes": "*",
     "cli.watching": "*",
+    "cli.syncing": "*",
     "cli.fault_report": "*",
     "cli.subcommands": "*",
     "cli.main": "*",

@@ -1,8 +1,7 @@
 """`regatta diff`: prints the keys that differ between two revisions."""
 
 import os
-from collections.abc import Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from regatta.cli.arguments import moments, selection
 from regatta.cli.arguments.parser import Parser
@@ -11,10 +10,6 @@ from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats import encoding
 from regatta.cli.output import differences
-from regatta.cli.output.text import is_terminal
-
-if TYPE_CHECKING:
-    from regatta_client import Difference
 
 USAGE = "TABLE [KEY | --prefix P] --from REVISION|TIME [--to REVISION|TIME] [flags]"
 DESCRIPTION = f"""\
@@ -34,22 +29,11 @@ def run(arguments: Sequence[str]) -> int:
         table = client.table(os.fsencode(options.table))
         found = table.diff(options.since, options.until, **keys, keys_only=keys_only)
         if options.format == "text":
-            differences.print_lines(lines(found, keys_only=keys_only))
+            differences.print_lines(differences.text_lines(found, keys_only=keys_only))
         else:
             objects = (differences.difference_fields(one, keys_only=keys_only) for one in found)
             differences.print_objects(objects, options.format)
     return SUCCESS
-
-
-def lines(found: "Iterable[Difference]", *, keys_only: bool) -> Iterator[str]:
-    """Yield the text lines for a terminal or for a pipe."""
-    is_for_people = is_terminal()
-    for one in found:
-        if is_for_people:
-            yield from differences.for_people(one, keys_only=keys_only)
-        else:
-            columns = differences.columns(one, keys_only=keys_only)
-            yield "\t".join([differences.event_of(one), *columns])
 
 
 def parser() -> Parser:

@@ -22,6 +22,7 @@ from regatta.tables.replacement import commit
 from regatta.tables.replacement.abandoned import cancel_abandoned
 from testing.waiting import wait_until_async
 from tests.unit.cluster.replica.nodes import TABLE, pairs, put, write
+from tests.unit.storage import key_spaces
 from tests.unit.tables.history.scenes import caller, newest, read
 from tests.unit.tables.replacement.running import on_engine
 from tests.unit.tables.replacement.staged import Staged, counts, has_hidden_table, replace, rows
@@ -293,3 +294,13 @@ def test_write_has_limited_operations_and_no_comparisons():
     for others in {"compare": [{"key": b"a"}]}, {"failure": [operation]}:
         with pytest.raises(InvalidArgument, match="puts and deletes of single keys"):
             decode_write(TxnRequest(success=[operation], **others).SerializeToString())
+
+
+@on_engine
+async def test_copy_keeps_leases_and_their_keys(engine, swaps):
+    await write(engine, key_spaces.grant(7, 2**50), key_spaces.etcd_put(b"held", lease=7))
+    staged = await Staged(engine).write({}, copy={"key": b"a"})
+    await (await staged.write({b"a": b"1"})).commit()
+    assert list(pairs(engine)) == [b"a", b"held"]
+    await write(engine, key_spaces.revoke(7))
+    assert list(pairs(engine)) == [b"a"]
