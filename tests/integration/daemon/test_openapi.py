@@ -132,7 +132,8 @@ def send(daemon: Daemon, path: str, request: Any) -> Answer:
 @pytest.mark.parametrize("options", ["", "?text=1", "?defaults=1", "?text=1&defaults=1"])
 @pytest.mark.long
 def test_responses_match_description(daemon: Daemon, closed: dict[str, Any], options: str) -> None:
-    assert {path for path, _ in REQUESTS} == set(ROUTES)
+    needs_broker = {"/v1/tables/refill"}
+    assert {path for path, _ in REQUESTS} == set(ROUTES) - needs_broker
     for path, request in REQUESTS:
         operation = DESCRIPTION["paths"][path]["post"]
         check(closed, name_of(operation["requestBody"]), request)
