@@ -1,36 +1,49 @@
 """Writes many keys in concurrent transactions, with the same result as sequential writes."""
 
 from collections import deque
-from collections.abc import Set
+from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from types import TracebackType
 from typing import Self
 
-from regatta_client import Put, Table
+from regatta.cli.formats._puts import Batch, Puts
+from regatta_client import Table
+from regatta_client.blocking.bulk import put_encoded
 
-in_flight_max = 4  # transactions
+in_flight_max = 4  # requests
 pairs_max, bytes_max = 1000, 1 << 20  # per transaction; the last value may exceed the byte limit
 
 
+def table_writer(table: Table) -> "BulkWriter":
+    """Return a writer that sends concurrent transactions to a table."""
+
+    def send(batch: Batch) -> None:
+        put_encoded(table, batch.encoded(), has_ttl=batch.has_ttl)
+
+    return BulkWriter(send, pairs_max, is_concurrent=True)
+
+
 class BulkWriter:
-    """Buffers writes to a table. Errors are raised by a later put(), or when the block exits."""
+    """Buffers writes. Errors are raised by a later write(), or when the block exits."""
 
-    def __init__(self, table: Table) -> None:
-        self._table = table
-        self._threads = ThreadPoolExecutor(in_flight_max)
-        self._in_flight: deque[tuple[Set[bytes], Future[None], int]] = deque()
-        self._pairs: dict[bytes, Put] = {}  # the next transaction; the last write to a key wins
-        self._put_count = 0  # number of put() calls
-        self.stored = 0  # number of leading put() calls that are all known to be stored
-        self._size_bytes = 0
+    def __init__(self, send: Callable[[Batch], None], keys_max: int, *, is_concurrent: bool):
+        """*send* stores up to *keys_max* keys. Other threads call it, in order or concurrently."""
+        self._store, self._keys_max, self._is_concurrent = send, keys_max, is_concurrent
+        self._threads = ThreadPoolExecutor(in_flight_max if is_concurrent else 1)
+        self._in_flight: deque[tuple[Batch, Future[None], int]] = deque()
+        self._batch = Batch(keys_max, bytes_max)  # the next request
+        self._put_count = 0
+        self.stored = 0  # number of leading puts that are all known to be stored
 
-    def put(self, key: bytes, value: bytes, ttl_ms: int = 0) -> None:
-        """Queue a write. The key expires after *ttl_ms*, or never if that is 0."""
-        self._pairs[key] = Put(key, value, ttl_s=ttl_ms / 1000 if ttl_ms else None)
-        self._put_count += 1
-        self._size_bytes += len(key) + len(value)
-        if len(self._pairs) >= pairs_max or self._size_bytes >= bytes_max:
-            self._send()
+    def write(self, puts: Puts) -> None:
+        """Queue puts."""
+        start = 0
+        while start < len(puts):
+            end = self._batch.take(puts, start)
+            self._put_count += end - start
+            start = end
+            if self._batch.is_full:
+                self._send()
 
     def finish(self) -> None:
         """Wait until all queued writes are stored."""
@@ -39,22 +52,19 @@ class BulkWriter:
             self._wait()
 
     def _send(self) -> None:
-        pairs, self._pairs, self._size_bytes = self._pairs, {}, 0
+        batch, self._batch = self._batch, Batch(self._keys_max, bytes_max)
         # Concurrent transactions may commit in any order, so they must not share a key.
-        while len(self._in_flight) == in_flight_max or not all(
-            pairs.keys().isdisjoint(keys) for keys, _, _ in self._in_flight
+        while len(self._in_flight) == in_flight_max or (
+            self._is_concurrent and any(batch.shares_key(sent) for sent, _, _ in self._in_flight)
         ):
             self._wait()
-        if pairs:
-            future = self._threads.submit(self._write, pairs)
-            self._in_flight.append((pairs.keys(), future, self._put_count))
+        if batch:
+            future = self._threads.submit(self._store, batch)
+            self._in_flight.append((batch, future, self._put_count))
 
     def _wait(self) -> None:
         self._in_flight[0][1].result()
         self.stored = self._in_flight.popleft()[2]
-
-    def _write(self, pairs: dict[bytes, Put]) -> None:
-        self._table.txn(then=list(pairs.values()))
 
     def __enter__(self) -> Self:
         return self

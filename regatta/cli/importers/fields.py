@@ -4,9 +4,10 @@ from collections import Counter
 from collections.abc import Collection
 
 from regatta.cli.formats.json_lines import to_json
+from regatta.cli.importers._json_scanner import JsonScanner
 from regatta.cli.importers.json_text import Json, Written
 from regatta.cli.importers.load_warnings import AS_JSON, Notes
-from regatta.cli.importers.stores import OWN_FIELDS, StoreDetector, from_base64
+from regatta.cli.importers.stores import OWN_FIELDS, TELLING_FIELDS, StoreDetector, from_base64
 from regatta.cli.importers.text_stream import Text
 from regatta.cli.importers.validation import (
     KEY,
@@ -23,6 +24,7 @@ from regatta.cli.importers.validation import (
 ENDS = ("", "_base64", "_text")  # suffixes of the key and value field names
 NAMES = {part: {f"{part}{end}" for end in ENDS} for part in (KEY, VALUE)}
 PARTS = NAMES[KEY] | NAMES[VALUE]
+BASE64_PARTS = {"key_base64", "value_base64"}
 REVISIONS = {"create_revision", "mod_revision"}  # tables assign their own
 # Metadata fields of a record, in lower case and without underscores.
 METADATA = {
@@ -67,10 +69,12 @@ def fields_of(found: object) -> Fields | None:
 
 
 class ObjectConverter:
-    """Converts JSON objects to key-value pairs."""
+    """Converts JSON objects to key-value pairs, and teaches a scanner to convert similar ones."""
 
-    def __init__(self, json: Json, wanted: ImportOptions, notes: Notes) -> None:
-        self._json, self._wanted, self._notes = json, wanted, notes
+    def __init__(
+        self, json: Json, scanner: JsonScanner, wanted: ImportOptions, notes: Notes
+    ) -> None:
+        self._json, self._scanner, self._wanted, self._notes = json, scanner, wanted, notes
         self._stores = StoreDetector(notes)
         self._errors = "surrogateescape" if wanted.form == "redis" else "strict"
 
@@ -85,6 +89,8 @@ class ObjectConverter:
             raise Refused(problem, AS_OBJECTS if isinstance(found, list) else "")
         if fields.repeated:
             raise ValueError(f"duplicate field {quoted(fields.repeated)}")
+        if self._wanted.is_whole_row:
+            return self._whole(fields)
         key_name, value_name = self._name(KEY, fields), self._name(VALUE, fields)
         if self._wanted.form:
             store = self._wanted.form if self._wanted.form in OWN_FIELDS else ""
@@ -104,7 +110,41 @@ class ObjectConverter:
         key = self._part(fields[key_name], key_name, is_encoded=store == "etcd")
         if store == "consul" and "\ufffd".encode() in key:
             self._notes.count(REPLACED, self._json)
-        return key, self._part(fields[value_name], value_name, is_encoded=bool(store)), left_ms
+        value = self._part(fields[value_name], value_name, is_encoded=bool(store))
+        if not store and (self._wanted.form or TELLING_FIELDS.isdisjoint(fields)):
+            self._teach(fields, key_name, value_name, ttl_name)
+        return key, value, left_ms
+
+    def _whole(self, fields: Fields) -> Pair:
+        """Return the pair whose value is the source text of the object. Raises ValueError."""
+        key_name, ttl_name = self._name(KEY, fields), name_in(fields, TTL)
+        if not key_name:
+            raise self._incomplete(fields, KEY)
+        found = fields[key_name]
+        if not isinstance(found, str):
+            raise no_key(key_name, found)
+        is_number = type(found) is Written and key_name.lower() not in BASE64_PARTS
+        key = encoded(found) if is_number else self._part(found, key_name, is_encoded=False)
+        left_ms = 0 if ttl_name in ("", key_name) else time_left(fields[ttl_name])
+        self._teach(fields, key_name, None, ttl_name)
+        return key, encoded(self._json.written), left_ms
+
+    def _teach(self, fields: Fields, key_name: str, value_name: str | None, ttl_name: str) -> None:
+        """Declare the fields of a converted object, unless their use depends on other fields."""
+        used = [name for name in (key_name, value_name, ttl_name) if name]
+        columns = self._wanted.columns
+        if TTL in map(str.lower, columns) or len({*map(str.lower, columns)}) < len({*columns}):
+            return
+        lowered = {name.lower() for name in used}
+        for name in fields:
+            if name in used or name.lower() not in lowered:
+                self._scanner.learn(
+                    name,
+                    is_key=name == key_name,
+                    is_value=name == value_name,
+                    is_ttl=bool(name) and name == ttl_name,
+                    is_base64=name.lower() in BASE64_PARTS,
+                )
 
     def entry(self, name: str, found: object) -> Pair:
         """Convert the most recently read map entry to a key-value pair. Raises ValueError.
@@ -156,7 +196,7 @@ class ObjectConverter:
 
     def _part(self, found: object, name: str, *, is_encoded: bool) -> bytes:
         """Return the bytes of a field, decoding base64 where needed. Raises ValueError."""
-        is_declared = name.lower() in ("key_base64", "value_base64")
+        is_declared = name.lower() in BASE64_PARTS
         is_base64 = is_declared or (is_encoded and name.lower() not in ("key_text", "value_text"))
         if not is_base64 or found is None:
             if type(found) is str:

@@ -15,6 +15,7 @@ from regatta.base.saved_text import Readable, encoding_of, piece_bytes_max
 from regatta.cli.importers.validation import ImportOptions, Refused
 
 head_bytes = 512
+PARQUET = b"PAR1\x15"  # the signature, and the first byte of a page header or of the footer
 
 # Maps a file signature to the name of the compression and a function that opens the content.
 COMPRESSED: dict[bytes, tuple[str, Callable[["Rewound"], Readable]]] = {
@@ -45,10 +46,6 @@ KINDS = {
     rb"SQLite format 3\0": (
         "a SQLite database",
         f"{SQL}: sqlite3 -csv -header FILE 'select key, value from NAME' | regatta load TABLE",
-    ),
-    rb"PAR1\x15": (
-        "a Parquet file",
-        f"{SQL}: duckdb -csv -c \"select key, value from 'FILE'\" | regatta load TABLE",
     ),
     rb"REDIS\d{4}[\xf0-\xff]|\*\d+\r\n\$\d+\r\n": (
         "a Redis RDB or AOF file",
@@ -152,8 +149,8 @@ class Uncompressed:
             raise ValueError(f"the {self._name} file is damaged: {error}") from None
 
 
-def content_of(file: BinaryIO, wanted: ImportOptions) -> Readable:
-    """Return a reader for the file's uncompressed text. Raises Refused if it is not text."""
+def content_of(file: BinaryIO, wanted: ImportOptions) -> Rewound:
+    """Return a reader for the uncompressed file. Raises Refused unless it is text or Parquet."""
     found = Rewound(cast("Readable", file))
     for pattern, (name, opened) in COMPRESSED.items():
         # The signature of bzip2 consists of letters and digits; what follows it does not.
@@ -176,6 +173,20 @@ def content_of(file: BinaryIO, wanted: ImportOptions) -> Readable:
                 other = " If it is a CSV file, add --format=csv." if may_be_table else ""
                 raise Refused(f"the input is {kind}", remedy + other)
     return found
+
+
+def is_parquet(head: bytes, wanted: ImportOptions) -> bool:
+    """Return whether a file is to be read as Parquet. Raises Refused if flags contradict that."""
+    is_declared = wanted.form not in ("", "parquet") or wanted.is_table
+    if not head.startswith(PARQUET):
+        if wanted.form == "parquet":
+            raise Refused("the input is not a Parquet file", "Omit --format to detect its format.")
+        return False
+    if is_declared and (wanted.encoding or is_text(head)):
+        return False
+    if is_declared:
+        raise Refused("the input is a Parquet file", "Omit --format and the flags for CSV.")
+    return True
 
 
 def is_text(head: bytes) -> bool:

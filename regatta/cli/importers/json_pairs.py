@@ -5,7 +5,9 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 
 from regatta.base import limits
+from regatta.cli.formats._puts import Puts
 from regatta.cli.formats.json_lines import to_json
+from regatta.cli.importers._json_scanner import JsonScanner
 from regatta.cli.importers.fields import (
     NAMES,
     PARTS,
@@ -15,7 +17,7 @@ from regatta.cli.importers.fields import (
     fields_of,
 )
 from regatta.cli.importers.json_text import Json
-from regatta.cli.importers.load_warnings import Notes
+from regatta.cli.importers.load_warnings import AS_JSON, Notes
 from regatta.cli.importers.stores import (
     CONSUL_EXPORT,
     DECODED,
@@ -25,10 +27,12 @@ from regatta.cli.importers.stores import (
 from regatta.cli.importers.text_stream import Text
 from regatta.cli.importers.validation import (
     KEY,
+    TTL,
     VALUE,
     Ambiguous,
     ImportOptions,
     Pair,
+    Records,
     Refused,
     check,
     encoded,
@@ -70,16 +74,21 @@ class JsonPairs:
     def __init__(self, text: Text, wanted: ImportOptions, notes: Notes) -> None:
         self._text, self._wanted, self._notes = text, wanted, notes
         self._json = Json(text, as_fields)
-        self._records = ObjectConverter(self._json, wanted, notes)
+        self._scanner = JsonScanner(wanted.is_whole_row)
+        self._records = ObjectConverter(self._json, self._scanner, wanted, notes)
         self._is_plain = not wanted.columns and wanted.form in ("", "json")
         self._is_map = wanted.form in ("map", "redis")
+        if self._is_plain:
+            self._scanner.learn(KEY, is_key=True)
+            self._scanner.learn(VALUE, is_value=True)
+            self._scanner.learn(TTL, is_ttl=True)
 
     @property
     def line(self) -> int:
         """The line number of the most recent record."""
         return self._json.line
 
-    def __iter__(self) -> Iterator[Pair]:
+    def __iter__(self) -> Iterator[Records]:
         first = self._json.peek()
         if first == "{":
             yield from self._objects()
@@ -90,7 +99,7 @@ class JsonPairs:
             self._json.value()
             raise ValueError(f"line {self.line}: found a value without a key")
 
-    def _objects(self) -> Iterator[Pair]:
+    def _objects(self) -> Iterator[Records]:
         """Yield the key-value pairs of one or more objects. The first determines the format."""
         form = self._wanted.form
         fields = {} if self._is_map else self._look_ahead()
@@ -165,19 +174,23 @@ class JsonPairs:
                 yield pair
             is_first = False
 
-    def _plain(self) -> Iterator[Pair]:
+    def _plain(self) -> Iterator[Records]:
         """Yield the pairs of consecutive objects, with a fast path for `regatta dump` output."""
         json, key_max, value_max = self._json, limits.key_bytes_max, limits.value_bytes_max
-        looks_encoded, is_padded = True, False
+        scanner = self._scanner
+        scanner.looks_encoded = True
         while json.peek():
+            if puts := self._scanned():
+                yield puts
+                continue
             found = json.value()
             if type(found) is not tuple:
                 yield self._pair(found)
                 continue
             key, value, left = found
-            if looks_encoded:
-                looks_encoded = bool(BASE64.fullmatch(value))
-                is_padded = is_padded or value.endswith("=")
+            if scanner.looks_encoded:
+                scanner.looks_encoded = bool(BASE64.fullmatch(value))
+                scanner.is_padded |= value.endswith("=")
             try:
                 pair = key.encode(), value.encode(), time_left(left)
             except ValueError:
@@ -185,14 +198,21 @@ class JsonPairs:
             if not 0 < len(pair[0]) <= key_max or len(pair[1]) > value_max:
                 pair = self._pair(found)  # raises a detailed error
             yield pair
-        if looks_encoded and is_padded and not self._wanted.form:
+        if scanner.looks_encoded and scanner.is_padded and not self._wanted.form:
             self._notes.say(LOOKS_ENCODED)
 
-    def _lines(self) -> Iterator[Pair]:
+    def _lines(self) -> Iterator[Records]:
         while self._json.peek():
-            yield self._pair(self._json.value())
+            yield self._scanned() or self._pair(self._json.value())
 
-    def _list(self) -> Iterator[Pair]:
+    def _scanned(self) -> Puts | None:
+        """Return the next records, as far as the scanner can convert them."""
+        self._scanner.may_warn = self._notes.has_counted(AS_JSON)
+        if puts := self._json.scanned(self._scanner):
+            self._notes.count(AS_JSON, self, self._scanner.warning_count)
+        return puts
+
+    def _list(self) -> Iterator[Records]:
         if self._json.peek() != "[":
             self._json.value()
             raise ValueError(f"line {self.line}: expected another array")
@@ -201,7 +221,11 @@ class JsonPairs:
             store = "consul" if self._json.begins_with(CONSUL_EXPORT, consul_export_max) else ""
         if store:
             self._notes.say(DECODED[store])
+        self._scanner.is_in_array = True
         for first in self._json.elements():
+            while not store and (puts := self._scanned()):
+                yield puts
+                first = self._json.peek()
             if self._is_map and first == "{":
                 yield from self._map()
                 continue

@@ -4,6 +4,8 @@ import re
 from collections.abc import Callable, Iterator
 from json import JSONDecodeError, JSONDecoder
 
+from regatta.cli.formats._puts import Puts
+from regatta.cli.importers._scanner import Scanner
 from regatta.cli.importers.text_stream import Text
 
 # Also skips what appears between concatenated files: byte-order marks and jq's record separators.
@@ -82,6 +84,13 @@ class Json:
                 continue
             if not (is_cut and text.more()):
                 raise self.wrong(problem, where - at + text.at)
+
+    def scanned(self, scanner: Scanner) -> Puts | None:
+        """Scan records at the position of peek(). The first counts as the most recently read."""
+        begin = self._text.at
+        if puts := scanner.scan(self._text):
+            self._begin = begin
+        return puts
 
     def names(self) -> Iterator[str]:
         """Yield each field name of an object. The caller must read each field's value."""

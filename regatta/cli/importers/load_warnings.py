@@ -20,6 +20,7 @@ class Notes:
     """Collects one-time notes and counts repeated warnings."""
 
     def __init__(self) -> None:
+        self.unit = "line"  # what the reader's line numbers count
         self._facts: dict[str, None] = {}
         self._counts: dict[str, tuple[int, int]] = {}  # the count and the first line
 
@@ -27,13 +28,18 @@ class Notes:
         """Add a note, which is reported only once."""
         self._facts[fact] = None
 
-    def count(self, what: str, place: HasLine) -> None:
-        """Count an occurrence. Only the first one's line is looked up, because that is slow."""
-        count, first = self._counts.get(what) or (0, place.line)
-        self._counts[what] = count + 1, first
+    def count(self, what: str, place: HasLine, times: int = 1, lines_below: int = 0) -> None:
+        """Count occurrences. Only the first one's line is looked up, because that is slow."""
+        if times:
+            count, first = self._counts.get(what) or (0, place.line + lines_below)
+            self._counts[what] = count + times, first
+
+    def has_counted(self, what: str) -> bool:
+        """Return whether a warning has occurred."""
+        return what in self._counts
 
     def lines(self) -> Iterator[str]:
         """Yield one line for each note and each counted warning."""
         yield from self._facts
         for what, (count, first) in self._counts.items():
-            yield f"{what}: {count:,} (first on line {first:,})."
+            yield f"{what}: {count:,} (first on {self.unit} {first:,})."

@@ -1,22 +1,25 @@
 """Reads key-value pairs from a file in any supported format."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import BinaryIO
 
 from regatta.base.saved_text import UNMARKED, NotText, pieces_of
-from regatta.cli.importers.file_types import content_of
+from regatta.cli.formats._puts import Puts
+from regatta.cli.importers._seen_keys import SeenKeys
+from regatta.cli.importers.file_types import content_of, is_parquet
 from regatta.cli.importers.json_pairs import JsonPairs
-from regatta.cli.importers.load_warnings import REPEATED, Notes
+from regatta.cli.importers.load_warnings import REPEATED, HasLine, Notes
+from regatta.cli.importers.parquet_file import parquet_pairs
 from regatta.cli.importers.table_layout import POSITION
 from regatta.cli.importers.table_pairs import TablePairs
 from regatta.cli.importers.text_stream import Text
-from regatta.cli.importers.validation import ImportOptions, Pair, Refused
+from regatta.cli.importers.validation import ImportOptions, Records, Refused
 
 blank = " \t\r\n\ufeff\x1e"
 OBJECTS = re.compile(r"\[?\s*\{")
-remembered_max = 1 << 21  # keys checked for duplicates; they take about 150 MB
+remembered_max = 1 << 21  # keys checked for duplicates; they take 32 MB
 NOT_UTF_8 = (
     "In Excel, choose CSV UTF-8. Or specify the encoding, as in --encoding=cp1252. For redis-cli "
     "output, use --format=redis."
@@ -29,27 +32,32 @@ class Pairs:
 
     def __init__(self, file: BinaryIO, wanted: ImportOptions, notes: Notes) -> None:
         self._file, self._wanted, self._notes = file, wanted, notes
-        self._found: JsonPairs | TablePairs | None = None
+        self._found: HasLine | None = None
 
     @property
     def line(self) -> int:
-        """The line number of the most recent record."""
+        """The line number of the most recent record, or of the first of the most recent Puts."""
         return self._found.line if self._found else 0
 
-    def __iter__(self) -> Iterator[Pair]:
+    def __iter__(self) -> Iterator[Records]:
         wanted = self._wanted
         errors = "surrogateescape" if wanted.form == "redis" else "strict"
         content = content_of(self._file, wanted)
+        if is_parquet(content.head, wanted):
+            with parquet_pairs(self._file, content, wanted, self._notes) as rows:
+                self._found = rows
+                yield from rows
+            return
         pieces = pieces_of(content, errors, encoding=wanted.encoding, keep_line_ends=True)
         text = Text(explained(pieces))
         while (begin := text.held.strip(blank)) in ("", "[") and text.more():
             pass
         if wanted.is_table or not (wanted.form or begin.startswith(("{", "["))):
-            self._found = TablePairs(text, wanted, self._notes)
-            yield from self._found
+            self._found = table = TablePairs(text, wanted, self._notes)
+            yield from table
             return
-        self._found = JsonPairs(text, wanted, self._notes)
-        pairs = iter(self._found)
+        self._found = json = JsonPairs(text, wanted, self._notes)
+        pairs = iter(json)
         try:
             yield from islice(pairs, 1)
         except ValueError as error:
@@ -70,21 +78,25 @@ def explained(pieces: Iterator[str]) -> Iterator[str]:
         raise Refused(str(error), ZERO_BYTES if str(error) == UNMARKED else NOT_UTF_8) from None
 
 
-def compared(pairs: Pairs, notes: Notes) -> Iterator[Pair]:
-    """Pass key-value pairs through, counting duplicate keys."""
-    seen: set[int] | None = set()
-    last, is_sorted = b"", True
-    for pair in pairs:
-        key = pair[0]
-        if seen is not None:
-            count = len(seen)
-            seen.add(hash(key))
-            if len(seen) == count:
-                notes.count(REPEATED, pairs)
-            if count == remembered_max:
-                seen = None
-        is_sorted = is_sorted and key > last
-        last = key
-        if seen is None and not is_sorted:
-            notes.say(f"Only the first {remembered_max:,} keys were checked for duplicates.")
-        yield pair
+def in_lists(pairs: Iterable[Records]) -> Iterator[Puts]:
+    """Yield all records as Puts."""
+    for found in pairs:
+        if isinstance(found, Puts):
+            yield found
+        else:
+            puts = Puts()
+            puts.add(*found)
+            yield puts
+
+
+def compared(pairs: Pairs, notes: Notes) -> Iterator[Puts]:
+    """Yield all records as Puts, counting duplicate keys."""
+    seen = SeenKeys(remembered_max)
+    unchecked = f"Only the first {remembered_max:,} keys were checked for duplicates."
+    for puts in in_lists(pairs):
+        count, first = seen.add(puts)
+        if count:
+            notes.count(REPEATED, pairs, count, puts.lines_before(first))
+        if seen.may_miss:
+            notes.say(unchecked)
+        yield puts

@@ -107,10 +107,11 @@ def with_header(
     key, value = layout.key, layout.value
     for line, cells in above:
         if len(cells) > max(key, value) and cells[key].strip() and cells[value].strip():
+            other = f" If there is no header, add --columns={key + 1},{value + 1}."
             raise Ambiguous(
                 f"line {line}: this may be a title or a record, since the header is line {number}",
-                f"Add --header={number} to skip the lines above the header. If there is no "
-                f"header, add --columns={key + 1},{value + 1}.",
+                f"Add --header={number} to skip the lines above the header."
+                + ("" if wanted.is_whole_row else other),
             )
     return layout
 
@@ -132,6 +133,9 @@ def take_header(
     left = column_of(TTL, header, number) if has_names(header, [TTL]) else None
     width = max(len(header), key + 1, value + 1)
     left = None if left in (key, value) else left
+    if wanted.is_whole_row:  # a second column is needed to tell titles and headers from records
+        others = (column for column, name in enumerate(header) if column != key and name.strip())
+        value = next(others, key)
     return Layout(separator, key, value, width, header, number, left, f'{separator} "' in first[0])
 
 
@@ -151,7 +155,10 @@ def column_of(name: str, header: list[str], line: int) -> int:
 def by_position(lines: LineReader, separators: list[str], wanted: ImportOptions) -> Layout:
     """Return the layout of a table whose columns are given by number. Raises ValueError."""
     key, value = (int(name) - 1 for name in wanted.columns)
-    needed, number = max(key, value) + 1, lines.count + 1
+    needed, number = max(key, value, wanted.is_whole_row) + 1, lines.count + 1
+    if wanted.is_whole_row and not wanted.header:
+        problem = "--whole-row needs a header with the names of the columns"
+        raise Refused(problem, "Give the key column by name, or add --header=LINE.")
     samples = {one: sample_of(lines, one, needed, wanted) for one in separators}
     if all(len(row) < needed for rows in samples.values() for row in rows):
         # A malformed row ends a sample. It may have enough cells, and is rejected when it is read.
@@ -264,7 +271,9 @@ def no_header(head: list[str], above: int, separators: list[str], wanted: Import
     line, shown = above + index + 1, ", ".join(to_json(cell[:30]) for cell in cells[:8])
     if wanted.columns:
         return Refused(
-            f"line {line}: no header has the columns {' and '.join(wanted.columns)}: {shown}",
+            f"line {line}: no header has the columns {' and '.join(wanted.columns)}: {shown}"
+            if not wanted.is_whole_row
+            else f"line {line}: no header has the column {wanted.columns[0]}: {shown}",
             "Check the names in --columns. Use --separator and --header to locate the header.",
         )
     if len(cells) == 1:

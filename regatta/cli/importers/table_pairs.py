@@ -5,7 +5,9 @@ import re
 from collections.abc import Iterator
 
 from regatta.base.saved_text import BYTE_ORDER_MARKS
+from regatta.cli.formats._puts import Puts
 from regatta.cli.formats.json_lines import to_json
+from regatta.cli.importers._csv_scanner import CsvScanner
 from regatta.cli.importers.load_warnings import SHORTENED, Notes
 from regatta.cli.importers.table_layout import (
     ALWAYS_QUOTED,
@@ -34,11 +36,13 @@ from regatta.cli.importers.validation import (
     Ambiguous,
     ImportOptions,
     Pair,
+    Records,
     Refused,
     check,
     encoded,
     time_left,
 )
+from regatta.cli.importers.whole_rows import as_object, as_string, labels_of
 from regatta.cli.output.text import counted
 
 # What a spreadsheet displays instead of a full value: a rounded number, ### or an error.
@@ -74,7 +78,7 @@ class TablePairs:
 
     def __init__(self, text: Text, wanted: ImportOptions, notes: Notes) -> None:
         self._lines = LineReader(text.lines(wanted.line_end or "any"))
-        self._wanted, self._notes = wanted, notes
+        self._text, self._wanted, self._notes = text, wanted, notes
         self._body: Body | None = None
 
     @property
@@ -82,13 +86,13 @@ class TablePairs:
         """The line number of the most recent record."""
         return self._body.line if self._body else 0
 
-    def __iter__(self) -> Iterator[Pair]:
+    def __iter__(self) -> Iterator[Records]:
         first_end = next(self._lines.ahead(), ("", ""))[1]
         if layout := find_layout(self._lines, self._wanted):
-            self._notes.say(described(layout, self._lines.count))
+            self._notes.say(described(layout, self._lines.count, self._wanted))
             end = first_end if self._lines.count else ""
             self._body = Body(self._lines, layout, end, self._wanted, self._notes)
-            yield from self._body
+            yield from self._body.records(self._text)
 
 
 class Body:
@@ -103,6 +107,14 @@ class Body:
         self._end = end
         self._needed = max(layout.key, layout.value) + 1
         header = layout.header
+        self._labels: list[str] = []
+        if wanted.is_whole_row:
+            self._labels = labels_of([name.removeprefix(MARK).strip() for name in header])
+            self._labels += [""] * (layout.width - len(header))
+            named = [column for column, label in enumerate(self._labels) if label]
+            if not named:
+                raise ValueError(f"line {layout.header_line}: the header has no names")
+            self._needed = max(self._needed, named[-1] + 1)
         names = [header[column] for column in (layout.key, layout.value) if column < len(header)]
         self._names = [name.strip().lower() for name in names] or [KEY, VALUE]
         # Spaces around cells are data, unless a flag or a padded header suggests otherwise.
@@ -119,8 +131,11 @@ class Body:
         # The csv module is faster, and usable when it does not matter which cells were quoted.
         self._is_standard = (self._quotes, self._spaces, wanted.line_end) == ("csv", "keep", "")
         self._standard = csv.reader([], delimiter=layout.separator, strict=True).dialect
+        self._scanner: CsvScanner | None = None
+        self._scanned_as = "", ""  # the line ending and the quoting for which it was made
 
-    def __iter__(self) -> Iterator[Pair]:
+    def records(self, text: Text) -> Iterator[Records]:
+        """Yield the records; *text* is the source of the lines."""
         lines = self._lines
         below_header = lines.count + 1 if self._layout.header else 0
         for line in lines:
@@ -135,6 +150,36 @@ class Body:
             if self._names[0] in line[0].lower():
                 self._check_for_header(row)
             yield self._pair(row)
+            if not lines.is_ahead:
+                yield from self._scanned(text)
+
+    def _scanned(self, text: Text) -> Iterator[Puts]:
+        """Yield the next records, as far as the scanner can convert them."""
+        if self._scanned_as != (self._end, self._quotes):
+            self._scanned_as, self._scanner = (self._end, self._quotes), self._new_scanner()
+        if scanner := self._scanner:
+            scanner.may_warn = self._notes.has_counted(ESCAPES)
+            while puts := scanner.scan(text):
+                self.line = self._lines.count + 1
+                self._lines.count += scanner.line_count
+                self._notes.count(ESCAPES, self, scanner.warning_count)
+                yield puts
+
+    def _new_scanner(self) -> CsvScanner | None:
+        """Return a scanner for the format as it is known so far; None if it is unusual."""
+        layout = self._layout
+        if self._wanted.line_end or self._spaces != "keep" or self._is_markdown or layout.width < 2:
+            return None
+        if not layout.separator.isascii() or any(name.startswith(MARK) for name in self._names):
+            return None
+        return CsvScanner(
+            layout,
+            self._names,
+            self._end,
+            quotes=self._quotes,
+            allows_bare_quotes=self._quotes == "none" or not self._are_quotes_guessed,
+            labels=self._labels,
+        )
 
     def _is_rule(self, row: list[str]) -> bool:
         """Return whether a row looks like `|---|:-:|` or `---|---`; `-|-` is a record."""
@@ -241,7 +286,9 @@ class Body:
         is_too_long = any(row[self._layout.width :]) and not self._wanted.drops_extra_cells
         return len(row) >= self._needed and not is_too_long
 
-    def _parts_of(self, rows: list[list[str]]) -> list[tuple[str, str]]:
+    def _parts_of(self, rows: list[list[str]]) -> list[tuple[str, ...]]:
+        if self._labels:
+            return list(map(tuple, rows))
         return [(row[self._layout.key], row[self._layout.value]) for row in rows]
 
     def _check_end(self, end: str, row: list[str]) -> None:
@@ -274,12 +321,15 @@ class Body:
             self._check_markdown(key, value)
         if self._spaces != "keep":
             key, value = self._trimmed(key, layout.key), self._trimmed(value, layout.value)
-        if NOT_WHOLE.fullmatch(value) or NOT_WHOLE.fullmatch(key):
+        stored = self._cells(row) if self._labels else (value, key)
+        if any(map(NOT_WHOLE.fullmatch, stored)):
             self._notes.count(SHORTENED, self)
         if key.lower() == self._names[0] and value.lower() == self._names[-1]:
             self._notes.count(LIKE_HEADER, self)
-        if layout.separator == "\t" and (ESCAPE.search(value) or ESCAPE.search(key)):
+        if layout.separator == "\t" and any(map(ESCAPE.search, stored)):
             self._notes.count(ESCAPES, self)
+        if self._labels:
+            value = as_object(self._labels, map(as_string, stored))
         left = "" if layout.left is None else "".join(row[layout.left : layout.left + 1]).strip()
         try:
             pair = encoded(key), encoded(value), time_left(left)
@@ -289,6 +339,13 @@ class Body:
                 raise self._refusal(str(error), "Complete the row or remove it.") from None
             raise ValueError(f"line {self.line}: {error}") from None
         return pair
+
+    def _cells(self, row: list[str]) -> list[str]:
+        """Return the cells of a whole row, with empty ones for the columns that have no name."""
+        cells = [cell if label else "" for label, cell in zip(self._labels, row, strict=False)]
+        if self._spaces == "keep":
+            return cells
+        return [self._trimmed(cell, column) for column, cell in enumerate(cells)]
 
     def _check_markdown(self, key: str, value: str) -> None:
         """Count a delimiter row stored as data. Raises Refused for a Markdown-escaped bar."""
@@ -359,7 +416,7 @@ def has_one_space(name: str) -> bool:
     return name == f" {name.strip()}"
 
 
-def described(layout: Layout, lines_above: int) -> str:
+def described(layout: Layout, lines_above: int, wanted: ImportOptions) -> str:
     """Return a note that describes the detected layout and the ignored columns."""
     name = SEPARATORS.get(layout.separator)
     said = [f"Reading a table separated by {f'{name}s' if name else to_json(layout.separator)}"]
@@ -374,6 +431,8 @@ def described(layout: Layout, lines_above: int) -> str:
         said.append(f"no header{', starting at line 2' if lines_above else ''}")
     names = [cell.strip() for cell in layout.header]
     names += [""] * (layout.width - len(names))
+    if wanted.is_whole_row:
+        unused = [column for column in unused if not names[column]]
     others = [to_json(names[one]) if names[one] else f"column {one + 1}" for one in unused]
     if others:
         said.append(f"ignored: {', '.join(others):.200}")

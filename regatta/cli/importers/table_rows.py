@@ -54,6 +54,11 @@ class LineReader:
         self.size += len(line[0])
         return line
 
+    @property
+    def is_ahead(self) -> bool:
+        """Whether lines were taken from the source that have not been consumed."""
+        return bool(self._ahead)
+
     def put_back(self, line: Line) -> None:
         """Push *line* back, in place of the most recently consumed line."""
         self._ahead.appendleft(line)

@@ -4,9 +4,11 @@ import re
 from typing import NamedTuple
 
 from regatta.base import limits
+from regatta.cli.formats._puts import Puts
 from regatta.cli.formats.encoding import readable
 
 Pair = tuple[bytes, bytes, int]  # key, value, and remaining TTL in ms (0 for no expiry)
+Records = Pair | Puts  # what a reader yields: one record, or many that it has converted in bulk
 
 KEY, VALUE, TTL = "key", "value", "ttl_ms"
 NUMBER = re.compile(r"[0-9]{1,18}")
@@ -18,6 +20,7 @@ FORMATS = {
     "consul": "like json, with values in base64",
     "etcd": "like json, with keys and values in base64",
     "redis": "like map, with arbitrary bytes as printed by redis-cli",
+    "parquet": "Apache Parquet",
 }
 
 
@@ -48,6 +51,7 @@ class ImportOptions(NamedTuple):
     spaces: str = ""  # "keep" or "trim"
     line_end: str = ""  # "lf", "crlf", "cr" or "any"
     drops_extra_cells: bool = False
+    is_whole_row: bool = False  # the value is the row as JSON; both columns are the key's
 
     @property
     def is_table(self) -> bool:

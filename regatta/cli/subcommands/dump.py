@@ -1,47 +1,62 @@
-"""`regatta dump`: exports a table as JSON lines, for `regatta load`."""
+"""`regatta dump`: exports a table as JSON lines or CSV, for `regatta load`."""
 
 import os
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from regatta.base import clock
+from regatta.base.printable import printable
 from regatta.cli.arguments import past_reads
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected
-from regatta.cli.exits import SUCCESS
-from regatta.cli.formats.json_lines import field, to_json
+from regatta.cli.exits import SUCCESS, CommandError
+from regatta.cli.formats._dumped_pages import BinaryRecord, as_csv, as_json_lines
+from regatta.cli.formats.encoding import readable
 from regatta.cli.output import progress_bar
-from regatta.cli.output.text import write
+from regatta.cli.output.text import is_terminal, write
 
 if TYPE_CHECKING:
     from regatta_client import Snapshot, Table
 
 USAGE = "TABLE [flags]"
 DESCRIPTION = """\
-Print one revision of a table as JSON lines, in key order. `regatta load` imports the output.
-To back up all tables of a node, use `regatta backup`.
+Print one revision of a table as JSON lines or CSV, in key order. `regatta load` imports the
+output. To back up all tables of a node, use `regatta backup`.
 
 Keys with a TTL have the field "ttl_ms", their remaining time in milliseconds. That time starts
 again when the key is loaded."""
+FORMATS = {"json": (b"", as_json_lines), "csv": (b"key,value,ttl_ms\n", as_csv)}  # with the header
 
 
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     with connected(options) as client, past_reads.snapshot_of(options) as at:
-        write(lines(client.table(os.fsencode(options.table)), at))
+        write(pages(client.table(os.fsencode(options.table)), at, options.format))
     return SUCCESS
 
 
-def lines(table: "Table", at: "Snapshot | None") -> Iterator[bytes]:
-    """Yield a JSON line for each key, showing progress."""
+def pages(table: "Table", at: "Snapshot | None", form: str) -> Iterator[bytes]:
+    """Yield the lines of all keys, a page at a time, showing progress. Raises CommandError."""
+    from regatta_client.blocking.bulk import encoded_pages
+
+    head, formatted = FORMATS[form]
+    count = 0
     with progress_bar.shown("dumping", table.count(at=at), prints=True) as advance:
-        for count, pair in enumerate(table.scan(at=at), 1):
-            facts: dict[str, object] = {**field("key", pair.key), **field("value", pair.value)}
-            if pair.deadline_ms:
-                facts["ttl_ms"] = max(pair.deadline_ms - int(clock.unix_time() * 1000), 1)
-            yield to_json(facts).encode() + b"\n"
+        yield head
+        for page in encoded_pages(table, at):
+            try:
+                lines, line_count = formatted(page, int(clock.unix_time() * 1000))
+            except BinaryRecord as error:
+                raise CommandError(
+                    f"the key {readable(error.args[0]):.100} or its value is binary data, which "
+                    "CSV cannot represent",
+                    "The output is incomplete. Omit --format to dump the table as JSON lines.",
+                ) from None
+            is_shown = form == "csv" and is_terminal()
+            yield printable(lines.decode(), lines=True).encode() if is_shown else lines
+            count += line_count
             advance(count, count)
 
 
@@ -49,6 +64,12 @@ def parser() -> Parser:
     """Build the argument parser."""
     found = Parser("regatta dump", USAGE, description=DESCRIPTION)
     found.add_argument("table", metavar="TABLE", help="table name")
+    found.add_argument(
+        "--format",
+        choices=list(FORMATS),
+        default="json",
+        help="json: JSON lines (default); csv: the columns key, value and ttl_ms, for text only",
+    )
     past_reads.add_flags(found)
     target.add_flags(found, reads=True)
     return found

@@ -20,12 +20,13 @@ from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected, explained
 from regatta.cli.exits import SUCCESS, CommandError
+from regatta.cli.formats._puts import Puts
 from regatta.cli.formats.input_files import opened
 from regatta.cli.importers.load_warnings import Notes
-from regatta.cli.importers.read_file import Pairs, compared
+from regatta.cli.importers.read_file import Pairs, compared, in_lists
 from regatta.cli.importers.table_layout import SEPARATORS
 from regatta.cli.importers.text_stream import LINE_ENDS
-from regatta.cli.importers.validation import FORMATS, Ambiguous, ImportOptions, Pair
+from regatta.cli.importers.validation import FORMATS, KEY, Ambiguous, ImportOptions
 from regatta.cli.output import progress_bar
 from regatta.cli.output.text import counted, print_notice, print_text
 
@@ -41,6 +42,7 @@ Supported formats:
   - a JSON object such as {"ada": "1"}, as printed by `redis-cli --json hgetall`
   - the output of `consul kv export` or `etcdctl get "" --prefix -w json`
   - CSV with a header that has the columns key and value
+  - Parquet with the columns key and value; this needs pyarrow
 
 The input may be compressed with gzip, bzip2 or xz. A field or column "ttl_ms" makes the key expire
 that many milliseconds from now; 0 means never. A file is validated before any key is stored. An
@@ -61,7 +63,7 @@ def run(arguments: Sequence[str]) -> int:
             check(file, wanted)
         notes = Notes()
         pairs = Pairs(file, wanted, Notes() if is_checked else notes)
-        count = store(options, pairs if is_checked else compared(pairs, notes), file)
+        count = store(options, in_lists(pairs) if is_checked else compared(pairs, notes), file)
     print_notes(notes)
     print_text(f"{counted(count, 'key')} stored")
     return SUCCESS
@@ -94,7 +96,7 @@ def wanted_by(options: argparse.Namespace) -> ImportOptions:
     """Return the import options given by the flags. Raises StartError if they conflict."""
     wanted = ImportOptions(
         form=options.format,
-        columns=options.columns,
+        columns=columns_of(options),
         encoding=options.encoding or "",
         separator=options.separator or "",
         header=options.header,
@@ -102,18 +104,40 @@ def wanted_by(options: argparse.Namespace) -> ImportOptions:
         spaces=options.spaces,
         line_end=options.line_end,
         drops_extra_cells=options.drop_extra_cells,
+        is_whole_row=options.whole_row,
     )
     if wanted.is_table and wanted.form not in ("", "csv"):
         raise StartError(
-            f"--format={wanted.form} is JSON, but a CSV flag is given",
+            f"--format={wanted.form} is {'not CSV' if wanted.form == 'parquet' else 'JSON'}, but a "
+            "CSV flag is given",
             "Omit --format, or omit --separator, --header, --quotes, --spaces, --line-end and "
             "--drop-extra-cells.",
             usage=True,
         )
+    if wanted.is_whole_row and wanted.form not in ("", "json", "csv", "parquet"):
+        problem = f"--whole-row does not apply to --format={wanted.form}"
+        raise StartError(problem, "Omit --format or --whole-row.", usage=True)
     if wanted.columns and wanted.form in ("map", "redis"):
         problem = f"--columns does not apply to --format={wanted.form}, where each field is a key"
         raise StartError(problem, "Omit --format or --columns.", usage=True)
     return wanted
+
+
+def columns_of(options: argparse.Namespace) -> tuple[str, ...]:
+    """Return the key and value columns, if the flags name them. Raises StartError."""
+    names: tuple[str, ...] = options.columns
+    if options.whole_row and len(names) == 2:
+        problem = "with --whole-row, --columns names only the key column"
+        raise StartError(problem, f"Use --columns={shlex.quote(names[0])}.", usage=True)
+    if options.whole_row:
+        return (names or (KEY,)) * 2
+    if len(names) == 1:
+        raise StartError(
+            f"argument --columns: expected two columns such as id,name, not {names[0]!r}",
+            "Name the value column too, or add --whole-row to store each row as JSON.",
+            usage=True,
+        )
+    return names
 
 
 def check(file: BinaryIO, wanted: ImportOptions) -> None:
@@ -136,22 +160,22 @@ def check(file: BinaryIO, wanted: ImportOptions) -> None:
     file.seek(begin)
 
 
-def store(options: argparse.Namespace, pairs: Iterable[Pair], file: BinaryIO) -> int:
+def store(options: argparse.Namespace, pairs: Iterable[Puts], file: BinaryIO) -> int:
     """Store the keys and return their number. Raises StartError, which says how to resume."""
     found = target.find(options)
     with connected(options, found) as client:
-        from regatta.cli.client.bulk_writer import BulkWriter
+        from regatta.cli.client.bulk_writer import table_writer
         from regatta_client import RegattaError
 
-        sender = BulkWriter(client.table(os.fsencode(options.table)))
+        sender = table_writer(client.table(os.fsencode(options.table)))
         try:
             with (
-                closing(with_progress(islice(pairs, options.skip, None), "loading", file)) as read,
+                closing(with_progress(after(options.skip, pairs), "loading", file)) as read,
                 sender,
             ):
                 try:
-                    for pair in read:
-                        sender.put(*pair)
+                    for puts in read:
+                        sender.write(puts)
                 except StartError as error:
                     if not isinstance(error.__cause__, Ambiguous):
                         sender.finish()
@@ -180,6 +204,16 @@ def store(options: argparse.Namespace, pairs: Iterable[Pair], file: BinaryIO) ->
     return sender.stored
 
 
+def after(count: int, pairs: Iterable[Puts]) -> Iterator[Puts]:
+    """Yield the records that follow the first *count*."""
+    for puts in pairs:
+        if not count:
+            yield puts
+        elif count < len(puts):
+            yield from in_lists(islice(puts, count, None))
+        count = max(count - len(puts), 0)
+
+
 def resume_hint(sender: "BulkWriter", options: argparse.Namespace) -> str:
     """Describe how many keys were stored, and how to resume."""
     count = sender.stored + options.skip
@@ -188,14 +222,16 @@ def resume_hint(sender: "BulkWriter", options: argparse.Namespace) -> str:
     return f"{counted(count, 'key')} stored so far. Resume with --skip={count}."
 
 
-def with_progress(pairs: Iterable[Pair], what: str, file: BinaryIO) -> Generator[Pair]:
+def with_progress(pairs: Iterable[Puts], what: str, file: BinaryIO) -> Generator[Puts]:
     """Yield *pairs* while showing progress. Raises StartError for invalid input."""
-    size = size_of(file)
+    size, count, shown_count = size_of(file), 0, 0
     with nullcontext() if file.isatty() else progress_bar.shown(what, size) as show:
         try:
-            for count, pair in enumerate(pairs, 1):
-                yield pair
-                if show and not count % shown_every:
+            for puts in pairs:
+                yield puts
+                count += len(puts)
+                if show and count >= shown_count + shown_every:
+                    shown_count = count
                     show(count, file.tell() if size else 0)
         except ValueError as error:
             raise StartError(str(error), getattr(error, "remedy", ""), usage=True) from error
@@ -226,9 +262,9 @@ def size_of(file: BinaryIO) -> int | None:
 
 
 def columns(text: str) -> tuple[str, ...]:
-    """Parse two comma-separated column names. Raises ArgumentTypeError."""
+    """Parse one or two comma-separated column names. Raises ArgumentTypeError."""
     names = tuple(name.strip() for name in text.split(","))
-    if len(names) != 2 or not all(names):
+    if len(names) > 2 or not all(names):
         raise argparse.ArgumentTypeError(f"expected two columns such as id,name, not {text!r}")
     return names
 
@@ -269,6 +305,11 @@ def parser() -> Parser:
         default=(),
         metavar="KEY,VALUE",
         help="columns or fields with the key and value, such as id,name; 1,2 if there is no header",
+    )
+    found.add_argument(
+        "--whole-row",
+        action="store_true",
+        help="store each row as a JSON object; --columns names only the key, as in --columns=id",
     )
     found.add_argument(
         "--encoding",

@@ -4,7 +4,7 @@ import io
 from functools import cache
 
 from regatta.cli.importers.load_warnings import Notes
-from regatta.cli.importers.read_file import Pairs, compared
+from regatta.cli.importers.read_file import Pairs, compared, in_lists
 from regatta.cli.importers.validation import ImportOptions
 from regatta.cli.subcommands import load
 
@@ -49,7 +49,8 @@ def loaded(data: bytes, wanted: ImportOptions, step: int) -> tuple[list[tuple[by
     """Return the pairs of a file and the notes on it; with a *step*, it is read like a pipe."""
     notes = Notes()
     file = Slow(data, step) if step else io.BufferedReader(io.BytesIO(data))
-    pairs = [(key, value) for key, value, _ in compared(Pairs(file, wanted, notes), notes)]
+    found = compared(Pairs(file, wanted, notes), notes)
+    pairs = [(key, value) for puts in found for key, value, _ in puts]
     return pairs, "\n".join(notes.lines())
 
 
@@ -57,4 +58,4 @@ def times_left(data: bytes, columns: tuple[str, ...] = ()) -> tuple[dict[bytes, 
     """Return the remaining TTL of each key in milliseconds, and the importer's notes."""
     notes = Notes()
     found = Pairs(io.BufferedReader(io.BytesIO(data)), ImportOptions("", columns), notes)
-    return {key: left_ms for key, _, left_ms in found}, "\n".join(notes.lines())
+    return {key: left_ms for puts in in_lists(found) for key, _, left_ms in puts}, "\n".join(notes.lines())

@@ -12,9 +12,9 @@ from google.protobuf.message import Message
 
 from regatta_client import clock, compiled, features, pb
 from regatta_client.aio.batch import AsyncBatch
+from regatta_client.aio.bulk import scan_pages
 from regatta_client.aio.history import AsyncPast
 from regatta_client.aio.nodes import AsyncNodes
-from regatta_client.aio.scanning import AsyncScanning
 from regatta_client.arguments import (
     Text,
     check_count,
@@ -246,21 +246,8 @@ class AsyncTable(AsyncPast):
         request = pb.RangeRequest(
             table=self.name, key=key, range_end=range_end, limit=limit, keys_only=keys_only
         )
-        request.hold = True  # so that a broken scan can resume if the history is off
-        request.linearizable, needs = self._recency(linearizable, max_age_s, end_to_end)
-        scanning = AsyncScanning(self._nodes, request, snapshot, timeout_s)
-        try:
-            async for page in scanning.pages(needs, feature_of(needs)):
-                for pair in page.kvs:
-                    yield to_pair(pair)
-            return
-        except RevisionMissing as error:  # before the first page
-            await self._look_for_revision(key, error)
-        except Unimplemented:  # likewise; a linearizable read meets any age within its cluster
-            if feature_of(needs) is not features.MAX_AGE_READS:
-                raise
-        request.linearizable, needs = True, unmet_by_linearizable(needs)
-        async for page in scanning.pages(needs, feature_of(needs)):
+        recency = linearizable, max_age_s, end_to_end
+        async for page in scan_pages(self, request, snapshot, recency, timeout_s):
             for pair in page.kvs:
                 yield to_pair(pair)
 

@@ -22,9 +22,9 @@ from regatta_client.arguments import (
     to_ttl_ms,
 )
 from regatta_client.blocking.batch import Batch
+from regatta_client.blocking.bulk import scan_pages
 from regatta_client.blocking.history import Past
 from regatta_client.blocking.nodes import Nodes
-from regatta_client.blocking.scanning import Scanning
 from regatta_client.errors import (
     Aborted,
     DeadlineExceeded,
@@ -244,21 +244,8 @@ class Table(Past):
         request = pb.RangeRequest(
             table=self.name, key=key, range_end=range_end, limit=limit, keys_only=keys_only
         )
-        request.hold = True  # so that a broken scan can resume if the history is off
-        request.linearizable, needs = self._recency(linearizable, max_age_s, end_to_end)
-        scanning = Scanning(self._nodes, request, snapshot, timeout_s)
-        try:
-            for page in scanning.pages(needs, feature_of(needs)):
-                for pair in page.kvs:
-                    yield to_pair(pair)
-            return
-        except RevisionMissing as error:  # before the first page
-            self._look_for_revision(key, error)
-        except Unimplemented:  # likewise; a linearizable read meets any age within its cluster
-            if feature_of(needs) is not features.MAX_AGE_READS:
-                raise
-        request.linearizable, needs = True, unmet_by_linearizable(needs)
-        for page in scanning.pages(needs, feature_of(needs)):
+        recency = linearizable, max_age_s, end_to_end
+        for page in scan_pages(self, request, snapshot, recency, timeout_s):
             for pair in page.kvs:
                 yield to_pair(pair)
 

@@ -1,0 +1,64 @@
+"""Reads and writes many keys without a Python object for each. This is not a public interface."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import AsyncIterator
+from typing import TYPE_CHECKING
+
+from regatta_client import features, pb
+from regatta_client.aio.scanning import AsyncScanning
+from regatta_client.errors import RevisionMissing, Unimplemented
+from regatta_client.freshness import feature_of, unmet_by_linearizable
+from regatta_client.messages import decode
+from regatta_client.snapshot import Snapshot
+from regatta_client.values import key_range
+
+if TYPE_CHECKING:
+    from regatta_client.aio.table import AsyncTable
+
+TXN = "/regatta.v1.KV/Txn"
+
+
+async def scan_pages(
+    table: AsyncTable,
+    request: pb.RangeRequest,
+    snapshot: Snapshot | None,
+    recency: tuple[bool | None, float | None, bool] = (None, None, False),
+    timeout_s: float = math.inf,
+) -> AsyncIterator[pb.RangeResponse]:
+    """Yield the pages of a scan. *recency* is linearizable, max_age_s and end_to_end of scan()."""
+    key = request.key
+    request.hold = True  # so that a broken scan can resume if the history is off
+    request.linearizable, needs = table._recency(*recency)
+    scanning = AsyncScanning(table._nodes, request, snapshot, timeout_s)
+    try:
+        async for page in scanning.pages(needs, feature_of(needs)):
+            yield page
+        return
+    except RevisionMissing as error:  # before the first page
+        await table._look_for_revision(key, error)
+    except Unimplemented:  # likewise; a linearizable read meets any age within its cluster
+        if feature_of(needs) is not features.MAX_AGE_READS:
+            raise
+    request.linearizable, needs = True, unmet_by_linearizable(needs)
+    async for page in scanning.pages(needs, feature_of(needs)):
+        yield page
+
+
+async def encoded_pages(table: AsyncTable, at: Snapshot | None) -> AsyncIterator[bytes]:
+    """Yield all keys of a table, as encoded RangeResponses."""
+    key, range_end = key_range(None, None, None)
+    request = pb.RangeRequest(table=table.name, key=key, range_end=range_end)
+    async for page in scan_pages(table, request, at):
+        yield page.SerializeToString()
+
+
+async def put_encoded(table: AsyncTable, puts: bytes, *, has_ttl: bool) -> None:
+    """Run a transaction of *puts*, the encoded field `success` of a TxnRequest."""
+    request = decode(puts, pb.TxnRequest)
+    request.table = table.name
+    if has_ttl:
+        await table._txn(request, is_read=False)  # only at a node that supports TTLs
+    else:
+        await table._write(TXN, request, pb.TxnResponse)

@@ -1,0 +1,65 @@
+# Generated from aio/bulk.py by `make python-client`. Do not edit.
+"""Reads and writes many keys without a Python object for each. This is not a public interface."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from regatta_client import features, pb
+from regatta_client.blocking.scanning import Scanning
+from regatta_client.errors import RevisionMissing, Unimplemented
+from regatta_client.freshness import feature_of, unmet_by_linearizable
+from regatta_client.messages import decode
+from regatta_client.snapshot import Snapshot
+from regatta_client.values import key_range
+
+if TYPE_CHECKING:
+    from regatta_client.blocking.table import Table
+
+TXN = "/regatta.v1.KV/Txn"
+
+
+def scan_pages(
+    table: Table,
+    request: pb.RangeRequest,
+    snapshot: Snapshot | None,
+    recency: tuple[bool | None, float | None, bool] = (None, None, False),
+    timeout_s: float = math.inf,
+) -> Iterator[pb.RangeResponse]:
+    """Yield the pages of a scan. *recency* is linearizable, max_age_s and end_to_end of scan()."""
+    key = request.key
+    request.hold = True  # so that a broken scan can resume if the history is off
+    request.linearizable, needs = table._recency(*recency)
+    scanning = Scanning(table._nodes, request, snapshot, timeout_s)
+    try:
+        for page in scanning.pages(needs, feature_of(needs)):
+            yield page
+        return
+    except RevisionMissing as error:  # before the first page
+        table._look_for_revision(key, error)
+    except Unimplemented:  # likewise; a linearizable read meets any age within its cluster
+        if feature_of(needs) is not features.MAX_AGE_READS:
+            raise
+    request.linearizable, needs = True, unmet_by_linearizable(needs)
+    for page in scanning.pages(needs, feature_of(needs)):
+        yield page
+
+
+def encoded_pages(table: Table, at: Snapshot | None) -> Iterator[bytes]:
+    """Yield all keys of a table, as encoded RangeResponses."""
+    key, range_end = key_range(None, None, None)
+    request = pb.RangeRequest(table=table.name, key=key, range_end=range_end)
+    for page in scan_pages(table, request, at):
+        yield page.SerializeToString()
+
+
+def put_encoded(table: Table, puts: bytes, *, has_ttl: bool) -> None:
+    """Run a transaction of *puts*, the encoded field `success` of a TxnRequest."""
+    request = decode(puts, pb.TxnRequest)
+    request.table = table.name
+    if has_ttl:
+        table._txn(request, is_read=False)  # only at a node that supports TTLs
+    else:
+        table._write(TXN, request, pb.TxnResponse)

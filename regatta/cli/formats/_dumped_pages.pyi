@@ -1,0 +1,11 @@
+class BinaryRecord(ValueError):
+    """CSV cannot represent a key or its value. The argument is the key."""
+
+def as_json_lines(page: bytes, now_ms: int) -> tuple[bytes, int]:
+    """Return a JSON line for each key of an encoded RangeResponse, and the number of keys.
+
+    The lines are those of field() and to_json() in `regatta.cli.formats.json_lines`.
+    """
+
+def as_csv(page: bytes, now_ms: int) -> tuple[bytes, int]:
+    """Like as_json_lines(), with rows of key, value and TTL. Raises BinaryRecord."""
