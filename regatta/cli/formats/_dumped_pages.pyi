@@ -1,11 +1,13 @@
+from collections.abc import Iterator
+
 class BinaryRecord(ValueError):
     """CSV cannot represent a key or its value. The argument is the key."""
 
-def as_json_lines(page: bytes, now_ms: int) -> tuple[bytes, int]:
-    """Return a JSON line for each key of an encoded RangeResponse, and the number of keys.
+def as_json_lines(page: bytes, now_ms: int) -> Iterator[tuple[bytes, int]]:
+    """Yield JSON lines for the keys of an encoded RangeResponse, in chunks with their key counts.
 
     The lines are those of field() and to_json() in `regatta.cli.formats.json_lines`.
     """
 
-def as_csv(page: bytes, now_ms: int) -> tuple[bytes, int]:
+def as_csv(page: bytes, now_ms: int) -> Iterator[tuple[bytes, int]]:
     """Like as_json_lines(), with rows of key, value and TTL. Raises BinaryRecord."""

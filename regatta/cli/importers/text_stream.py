@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from regatta.base.saved_text import count_line_ends
+from regatta.cli.importers._line_ends import count_line_ends
 
 held_max = 16 << 20  # a value of 2 MiB, with an escape for every byte
 LINE_ENDS = {"lf": "\n", "crlf": "\r\n", "cr": "\r", "any": "\r\n?|\n"}

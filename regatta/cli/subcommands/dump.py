@@ -33,31 +33,30 @@ def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     with connected(options) as client, past_reads.snapshot_of(options) as at:
-        write(pages(client.table(os.fsencode(options.table)), at, options.format))
+        try:
+            write(chunks(client.table(os.fsencode(options.table)), at, options.format))
+        except BinaryRecord as error:
+            raise CommandError(
+                f"the key {readable(error.args[0]):.100} or its value is binary data, which CSV "
+                "cannot represent",
+                "The output is incomplete. Omit --format to dump the table as JSON lines.",
+            ) from None
     return SUCCESS
 
 
-def pages(table: "Table", at: "Snapshot | None", form: str) -> Iterator[bytes]:
-    """Yield the lines of all keys, a page at a time, showing progress. Raises CommandError."""
+def chunks(table: "Table", at: "Snapshot | None", form: str) -> Iterator[bytes]:
+    """Yield the lines of all keys in chunks, showing progress. Raises BinaryRecord."""
     from regatta_client.blocking.bulk import encoded_pages
 
     head, formatted = FORMATS[form]
-    count = 0
+    count, is_escaped = 0, form == "csv" and is_terminal()
     with progress_bar.shown("dumping", table.count(at=at), prints=True) as advance:
         yield head
         for page in encoded_pages(table, at):
-            try:
-                lines, line_count = formatted(page, int(clock.unix_time() * 1000))
-            except BinaryRecord as error:
-                raise CommandError(
-                    f"the key {readable(error.args[0]):.100} or its value is binary data, which "
-                    "CSV cannot represent",
-                    "The output is incomplete. Omit --format to dump the table as JSON lines.",
-                ) from None
-            is_shown = form == "csv" and is_terminal()
-            yield printable(lines.decode(), lines=True).encode() if is_shown else lines
-            count += line_count
-            advance(count, count)
+            for lines, key_count in formatted(page, int(clock.unix_time() * 1000)):
+                yield printable(lines.decode(), lines=True).encode() if is_escaped else lines
+                count += key_count
+                advance(count, count)
 
 
 def parser() -> Parser:

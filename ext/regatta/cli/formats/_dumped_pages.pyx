@@ -6,6 +6,7 @@ from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffe
 from regatta.base.wire._json cimport Pair, character_size, pair_read
 from regatta.base.wire._reader cimport KIND_BYTES, Field, Slice, field_next
 from regatta.base.wire._text cimport append_decimal, append_text, hex_write
+from regatta.cli.formats._words cimport WORD_BYTES, is_below_delete, is_json_text, word_at
 
 from binascii import b2a_base64
 
@@ -13,6 +14,7 @@ from regatta.base.printable import printable
 
 cdef enum:
     KVS = 3                     # the field of a RangeResponse
+    CHUNK_BYTES = 64 << 10      # small enough to stay in the CPU's cache
     # Values in ESCAPES other than letters.
     PLAIN = 0
     WIDE = 1                    # part of a non-ASCII character
@@ -38,27 +40,31 @@ class BinaryRecord(ValueError):
 
 
 def as_json_lines(bytes page not None, int64_t now_ms):
-    return formatted(page, now_ms, line_append)
+    return _formatted(page, now_ms, False)
 
 
 def as_csv(bytes page not None, int64_t now_ms):
-    return formatted(page, now_ms, row_append)
+    return _formatted(page, now_ms, True)
 
 
-cdef tuple formatted(bytes page, int64_t now_ms, Append append):
+def _formatted(bytes page not None, int64_t now_ms, bint is_csv):
     cdef Slice rest = Slice(page, len(page))
     cdef Buffer buffer = Buffer(NULL, 0, 0)
+    cdef Append append = row_append if is_csv else line_append
     cdef size_t count = 0
     cdef Field field
     cdef Pair pair
     try:
-        allocated(buffer_reserve(&buffer, 2 * rest.size + 1))
         while field_next(&rest, &field) == 1:
             if field.number == KVS and field.kind == KIND_BYTES:
                 pair_read(field.bytes, &pair)
                 append(&buffer, &pair, max(pair.deadline_ms - now_ms, 1) if pair.deadline_ms else 0)
                 count += 1
-        return buffer.data[:buffer.size], count
+            if buffer.size >= CHUNK_BYTES:
+                yield buffer.data[:buffer.size], count
+                buffer.size = count = 0
+        if count:
+            yield buffer.data[:buffer.size], count
     finally:
         buffer_free(&buffer)
 
@@ -91,6 +97,10 @@ cdef int field_append(Buffer *buffer, Slice data) except -1:
     cdef uint8_t *out = buffer.data + buffer.size
     memcpy(out, b'": "', 4)
     out += 4
+    while end - at >= WORD_BYTES and is_json_text(word_at(at)) and is_below_delete(word_at(at)):
+        memcpy(out, at, WORD_BYTES)
+        at += WORD_BYTES
+        out += WORD_BYTES
     while at < end:
         escape = ESCAPES[at[0]]
         if escape == PLAIN:

@@ -3,7 +3,7 @@
 Each reason to decline a row corresponds to a check in `regatta.cli.importers.table_pairs.Body`.
 """
 from libc.stdint cimport uint8_t
-from libc.string cimport memchr
+from libc.string cimport memchr, strcspn
 
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffer_reserve
 from regatta.base.wire._reader cimport Slice
@@ -20,7 +20,7 @@ ESCAPES[:] = [dict(zip(b'"\\\b\f\n\r\t', b'"\\bfnrt')).get(byte, (byte < 0x20) *
 
 
 cdef class CsvScanner(Scanner):
-    cdef uint8_t[256] _stops    # the bytes at which an unquoted cell ends, or is declined
+    cdef bytes _stops           # the bytes at which an unquoted cell ends, or is declined
     cdef uint8_t _separator
     cdef bint _has_quotes, _checks_json
     cdef bytes _end
@@ -39,16 +39,14 @@ cdef class CsvScanner(Scanner):
         self._value_name = names[len(names) - 1].encode("utf-8", "surrogatepass")
         self._has_quotes = quotes == "csv"
         self._labels = [label.encode() for label in labels] if labels else None
-        for byte in b"\r\n\0":
-            self._stops[byte] = True
-        self._stops[self._separator], self._stops[c'"'] = True, not allows_bare_quotes
+        self._stops = b"\r\n" + (b"" if allows_bare_quotes else b'"') + layout.separator.encode()
 
     def __dealloc__(self):
         buffer_free(&self._object)
 
     cdef const uint8_t *read_row(self, const uint8_t *at, Row *row) except? NULL:
         cdef uint8_t *out = self.scratch.data
-        cdef const uint8_t *stops = self._stops
+        cdef const char *stops = self._stops
         cdef bint has_key_name = False, has_value_name = False
         cdef Py_ssize_t column
         cdef Slice cell
@@ -66,10 +64,8 @@ cdef class CsvScanner(Scanner):
                     return NULL
                 out += cell.size
             else:
-                cell.data = at
-                while not stops[at[0]]:
-                    at += 1
-                cell.size = at - cell.data
+                cell = Slice(at, strcspn(<const char *>at, stops))
+                at += cell.size
             has_key_name = has_key_name or is_name(cell, self._key_name)
             has_value_name = has_value_name or is_name(cell, self._value_name)
             if not self._use(cell, column, row):

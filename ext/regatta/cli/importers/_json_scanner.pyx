@@ -1,10 +1,11 @@
 """Converts JSON objects whose field names are known to puts, in bulk."""
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
-from libc.string cimport memcmp
+from libc.string cimport memcmp, memcpy
 
 from regatta.base.wire._json cimport letters_decode
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._text cimport hex_digit
+from regatta.cli.formats._words cimport WORD_BYTES, is_json_text, word_at
 from regatta.cli.importers._scanner cimport Row, Scanner, ttl_read
 
 cdef enum:
@@ -59,6 +60,7 @@ cdef class JsonScanner(Scanner):
 
     cdef const uint8_t *read_row(self, const uint8_t *at, Row *row) except? NULL:
         cdef const uint8_t *begin = at
+        cdef const uint8_t *end = self._utf8.data + self._utf8.size
         cdef uint8_t *out = self.scratch.data
         cdef Py_ssize_t index, count = 0
         cdef int found = 0
@@ -70,7 +72,7 @@ cdef class JsonScanner(Scanner):
         self._row_number += 1
         self._is_plain = True
         while count == 0 or at[0] == c",":
-            at = string_read(space_skip(at + 1, row), out, &text)
+            at = string_read(space_skip(at + 1, row), end, out, &text)
             if at == NULL:
                 return NULL
             index = self._index_of(text, name.follower if name else 0)
@@ -87,7 +89,7 @@ cdef class JsonScanner(Scanner):
             at = space_skip(at + 1, row)
             is_string = at[0] == c'"'
             if is_string and name.uses:
-                at = string_read(at, out, &text)
+                at = string_read(at, end, out, &text)
                 out += text.size
             else:
                 text.data = at
@@ -136,15 +138,19 @@ cdef class JsonScanner(Scanner):
 
 
 cdef bint is_base64(Slice text) noexcept:
+    cdef const uint8_t *at = text.data
     cdef size_t index, size = text.size
+    cdef uint8_t is_valid = True
     if size % 4:
         return False
     if size and text.data[size - 1] == c"=":
         size -= 2 if text.data[size - 2] == c"=" else 1
-    for index in range(size):
-        if not IS_BASE64[text.data[index]]:
-            return False
-    return True
+    for index in range(0, size - size % 4, 4):
+        is_valid &= (IS_BASE64[at[index]] & IS_BASE64[at[index + 1]]
+                     & IS_BASE64[at[index + 2]] & IS_BASE64[at[index + 3]])
+    for index in range(size - size % 4, size):
+        is_valid &= IS_BASE64[at[index]]
+    return is_valid
 
 
 cdef inline const uint8_t *space_skip(const uint8_t *at, Row *row) noexcept:
@@ -154,13 +160,18 @@ cdef inline const uint8_t *space_skip(const uint8_t *at, Row *row) noexcept:
     return at
 
 
-cdef const uint8_t *string_read(const uint8_t *at, uint8_t *out, Slice *text) noexcept:
+cdef const uint8_t *string_read(const uint8_t *at, const uint8_t *end, uint8_t *out,
+                                Slice *text) noexcept:
     """Decode a string to *out*. Returns its end, or NULL if it is invalid."""
     cdef uint8_t byte
     cdef int point, low
     text.data, text.size = out, 0
     if at[0] != c'"':
         return NULL
+    while end - at > WORD_BYTES and is_json_text(word_at(at + 1)):
+        memcpy(out, at + 1, WORD_BYTES)
+        at += WORD_BYTES
+        out += WORD_BYTES
     while True:
         at += 1
         byte = at[0]
