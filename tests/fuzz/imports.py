@@ -1,8 +1,9 @@
-"""Compares the scanners of `regatta load` with its Python readers, on generated and damaged files."""
+"""Compares the scanners of `regatta load` with its Python readers, on generated files."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from pathlib import Path
 from random import Random
 from unittest.mock import patch
 
@@ -13,7 +14,19 @@ from regatta.cli.importers.read_file import Pairs, compared
 from tests.fuzz.mutation import mutate_bytes
 from tests.integration.cli.reading import Slow, wanted_by
 
-USUAL = ["ada", "Turing", "42", "x y", "zoë", "漢字", "🦆", "YWJj", "YQ==", '{"a":1,"b":"c"}', "a/b"]
+USUAL = [
+    "ada",
+    "Turing",
+    "42",
+    "x y",
+    "zoë",
+    "漢字",
+    "🦆",
+    "YWJj",
+    "YQ==",
+    '{"a":1,"b":"c"}',
+    "a/b",
+]
 ODD = [
     *("", " ", " a", "a ", "\t", "\n", "\r", "\r\n", "a\nb", '"', 'a"b', '"a"', ",", ";", "|", "-"),
     *("key", "Value", " KEY ", "\u212aey", "value\xa0", "\ufeffkey", "\ufeff", "id", "name", "\0"),
@@ -22,14 +35,37 @@ ODD = [
     *("\x01\b\f\x7f", "\u2028", "YQ=", "=", "====", "Y===", "YR==", "k" * limits.key_bytes_max),
 ]
 TTLS = ["0", "1", "60000", str(limits.ttl_ms_max)]
-ODD_TTLS = ["", "-1", "1.0", "1e3", "007", " 5", "null", "true", str(limits.ttl_ms_max + 1), "9" * 30]
+ODD_TTLS = [
+    "",
+    "-1",
+    "1.0",
+    "1e3",
+    "007",
+    " 5",
+    "null",
+    "true",
+    str(limits.ttl_ms_max + 1),
+    "9" * 30,
+]
 SOURCES = [
     *("1", "-0", "1.5e-3", "2E+2", "true", "false", "[]", "{}", "[1, [2,\n{}], null]"),
-    *('{"key":"a","value":"b"}', '{"a" : "\\ud800",\r\n"a":[]}', '"\\u00e9\\/\\ud83e\\udd86\\u0000"'),
+    *(
+        '{"key":"a","value":"b"}',
+        '{"a" : "\\ud800",\r\n"a":[]}',
+        '"\\u00e9\\/\\ud83e\\udd86\\u0000"',
+    ),
 ]
 ODD_SOURCES = [
     *("null", "NaN", "-Infinity", "01", "1.", "-", "1e", "tru", "[1,]", '{"a"}', '{"a":1,}', "[1}"),
-    *('"\\ud800"', '"\\udc00"', '"\\ud800\\u0041"', '"\\u12"', '"\\q"', '"\t"', "[" * 40 + "]" * 40),
+    *(
+        '"\\ud800"',
+        '"\\udc00"',
+        '"\\ud800\\u0041"',
+        '"\\u12"',
+        '"\\q"',
+        '"\t"',
+        "[" * 40 + "]" * 40,
+    ),
 ]
 NAMES = [
     *("key", "value", "ttl_ms", "Key", "VALUE", "TTL_MS", "key_base64", "value_base64", "key_text"),
@@ -106,14 +142,22 @@ class Files:
 
         records = [record() for _ in range(chance.randrange(30))]
         if chance.random() < 0.25:
-            return "[" + ("," + self.line_end()).join(records) + self.either(["]"], [",]", "", "]["])
+            return (
+                "[" + ("," + self.line_end()).join(records) + self.either(["]"], [",]", "", "]["])
+            )
         return "".join(one + self.line_end() for one in records)
 
     def table(self) -> str:
         chance = self.chance
         separator, quoting = chance.choice(",,,;\t\t|"), chance.choice([0, 0, 0.5, 1])
         escapes = separator in ",;" or chance.random() < 0.5
-        flags = ["--quotes=csv", "--quotes=none", "--spaces=trim", "--drop-extra-cells", "--header=1"]
+        flags = [
+            "--quotes=csv",
+            "--quotes=none",
+            "--spaces=trim",
+            "--drop-extra-cells",
+            "--header=1",
+        ]
         self.flags += [flag for flag in [*flags, "--line-end=lf"] if chance.random() < 0.08]
 
         def cell(text: str) -> str:
@@ -175,3 +219,9 @@ def check(chance: Random) -> int:
         expected, _ = outcome(*file)
     assert found == expected, file
     return in_bulk
+
+
+@contextmanager
+def files(directory: Path) -> Iterator[Callable[[Random], object]]:
+    """Fuzz the readers of JSON and CSV."""
+    yield check

@@ -19,6 +19,10 @@ bench-etcd: $(DEV) ## compare the etcd API with etcd
 bench-kafka: $(DEV) ## measure how fast tables catch up with topics; needs Java and Maven, 20 minutes
 	.venv/bin/python -m bench.kafka.compare $(ARGS)
 
+# Needs 10 GB in TMPDIR. ARGS="--before=DIRECTORY" adds another built checkout; --rows=N sets the size.
+bench-loading: $(DEV) ## measure regatta load and regatta dump, with 1 and 10 million rows
+	.venv/bin/python -m bench.loading $(ARGS)
+
 bench-micro: $(DEV) ## measure single components
 	.venv/bin/python -m pytest -s bench/micro
 

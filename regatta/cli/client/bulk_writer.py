@@ -1,16 +1,18 @@
-"""Writes many keys in concurrent transactions, with the same result as sequential writes."""
+"""Writes many keys in large requests, with the same result as sequential writes."""
 
 from collections import deque
 from collections.abc import Callable
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from types import TracebackType
 from typing import Self
 
 from regatta.cli.formats._puts import Batch, Puts
 from regatta_client import Table
 from regatta_client.blocking.bulk import put_encoded
+from regatta_client.blocking.staging import Staging, operations_max
 
 in_flight_max = 4  # requests
+abandon_s = 2.0  # how long a failed load waits for a write to a hidden table
 pairs_max, bytes_max = 1000, 1 << 20  # per transaction; the last value may exceed the byte limit
 
 
@@ -21,6 +23,15 @@ def table_writer(table: Table) -> "BulkWriter":
         put_encoded(table, batch.encoded(), has_ttl=batch.has_ttl)
 
     return BulkWriter(send, pairs_max, is_concurrent=True)
+
+
+def staging_writer(staging: Staging) -> "BulkWriter":
+    """Return a writer that fills a hidden table, one request at a time."""
+
+    def send(batch: Batch) -> None:
+        staging.write_encoded(batch.encoded())
+
+    return BulkWriter(send, operations_max, is_concurrent=False)
 
 
 class BulkWriter:
@@ -79,7 +90,9 @@ class BulkWriter:
             if error is None:
                 self.finish()
         finally:
-            self._threads.shutdown(cancel_futures=True)
+            # Concurrent writes take effect at once, so the caller must learn which ones did.
+            self._threads.shutdown(wait=self._is_concurrent, cancel_futures=True)
+            wait([future for _, future, _ in self._in_flight if future.running()], abandon_s)
             while self._in_flight and has_succeeded(self._in_flight[0][1]):
                 self.stored = self._in_flight.popleft()[2]
 

@@ -128,7 +128,7 @@ def converted(convert: Callable[[Array], Found], batch: Any, name: str) -> Found
     try:
         return convert(batch.column(name))
     except (ValueError, pa.ArrowException) as error:
-        problem = f"cannot read the column {to_json(name):.100}: {str(error):.200}"
+        problem = f"cannot read the column {to_json(name):.100}: {error!s:.200}"
         raise Refused(problem, "Export the column as another type, or omit it.") from None
 
 

@@ -170,7 +170,9 @@ class Body:
         layout = self._layout
         if self._wanted.line_end or self._spaces != "keep" or self._is_markdown or layout.width < 2:
             return None
-        if not "\0" < layout.separator < "\x80" or any(name.startswith(MARK) for name in self._names):
+        if not "\0" < layout.separator < "\x80" or any(
+            name.startswith(MARK) for name in self._names
+        ):
             return None
         return CsvScanner(
             layout,

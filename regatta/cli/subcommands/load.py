@@ -3,6 +3,7 @@
 import argparse
 import codecs
 import os
+import re
 import shlex
 import signal
 import stat
@@ -19,7 +20,7 @@ from regatta.base.printable import printable
 from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected, explained
-from regatta.cli.exits import SUCCESS, CommandError
+from regatta.cli.exits import SUCCESS, CommandError, exit_code_of
 from regatta.cli.formats._puts import Puts
 from regatta.cli.formats.input_files import opened
 from regatta.cli.importers.load_warnings import Notes
@@ -28,15 +29,17 @@ from regatta.cli.importers.table_layout import SEPARATORS
 from regatta.cli.importers.text_stream import LINE_ENDS
 from regatta.cli.importers.validation import FORMATS, KEY, Ambiguous, ImportOptions
 from regatta.cli.output import progress_bar
+from regatta.cli.output.replacement import print_replacement
 from regatta.cli.output.text import counted, print_notice, print_text
 
 if TYPE_CHECKING:
     from regatta.cli.client.bulk_writer import BulkWriter
+    from regatta_client import RegattaError, Replacement
 
 USAGE = "TABLE [FILE | -] [flags]"
 DESCRIPTION = """\
-Import keys and values from a file or standard input. Other keys in the table are left unchanged.
-Supported formats:
+Import keys and values from a file or standard input. Other keys in the table are left unchanged,
+unless --replace is given. Supported formats:
   - JSON lines such as {"key": "ada", "value": "1"}, as printed by `regatta dump`, or a JSON array
     of such objects; binary data uses "key_base64" or "value_base64"
   - a JSON object such as {"ada": "1"}, as printed by `redis-cli --json hgetall`
@@ -46,8 +49,16 @@ Supported formats:
 
 The input may be compressed with gzip, bzip2 or xz. A field or column "ttl_ms" makes the key expire
 that many milliseconds from now; 0 means never. A file is validated before any key is stored. An
-ambiguous file is rejected, and the error names the flag that resolves the ambiguity."""
+ambiguous file is rejected, and the error names the flag that resolves the ambiguity.
+
+With --replace, the table gets exactly the keys of the input, in one step once all of it has been
+read. An interrupted replacement changes nothing, and `regatta rollback` undoes a finished one."""
 FORMATS_HELP = "input format (default: detect); " + "; ".join(map(": ".join, FORMATS.items()))
+UNCHANGED = "Nothing was changed."
+IN_DOUBT = "The table may have been replaced: `regatta history` shows if so. It is safe to repeat."
+DOUBTFUL_CODES = ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "INTERNAL", "UNKNOWN")
+GUARD = re.compile(r"max_deleted: (.*?), and nothing was changed")
+max_deleted = 0.5  # the default share of keys that a replacement may delete
 shown_every = 256  # keys between progress updates
 
 
@@ -55,9 +66,14 @@ def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     wanted = wanted_by(options)
+    check_replacement_flags(options)
     if options.file is None and sys.stdin.isatty():
         prompt_for_input(options.table)
     with interrupted_by(signal.SIGTERM, signal.SIGHUP), opened(options.file or "-") as file:
+        if options.replace:
+            result = replace(options, wanted, file)
+            print_replacement(result, options.table, is_dry_run=options.dry_run)
+            return SUCCESS
         is_checked = size_of(file) is not None  # pipes and terminals can be read only once
         if is_checked:
             check(file, wanted)
@@ -140,6 +156,20 @@ def columns_of(options: argparse.Namespace) -> tuple[str, ...]:
     return names
 
 
+def check_replacement_flags(options: argparse.Namespace) -> None:
+    """Raise StartError if a flag needs --replace, or conflicts with it."""
+    has_guard = options.max_deleted is not None
+    given = {"--max-deleted": has_guard, "--force": options.force, "--dry-run": options.dry_run}
+    for flag in (flag for flag in given if given[flag] and not options.replace):
+        raise StartError(f"{flag} needs --replace", f"Add --replace, or omit {flag}.", usage=True)
+    if options.force and has_guard:
+        problem = "--force turns off the limit that --max-deleted sets"
+        raise StartError(problem, "Omit one of them.", usage=True)
+    if options.replace and options.skip:
+        problem = "--skip cannot resume a replacement: it would delete the skipped keys"
+        raise StartError(problem, "Omit --skip, and load the whole input.", usage=True)
+
+
 def check(file: BinaryIO, wanted: ImportOptions) -> None:
     """Validate a whole file, then rewind it. Raises StartError if it is invalid."""
     begin, notes = file.tell(), Notes()
@@ -202,6 +232,52 @@ def store(options: argparse.Namespace, pairs: Iterable[Puts], file: BinaryIO) ->
             remedy = f"{error.remedy} {rest}".strip()
             raise StartError(str(error), remedy, usage=True) from None
     return sender.stored
+
+
+def replace(options: argparse.Namespace, wanted: ImportOptions, file: BinaryIO) -> "Replacement":
+    """Replace the table with the input, which need not be validated first. Raises StartError."""
+    found, notes = target.find(options), Notes()
+    pairs = compared(Pairs(file, wanted, notes), notes)
+    share = max_deleted if options.max_deleted is None else options.max_deleted
+    outcome = UNCHANGED
+    try:
+        with connected(options, found) as client:
+            from regatta.cli.client.bulk_writer import staging_writer
+            from regatta_client import RegattaError
+
+            table = client.table(os.fsencode(options.table))
+            try:
+                with table.stage(must_exist=options.dry_run) as staging:
+                    sender = staging_writer(staging)
+                    with closing(with_progress(pairs, "loading", file)) as read, sender:
+                        for puts in read:
+                            sender.write(puts)
+                    if not sender.stored:
+                        notes.say("The input has no keys.")
+                    print_notes(notes)
+                    with progress_bar.shown("comparing", None) as show:
+                        show(sender.stored, 0)
+                        outcome = UNCHANGED if options.dry_run else IN_DOUBT
+                        return staging.commit(
+                            max_deleted=share, force=options.force, dry_run=options.dry_run
+                        )
+            except RegattaError as error:
+                if error.code not in DOUBTFUL_CODES:
+                    outcome = UNCHANGED
+                raise guard_error(error) or explained(error, options.table, found) from None
+    except KeyboardInterrupt:
+        print_notice(f"regatta: interrupted. {outcome}")
+        raise
+    except StartError as error:
+        remedy = f"{error.remedy} {outcome}".strip()
+        raise CommandError(str(error), remedy, exit_code=exit_code_of(error)) from None
+
+
+def guard_error(error: "RegattaError") -> CommandError | None:
+    """Return the error for a replacement that would delete too many keys; None for others."""
+    remedy = "Check that the input is complete. If it is, add --force or raise --max-deleted."
+    refused = GUARD.match(error.text)
+    return CommandError(refused[1], remedy) if refused else None
 
 
 def after(count: int, pairs: Iterable[Puts]) -> Iterator[Puts]:
@@ -267,6 +343,14 @@ def columns(text: str) -> tuple[str, ...]:
     if len(names) > 2 or not all(names):
         raise argparse.ArgumentTypeError(f"expected two columns such as id,name, not {text!r}")
     return names
+
+
+def percentage(text: str) -> float:
+    """Parse a percentage, and return it as a share of 1. Raises ArgumentTypeError."""
+    found = re.fullmatch(r"([0-9]*\.?[0-9]+) ?%|0", text)
+    if not found or float(found[1] or 0) > 100:
+        raise argparse.ArgumentTypeError(f"expected a percentage from 0% to 100%, not {text!r}")
+    return float(f"{found[1] or 0}e-2")
 
 
 def separator(text: str) -> str:
@@ -355,6 +439,23 @@ def parser() -> Parser:
     )
     found.add_argument(
         "--skip", type=number, default=0, metavar="N", help="skip the first N keys of the input"
+    )
+    found.add_argument(
+        "--replace",
+        action="store_true",
+        help="replace all keys of the table with those of the input, in one step",
+    )
+    found.add_argument(
+        "--max-deleted",
+        type=percentage,
+        metavar="PERCENT",
+        help="refuse a replacement that would delete more of the table's keys (default 50%%)",
+    )
+    found.add_argument(
+        "--force", action="store_true", help="replace the table, however many keys that deletes"
+    )
+    found.add_argument(
+        "--dry-run", action="store_true", help="only count what a replacement would change"
     )
     target.add_flags(found)
     return found

@@ -58,4 +58,6 @@ def times_left(data: bytes, columns: tuple[str, ...] = ()) -> tuple[dict[bytes, 
     """Return the remaining TTL of each key in milliseconds, and the importer's notes."""
     notes = Notes()
     found = Pairs(io.BufferedReader(io.BytesIO(data)), ImportOptions("", columns), notes)
-    return {key: left_ms for puts in in_lists(found) for key, _, left_ms in puts}, "\n".join(notes.lines())
+    return {key: left_ms for puts in in_lists(found) for key, _, left_ms in puts}, "\n".join(
+        notes.lines()
+    )

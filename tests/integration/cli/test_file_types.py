@@ -48,7 +48,6 @@ def sqlite(place: Path) -> bytes:
         (b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "an old Excel workbook", "CSV UTF-8"),
         (gzip.compress(tarred("users.csv")), "a tar archive", "tar xOf"),
         (gzip.compress(tarred("meta.json")), "a Consul snapshot", "consul kv export"),
-        (b"PAR1\x15\x04", "a Parquet file", "duckdb"),
         (b"REDIS0011\xfa", "a Redis RDB or AOF file", "Start Redis"),
         (b"*2\r\n$6\r\nSELECT\r\n", "a Redis RDB or AOF file", "Start Redis"),
         (bytes(16) + b"\xed\xda\x0c\xed", "an etcd snapshot", "etcdctl get"),

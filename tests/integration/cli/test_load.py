@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 from regatta.base import limits
-from regatta.cli.exits import INTERRUPTED, NO_ANSWER, SUCCESS, WRONG_USAGE
+from regatta.cli.exits import FAILED, INTERRUPTED, NO_ANSWER, SUCCESS, WRONG_USAGE
 from regatta_client import Table
 from testing.daemon import Daemon
 from tests.integration.cli.user import User
@@ -175,3 +175,20 @@ def test_interactive_load_prints_instructions(user: User, table: str) -> None:
     (user.home / "users.jsonl").write_bytes(line_of("a"))
     code, seen = user.see("load", "users.jsonl")
     assert (code, "regatta load TABLE users.jsonl" in seen) == (WRONG_USAGE, True)
+
+
+def test_csv_dump_is_loaded_again_and_refuses_binary_data(user: User, table: str) -> None:
+    assert user.run("put", table, "c", 'x,"y"\n').code == SUCCESS
+    dumped = user.run("dump", table, "--format=csv").out
+    assert dumped == b'key,value,ttl_ms\na,1,\nab,2,\nb,3,\nc,"x,""y""\n",\n'
+    assert user.run("load", f"{table}-2", typed=dumped).code == SUCCESS
+    assert user.run("dump", f"{table}-2") == user.run("dump", table)
+    assert user.run("put", table, "--in=hex", "64", "ff").code == SUCCESS
+    done = user.run("dump", table, "--format=csv")
+    assert (done.code, "the key d or its value is binary data" in done.err) == (FAILED, True)
+
+
+def test_dump_shows_progress_bar_when_output_is_redirected(user: User, table: str) -> None:
+    seen = user.shell(f"script -qc 'regatta dump {table} >done' /dev/null").out.decode()
+    assert (user.home / "done").read_text().count("\n") == 3
+    assert re.search("dumping .*3 keys", seen)
