@@ -121,10 +121,7 @@ def digest_of(case: Case, count: int) -> bytes:
 
 def timed(node: Daemon, checkout: Path | None, words: list[str], piped: Path | None = None) -> Cost:
     """Run a command, with its output in the file `output`. Raises ProgramError if it fails."""
-    command = node.asking(*words)
-    if checkout:
-        command[0] = str(checkout / ".venv/bin/python")
-    variables = {name: text for name, text in os.environ.items() if name != "PYTHONPATH"}
+    paths = {"PYTHONPATH": f"{checkout}:{checkout}/clients/python"} if checkout else {}
     errors = node.directory / "errors"
     with (
         (node.directory / "output").open("wb") as output,
@@ -133,12 +130,12 @@ def timed(node: Daemon, checkout: Path | None, words: list[str], piped: Path | N
     ):
         begun_s, node_s, peak_kib = time.perf_counter(), node.cpu_time_s(), 0
         process = subprocess.Popen(
-            command,
+            node.asking(*words),
             stdin=source.stdout,
             stdout=output,
             stderr=error_output,
             cwd=checkout,
-            env=variables if checkout else None,
+            env=os.environ | paths,
         )
         # The peak that wait4() reports would include this process's memory before the exec.
         with os.fdopen(os.pidfd_open(process.pid)) as ended:

@@ -25,13 +25,19 @@ class Batch:
         """The batch is full when it has *keys_max* keys, or took *bytes_max* of keys and values."""
 
     @property
-    def has_ttl(self) -> bool: ...
+    def has_ttl(self) -> bool:
+        """Whether a put with a TTL was taken."""
+
     @property
-    def is_full(self) -> bool: ...
+    def is_full(self) -> bool:
+        """Whether one of the limits has been reached."""
+
     def take(self, source: Puts, start: int) -> int:
         """Copy puts from the index *start* on until the batch is full; return the next index."""
 
-    def shares_key(self, other: Batch) -> bool: ...
+    def shares_key(self, other: Batch) -> bool:
+        """Return whether both batches write the same key."""
+
     def encoded(self) -> bytes:
         """Return the puts as the field `success` of a TxnRequest."""
 

@@ -4,24 +4,38 @@ from __future__ import annotations
 
 import math
 from collections.abc import AsyncIterator
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from regatta_client import features, pb
+from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.aio.scanning import AsyncScanning
-from regatta_client.errors import RevisionMissing, Unimplemented
+from regatta_client.errors import RegattaError, RevisionMissing, Unimplemented
 from regatta_client.freshness import feature_of, unmet_by_linearizable
 from regatta_client.messages import decode
+from regatta_client.settings import Metadata
 from regatta_client.snapshot import Snapshot
 from regatta_client.values import key_range
-
-if TYPE_CHECKING:
-    from regatta_client.aio.table import AsyncTable
 
 TXN = "/regatta.v1.KV/Txn"
 
 
+class AsyncBulkTable(Protocol):
+    """The parts of a table that this module uses."""
+
+    name: bytes
+    _nodes: AsyncNodes
+
+    def _recency(
+        self, linearizable: bool | None, max_age_s: float | None, end_to_end: bool
+    ) -> tuple[bool, Metadata]: ...
+
+    async def _look_for_revision(self, key: bytes, error: RegattaError) -> None: ...
+
+    async def _txn(self, request: pb.TxnRequest, *, is_read: bool) -> pb.TxnResponse: ...
+
+
 async def scan_pages(
-    table: AsyncTable,
+    table: AsyncBulkTable,
     request: pb.RangeRequest,
     snapshot: Snapshot | None,
     recency: tuple[bool | None, float | None, bool] = (None, None, False),
@@ -46,7 +60,7 @@ async def scan_pages(
         yield page
 
 
-async def encoded_pages(table: AsyncTable, at: Snapshot | None) -> AsyncIterator[bytes]:
+async def encoded_pages(table: AsyncBulkTable, at: Snapshot | None) -> AsyncIterator[bytes]:
     """Yield all keys of a table, as encoded RangeResponses."""
     key, range_end = key_range(None, None, None)
     request = pb.RangeRequest(table=table.name, key=key, range_end=range_end)
@@ -54,11 +68,13 @@ async def encoded_pages(table: AsyncTable, at: Snapshot | None) -> AsyncIterator
         yield page.SerializeToString()
 
 
-async def put_encoded(table: AsyncTable, puts: bytes, *, has_ttl: bool) -> None:
-    """Run a transaction of *puts*, the encoded field `success` of a TxnRequest."""
-    request = decode(puts, pb.TxnRequest)
-    request.table = table.name
-    if has_ttl:
-        await table._txn(request, is_read=False)  # only at a node that supports TTLs
+async def put_encoded(table: AsyncBulkTable, puts: bytes, *, has_ttl: bool) -> None:
+    """Run a transaction of *puts*, the encoded field `success` of a TxnRequest.
+
+    Later reads and mirrors of this client do not wait for it.
+    """
+    request = pb.TxnRequest(table=table.name).SerializeToString() + puts
+    if has_ttl:  # only a node that supports TTLs may get it
+        await table._txn(decode(request, pb.TxnRequest), is_read=False)
     else:
-        await table._write(TXN, request, pb.TxnResponse)
+        await table._nodes.exchange(TXN, request)

@@ -5,24 +5,38 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from regatta_client import features, pb
+from regatta_client.blocking.nodes import Nodes
 from regatta_client.blocking.scanning import Scanning
-from regatta_client.errors import RevisionMissing, Unimplemented
+from regatta_client.errors import RegattaError, RevisionMissing, Unimplemented
 from regatta_client.freshness import feature_of, unmet_by_linearizable
 from regatta_client.messages import decode
+from regatta_client.settings import Metadata
 from regatta_client.snapshot import Snapshot
 from regatta_client.values import key_range
-
-if TYPE_CHECKING:
-    from regatta_client.blocking.table import Table
 
 TXN = "/regatta.v1.KV/Txn"
 
 
+class BulkTable(Protocol):
+    """The parts of a table that this module uses."""
+
+    name: bytes
+    _nodes: Nodes
+
+    def _recency(
+        self, linearizable: bool | None, max_age_s: float | None, end_to_end: bool
+    ) -> tuple[bool, Metadata]: ...
+
+    def _look_for_revision(self, key: bytes, error: RegattaError) -> None: ...
+
+    def _txn(self, request: pb.TxnRequest, *, is_read: bool) -> pb.TxnResponse: ...
+
+
 def scan_pages(
-    table: Table,
+    table: BulkTable,
     request: pb.RangeRequest,
     snapshot: Snapshot | None,
     recency: tuple[bool | None, float | None, bool] = (None, None, False),
@@ -47,7 +61,7 @@ def scan_pages(
         yield page
 
 
-def encoded_pages(table: Table, at: Snapshot | None) -> Iterator[bytes]:
+def encoded_pages(table: BulkTable, at: Snapshot | None) -> Iterator[bytes]:
     """Yield all keys of a table, as encoded RangeResponses."""
     key, range_end = key_range(None, None, None)
     request = pb.RangeRequest(table=table.name, key=key, range_end=range_end)
@@ -55,11 +69,13 @@ def encoded_pages(table: Table, at: Snapshot | None) -> Iterator[bytes]:
         yield page.SerializeToString()
 
 
-def put_encoded(table: Table, puts: bytes, *, has_ttl: bool) -> None:
-    """Run a transaction of *puts*, the encoded field `success` of a TxnRequest."""
-    request = decode(puts, pb.TxnRequest)
-    request.table = table.name
-    if has_ttl:
-        table._txn(request, is_read=False)  # only at a node that supports TTLs
+def put_encoded(table: BulkTable, puts: bytes, *, has_ttl: bool) -> None:
+    """Run a transaction of *puts*, the encoded field `success` of a TxnRequest.
+
+    Later reads and mirrors of this client do not wait for it.
+    """
+    request = pb.TxnRequest(table=table.name).SerializeToString() + puts
+    if has_ttl:  # only a node that supports TTLs may get it
+        table._txn(decode(request, pb.TxnRequest), is_read=False)
     else:
-        table._write(TXN, request, pb.TxnResponse)
+        table._nodes.exchange(TXN, request)
