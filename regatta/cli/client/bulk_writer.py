@@ -6,44 +6,59 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from types import TracebackType
 from typing import Self
 
+from regatta.base import clock
 from regatta.cli.formats._puts import Batch, Puts
-from regatta_client import Table
+from regatta_client import InvalidArgument, ResourceExhausted, Table
 from regatta_client.blocking.bulk import put_encoded
 from regatta_client.blocking.staging import Staging, operations_max
 
 in_flight_max = 4  # requests
 abandon_s = 2.0  # how long a failed load waits for a write to a hidden table
-pairs_max, bytes_max = 1000, 1 << 20  # per transaction; the last value may exceed the byte limit
+pairs_max, bytes_max = 1000, 1 << 20  # per request; the last value may exceed the byte limit
+# After this many puts, input that arrives faster than it is stored is sent in larger requests.
+large_after = 16_000
+# Such input is also sorted, if necessary, in windows of this size. A node copies each page that a
+# commit changes, so scattered keys cost it several times as much as adjacent ones.
+window_pairs_max, window_bytes_max = 400_000, 32 << 20
+window_s = 5.0  # input that takes longer to fill a window is slow
 
 
 def table_writer(table: Table) -> "BulkWriter":
     """Return a writer that sends concurrent transactions to a table."""
+    accepts_large = True
 
     def send(batch: Batch) -> None:
-        put_encoded(table, batch.encoded(), has_ttl=batch.has_ttl)
+        nonlocal accepts_large
+        if accepts_large or len(batch) <= pairs_max:
+            try:
+                put_encoded(table, batch.encoded(), has_ttl=batch.has_ttl)
+                return
+            except (InvalidArgument, ResourceExhausted):  # as with a low --txn.max-operations
+                if len(batch) <= pairs_max:
+                    raise
+                accepts_large = False
+        for part in batch.sorted_parts(pairs_max, bytes_max):
+            send(part)
 
-    return BulkWriter(send, pairs_max, is_concurrent=True)
+    return BulkWriter(send, is_concurrent=True)
 
 
 def staging_writer(staging: Staging) -> "BulkWriter":
     """Return a writer that fills a hidden table, one request at a time."""
-
-    def send(batch: Batch) -> None:
-        staging.write_encoded(batch.encoded())
-
-    return BulkWriter(send, operations_max, is_concurrent=False)
+    return BulkWriter(lambda batch: staging.write_encoded(batch.encoded()), is_concurrent=False)
 
 
 class BulkWriter:
     """Buffers writes. Errors are raised by a later write(), or when the block exits."""
 
-    def __init__(self, send: Callable[[Batch], None], keys_max: int, *, is_concurrent: bool):
-        """*send* stores up to *keys_max* keys. Other threads call it, in order or concurrently."""
-        self._store, self._keys_max, self._is_concurrent = send, keys_max, is_concurrent
+    def __init__(self, send: Callable[[Batch], None], *, is_concurrent: bool) -> None:
+        """*send* stores a batch. Other threads call it, in order or concurrently."""
+        self._store, self._is_concurrent = send, is_concurrent
         self._threads = ThreadPoolExecutor(in_flight_max if is_concurrent else 1)
         self._in_flight: deque[tuple[Batch, Future[None], int]] = deque()
-        self._batch = Batch(keys_max, bytes_max)  # the next request
-        self._put_count = 0
+        self._batch, self._is_window = Batch(pairs_max, bytes_max), False  # being filled
+        self._put_count = self._sent_count = 0
+        self._sent_s = 0.0
         self.stored = 0  # number of leading puts that are all known to be stored
 
     def write(self, puts: Puts) -> None:
@@ -63,15 +78,34 @@ class BulkWriter:
             self._wait()
 
     def _send(self) -> None:
-        batch, self._batch = self._batch, Batch(self._keys_max, bytes_max)
-        # Concurrent transactions may commit in any order, so they must not share a key.
-        while len(self._in_flight) == in_flight_max or (
-            self._is_concurrent and any(batch.shares_key(sent) for sent, _, _ in self._in_flight)
-        ):
-            self._wait()
-        if batch:
-            future = self._threads.submit(self._store, batch)
-            self._in_flight.append((batch, future, self._put_count))
+        batch = self._batch
+        # Filling a window takes longer than storing the small request before it.
+        is_behind = not all(future.done() for _, future, _ in self._in_flight) or (
+            self._is_window and clock.monotonic() < self._sent_s + window_s
+        )
+        is_scattered = batch.descent_count() > len(batch) // 16
+        if self._is_window:
+            # The rest of the previous window keeps the node busy while this one is sorted.
+            parts = batch.sorted_parts(operations_max, bytes_max)
+            while self._in_flight:
+                self._wait()
+        else:
+            parts = [batch] if batch else []
+            # Concurrent transactions may commit in any order, so they must not share a key.
+            while len(self._in_flight) >= in_flight_max or (
+                self._is_concurrent and any(batch.shares_key(one) for one, _, _ in self._in_flight)
+            ):
+                self._wait()
+        for part in parts:
+            count = self._put_count if part is parts[-1] else self._sent_count
+            self._in_flight.append((part, self._threads.submit(self._store, part), count))
+        self._sent_count, self._sent_s = self._put_count, clock.monotonic()
+        is_large = is_behind and self._put_count >= large_after
+        self._is_window = is_large and is_scattered
+        if self._is_window:
+            self._batch = Batch(window_pairs_max, window_bytes_max)
+        else:
+            self._batch = Batch(operations_max if is_large else pairs_max, bytes_max)
 
     def _wait(self) -> None:
         self._in_flight[0][1].result()

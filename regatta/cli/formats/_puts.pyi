@@ -35,6 +35,12 @@ class Batch:
     def take(self, source: Puts, start: int) -> int:
         """Copy puts from the index *start* on until the batch is full; return the next index."""
 
+    def sorted_parts(self, keys_max: int, bytes_max: int) -> list[Batch]:
+        """Return the puts in key order, in batches with these limits."""
+
+    def descent_count(self) -> int:
+        """Return how many keys are smaller than the key before them."""
+
     def shares_key(self, other: Batch) -> bool:
         """Return whether both batches write the same key."""
 

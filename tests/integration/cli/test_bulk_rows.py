@@ -4,11 +4,14 @@ import csv
 import io
 import json
 import sys
+import threading
+from contextlib import suppress
 from random import Random
 
 import pytest
 
 from regatta.base import limits, saved_text
+from regatta.cli.client import bulk_writer
 from regatta.cli.formats._dumped_pages import BinaryRecord, as_csv, as_json_lines
 from regatta.cli.formats._puts import Batch, Puts
 from regatta.cli.formats.json_lines import field, to_json
@@ -106,6 +109,54 @@ def test_batch_encodes_the_last_put_of_each_key():
         rest = Batch(40, 1 << 30)
         rest.take(puts, end)
         assert batch.shares_key(rest) == any(key in last for key, _, _ in pairs[end:])
+
+
+def pairs_in(batch):
+    puts = (one.request_put for one in TxnRequest.FromString(batch.encoded()).success)
+    return [(put.key, put.value) for put in puts]
+
+
+def test_parts_of_a_batch_are_in_key_order():
+    chance = Random(1)
+    for prefix in (b"", b"user:", b"k" * 30):
+        keys = [
+            prefix + bytes(chance.choices(b"\0\xff", k=chance.randint(1, 12))) for _ in range(500)
+        ]
+        pairs, batch = [(key, b"%d" % at) for at, key in enumerate(keys)], Batch(500, 1 << 20)
+        batch.take(puts_of(pairs), 0)
+        parts = batch.sorted_parts(7, 200)
+        assert [pair for part in parts for pair in pairs_in(part)] == sorted(dict(pairs).items())
+        assert max(map(len, parts)) <= 7
+        assert batch.descent_count() > 0 == parts[0].descent_count()
+
+
+@pytest.mark.parametrize("is_concurrent", [True, False])
+@pytest.mark.parametrize("fails_at", [2, 6, 9, 1000])
+def test_sorted_windows_keep_last_values_and_the_stored_count(monkeypatch, is_concurrent, fails_at):
+    sizes = {"pairs_max": 10, "large_after": 20, "operations_max": 25, "window_pairs_max": 200}
+    for name, size in sizes.items():
+        monkeypatch.setattr(bulk_writer, name, size)
+    chance, table, requests, may_store = Random(1), {}, [], threading.Event()
+    pairs = [
+        (b"%d" % (99 - at if at < 40 else chance.randrange(900)), b"%05d" % at)
+        for at in range(3000)
+    ]
+
+    def send(batch):
+        may_store.wait()
+        requests.append(batch)
+        if requests.index(batch) == fails_at:
+            raise ConnectionError
+        table.update(pairs_in(batch))
+
+    writer = bulk_writer.BulkWriter(send, is_concurrent=is_concurrent)
+    with suppress(ConnectionError), writer:
+        writer.write(puts_of(pairs[:30]))  # the node falls behind
+        may_store.set()
+        writer.write(puts_of(pairs[30:]))
+    assert (writer.stored == len(pairs)) == (fails_at == 1000)
+    assert table | dict(pairs[writer.stored :]) == dict(pairs)  # as after resuming with --skip
+    assert fails_at < 1000 or max(map(len, requests)) == 25
 
 
 def test_skip_may_end_within_a_list():

@@ -5,14 +5,15 @@ import os
 import re
 import signal
 import subprocess
+from pathlib import Path
 
 import pytest
 
 from regatta.base import limits
 from regatta.cli.exits import FAILED, INTERRUPTED, NO_ANSWER, SUCCESS, WRONG_USAGE
 from regatta_client import Table
-from testing.daemon import Daemon
-from tests.integration.cli.user import User
+from testing.daemon import Certificate, Daemon
+from tests.integration.cli.user import User, variables_of
 
 pytestmark = pytest.mark.long
 
@@ -192,3 +193,15 @@ def test_dump_shows_progress_bar_when_output_is_redirected(user: User, table: st
     seen = user.shell(f"script -qc 'regatta dump {table} >done' /dev/null").out.decode()
     assert (user.home / "done").read_text().count("\n") == 3
     assert re.search("dumping .*3 keys", seen)
+
+
+def test_large_unsorted_load_respects_a_low_limit_of_operations(
+    tmp_path: Path, certificate: Certificate
+) -> None:
+    pairs = [(b"%d" % (number * 7919 % 50_000), b"%d" % number) for number in range(60_000)]
+    rows = b"key,value\n" + b"".join(b"%s,%s\n" % pair for pair in pairs)
+    with Daemon(tmp_path, certificate, "--txn.max-operations=1000") as node:
+        user = User(tmp_path, variables_of(node))
+        assert user.run("load", "t", typed=rows).out == b"60,000 keys stored\n"
+        expected = b"".join(b"%s\t%s\n" % pair for pair in sorted(dict(pairs).items()))
+        assert user.run("scan", "t").out == expected

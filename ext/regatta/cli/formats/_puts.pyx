@@ -1,7 +1,7 @@
 """Lists of puts, encoded as the field `success` of a TxnRequest."""
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
-from libc.stdlib cimport calloc, free
+from libc.stdlib cimport calloc, free, malloc, qsort
 from libc.string cimport memcmp, memcpy
 
 from regatta.base.wire._buffer cimport buffer_append, buffer_free, buffer_reserve
@@ -32,6 +32,50 @@ cdef inline size_t field_size(size_t size) noexcept:
 cdef inline uint8_t *field_begin(uint8_t *at, uint8_t tag, size_t size) noexcept:
     at[0] = tag
     return varint_write(at + 1, size)
+
+
+cdef struct Place:              # a key that is being sorted
+    uint64_t head               # eight of its bytes, which decide most comparisons
+    const uint8_t *key
+    uint32_t key_size
+    uint32_t index
+
+
+cdef inline int key_order(Slice first, Slice second) noexcept nogil:
+    return (memcmp(first.data, second.data, min(first.size, second.size))
+            or (first.size > second.size) - (first.size < second.size))
+
+
+cdef int place_order(const void *one, const void *other) noexcept nogil:
+    cdef const Place *first = <const Place *>one
+    cdef const Place *second = <const Place *>other
+    if first.head != second.head:
+        return 1 if first.head > second.head else -1
+    return key_order(Slice(first.key, first.key_size), Slice(second.key, second.key_size))
+
+
+cdef Place *sorted_places(Puts puts) except NULL:
+    """Return the keys in ascending order. The caller frees the array."""
+    cdef Place *places = <Place *>malloc((puts.count + 1) * sizeof(Place))
+    cdef size_t at, shared = <size_t>-1     # the size of the prefix that all keys have
+    cdef Py_ssize_t index
+    cdef Slice key
+    if places == NULL:
+        raise MemoryError
+    for index in range(puts.count):
+        key = puts.key_of(puts.entry(index))
+        places[index] = Place(0, key.data, <uint32_t>key.size, <uint32_t>index)
+        at = 0
+        while at < min(shared, key.size) and key.data[at] == places[0].key[at]:
+            at += 1
+        shared = at
+    for index in range(puts.count):
+        for at in range(shared, shared + 8):
+            places[index].head <<= 8
+            places[index].head |= places[index].key[at] if at < places[index].key_size else 0
+    with nogil:
+        qsort(places, puts.count, sizeof(Place), place_order)
+    return places
 
 
 cdef class Puts:
@@ -134,28 +178,51 @@ cdef class Batch:
         return &self._slots[at]
 
     def take(self, Puts source not None, size_t start):
-        cdef Puts puts = self._puts
         cdef Py_ssize_t index = start
-        cdef uint32_t *slot
-        cdef Entry entry
-        while index < source.count and puts.count < self._keys_max and self._bytes_left:
-            entry = source.entry(index)[0]
-            slot = self._slot_of(source, &entry)
-            if (buffer_append(&puts._data, source._data.data + entry.start, entry.size)
-                    or buffer_reserve(&puts._entries, sizeof(Entry))):
-                raise MemoryError
-            entry.key_start -= entry.start
-            entry.start = puts._data.size - entry.size
-            entry.key_start += entry.start
-            if not slot[0]:
-                puts._entries.size += sizeof(Entry)
-                puts.count += 1
-                slot[0] = <uint32_t>puts.count
-            puts.entry(slot[0] - 1)[0] = entry
-            self._bytes_left -= min(self._bytes_left, <size_t>entry.key_size + entry.value_size)
-            self.has_ttl |= entry.ttl_ms != 0
+        while index < source.count and self._puts.count < self._keys_max and self._bytes_left:
+            self._add(source, source.entry(index)[0])
             index += 1
         return index
+
+    cdef int _add(self, Puts source, Entry entry) except -1:
+        cdef Puts puts = self._puts
+        cdef uint32_t *slot = self._slot_of(source, &entry)
+        if (buffer_append(&puts._data, source._data.data + entry.start, entry.size)
+                or buffer_reserve(&puts._entries, sizeof(Entry))):
+            raise MemoryError
+        entry.key_start -= entry.start
+        entry.start = puts._data.size - entry.size
+        entry.key_start += entry.start
+        if not slot[0]:
+            puts._entries.size += sizeof(Entry)
+            puts.count += 1
+            slot[0] = <uint32_t>puts.count
+        puts.entry(slot[0] - 1)[0] = entry
+        self._bytes_left -= min(self._bytes_left, <size_t>entry.key_size + entry.value_size)
+        self.has_ttl |= entry.ttl_ms != 0
+        return 0
+
+    def sorted_parts(self, uint32_t keys_max, size_t bytes_max):
+        cdef Place *places = sorted_places(self._puts)
+        cdef Py_ssize_t index
+        cdef Batch part = None
+        parts = []
+        try:
+            for index in range(self._puts.count):
+                if part is None or part._puts.count >= keys_max or not part._bytes_left:
+                    part = Batch(keys_max, bytes_max)
+                    parts.append(part)
+                part._add(self._puts, self._puts.entry(places[index].index)[0])
+        finally:
+            free(places)
+        return parts
+
+    def descent_count(self):
+        cdef Puts puts = self._puts
+        cdef Py_ssize_t at, count = 0
+        for at in range(1, puts.count):
+            count += key_order(puts.key_of(puts.entry(at - 1)), puts.key_of(puts.entry(at))) > 0
+        return count
 
     @property
     def is_full(self):
