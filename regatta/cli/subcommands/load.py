@@ -3,6 +3,7 @@
 import argparse
 import codecs
 import os
+import re
 import shlex
 import signal
 import stat
@@ -19,33 +20,45 @@ from regatta.base.printable import printable
 from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected, explained
-from regatta.cli.exits import SUCCESS, CommandError
+from regatta.cli.exits import SUCCESS, CommandError, exit_code_of
+from regatta.cli.formats._puts import Puts
 from regatta.cli.formats.input_files import opened
 from regatta.cli.importers.load_warnings import Notes
-from regatta.cli.importers.read_file import Pairs, compared
+from regatta.cli.importers.read_file import Pairs, compared, in_lists
 from regatta.cli.importers.table_layout import SEPARATORS
 from regatta.cli.importers.text_stream import LINE_ENDS
-from regatta.cli.importers.validation import FORMATS, Ambiguous, ImportOptions, Pair
+from regatta.cli.importers.validation import FORMATS, KEY, Ambiguous, ImportOptions
 from regatta.cli.output import progress_bar
+from regatta.cli.output.replacement import print_replacement
 from regatta.cli.output.text import counted, print_notice, print_text
 
 if TYPE_CHECKING:
     from regatta.cli.client.bulk_writer import BulkWriter
+    from regatta_client import RegattaError, Replacement
 
 USAGE = "TABLE [FILE | -] [flags]"
 DESCRIPTION = """\
-Import keys and values from a file or standard input. Other keys in the table are left unchanged.
-Supported formats:
+Import keys and values from a file or standard input. Other keys in the table are left unchanged,
+unless --replace is given. Supported formats:
   - JSON lines such as {"key": "ada", "value": "1"}, as printed by `regatta dump`, or a JSON array
     of such objects; binary data uses "key_base64" or "value_base64"
   - a JSON object such as {"ada": "1"}, as printed by `redis-cli --json hgetall`
   - the output of `consul kv export` or `etcdctl get "" --prefix -w json`
   - CSV with a header that has the columns key and value
+  - Parquet with the columns key and value; this needs pyarrow
 
 The input may be compressed with gzip, bzip2 or xz. A field or column "ttl_ms" makes the key expire
 that many milliseconds from now; 0 means never. A file is validated before any key is stored. An
-ambiguous file is rejected, and the error names the flag that resolves the ambiguity."""
+ambiguous file is rejected, and the error names the flag that resolves the ambiguity.
+
+With --replace, the table gets exactly the keys of the input, in one step once all of it has been
+read. An interrupted replacement changes nothing, and `regatta rollback` undoes a finished one."""
 FORMATS_HELP = "input format (default: detect); " + "; ".join(map(": ".join, FORMATS.items()))
+UNCHANGED = "Nothing was changed."
+IN_DOUBT = "The table may have been replaced: `regatta history` shows if so. It is safe to repeat."
+DOUBTFUL_CODES = ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "INTERNAL", "UNKNOWN")
+GUARD = re.compile(r"max_deleted: (.*?), and nothing was changed")
+max_deleted = 0.5  # the default share of keys that a replacement may delete
 shown_every = 256  # keys between progress updates
 
 
@@ -53,15 +66,20 @@ def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     wanted = wanted_by(options)
+    check_replacement_flags(options)
     if options.file is None and sys.stdin.isatty():
         prompt_for_input(options.table)
     with interrupted_by(signal.SIGTERM, signal.SIGHUP), opened(options.file or "-") as file:
+        if options.replace:
+            result = replace(options, wanted, file)
+            print_replacement(result, options.table, is_dry_run=options.dry_run)
+            return SUCCESS
         is_checked = size_of(file) is not None  # pipes and terminals can be read only once
         if is_checked:
             check(file, wanted)
         notes = Notes()
         pairs = Pairs(file, wanted, Notes() if is_checked else notes)
-        count = store(options, pairs if is_checked else compared(pairs, notes), file)
+        count = store(options, in_lists(pairs) if is_checked else compared(pairs, notes), file)
     print_notes(notes)
     print_text(f"{counted(count, 'key')} stored")
     return SUCCESS
@@ -94,7 +112,7 @@ def wanted_by(options: argparse.Namespace) -> ImportOptions:
     """Return the import options given by the flags. Raises StartError if they conflict."""
     wanted = ImportOptions(
         form=options.format,
-        columns=options.columns,
+        columns=columns_of(options),
         encoding=options.encoding or "",
         separator=options.separator or "",
         header=options.header,
@@ -102,18 +120,54 @@ def wanted_by(options: argparse.Namespace) -> ImportOptions:
         spaces=options.spaces,
         line_end=options.line_end,
         drops_extra_cells=options.drop_extra_cells,
+        is_whole_row=options.whole_row,
     )
     if wanted.is_table and wanted.form not in ("", "csv"):
         raise StartError(
-            f"--format={wanted.form} is JSON, but a CSV flag is given",
+            f"--format={wanted.form} is {'not CSV' if wanted.form == 'parquet' else 'JSON'}, but a "
+            "CSV flag is given",
             "Omit --format, or omit --separator, --header, --quotes, --spaces, --line-end and "
             "--drop-extra-cells.",
             usage=True,
         )
+    if wanted.is_whole_row and wanted.form not in ("", "json", "csv", "parquet"):
+        problem = f"--whole-row does not apply to --format={wanted.form}"
+        raise StartError(problem, "Omit --format or --whole-row.", usage=True)
     if wanted.columns and wanted.form in ("map", "redis"):
         problem = f"--columns does not apply to --format={wanted.form}, where each field is a key"
         raise StartError(problem, "Omit --format or --columns.", usage=True)
     return wanted
+
+
+def columns_of(options: argparse.Namespace) -> tuple[str, ...]:
+    """Return the key and value columns, if the flags name them. Raises StartError."""
+    names: tuple[str, ...] = options.columns
+    if options.whole_row and len(names) == 2:
+        problem = "with --whole-row, --columns names only the key column"
+        raise StartError(problem, f"Use --columns={shlex.quote(names[0])}.", usage=True)
+    if options.whole_row:
+        return (names or (KEY,)) * 2
+    if len(names) == 1:
+        raise StartError(
+            f"argument --columns: expected two columns such as id,name, not {names[0]!r}",
+            "Name the value column too, or add --whole-row to store each row as JSON.",
+            usage=True,
+        )
+    return names
+
+
+def check_replacement_flags(options: argparse.Namespace) -> None:
+    """Raise StartError if a flag needs --replace, or conflicts with it."""
+    has_guard = options.max_deleted is not None
+    given = {"--max-deleted": has_guard, "--force": options.force, "--dry-run": options.dry_run}
+    for flag in (flag for flag in given if given[flag] and not options.replace):
+        raise StartError(f"{flag} needs --replace", f"Add --replace, or omit {flag}.", usage=True)
+    if options.force and has_guard:
+        problem = "--force turns off the limit that --max-deleted sets"
+        raise StartError(problem, "Omit one of them.", usage=True)
+    if options.replace and options.skip:
+        problem = "--skip cannot resume a replacement: it would delete the skipped keys"
+        raise StartError(problem, "Omit --skip, and load the whole input.", usage=True)
 
 
 def check(file: BinaryIO, wanted: ImportOptions) -> None:
@@ -136,22 +190,22 @@ def check(file: BinaryIO, wanted: ImportOptions) -> None:
     file.seek(begin)
 
 
-def store(options: argparse.Namespace, pairs: Iterable[Pair], file: BinaryIO) -> int:
+def store(options: argparse.Namespace, pairs: Iterable[Puts], file: BinaryIO) -> int:
     """Store the keys and return their number. Raises StartError, which says how to resume."""
     found = target.find(options)
     with connected(options, found) as client:
-        from regatta.cli.client.bulk_writer import BulkWriter
+        from regatta.cli.client.bulk_writer import table_writer
         from regatta_client import RegattaError
 
-        sender = BulkWriter(client.table(os.fsencode(options.table)))
+        sender = table_writer(client.table(os.fsencode(options.table)))
         try:
             with (
-                closing(with_progress(islice(pairs, options.skip, None), "loading", file)) as read,
+                closing(with_progress(after(options.skip, pairs), "loading", file)) as read,
                 sender,
             ):
                 try:
-                    for pair in read:
-                        sender.put(*pair)
+                    for puts in read:
+                        sender.write(puts)
                 except StartError as error:
                     if not isinstance(error.__cause__, Ambiguous):
                         sender.finish()
@@ -180,6 +234,62 @@ def store(options: argparse.Namespace, pairs: Iterable[Pair], file: BinaryIO) ->
     return sender.stored
 
 
+def replace(options: argparse.Namespace, wanted: ImportOptions, file: BinaryIO) -> "Replacement":
+    """Replace the table with the input, which need not be validated first. Raises StartError."""
+    found, notes = target.find(options), Notes()
+    pairs = compared(Pairs(file, wanted, notes), notes)
+    share = max_deleted if options.max_deleted is None else options.max_deleted
+    outcome = UNCHANGED
+    try:
+        with connected(options, found) as client:
+            from regatta.cli.client.bulk_writer import staging_writer
+            from regatta_client import RegattaError
+
+            table = client.table(os.fsencode(options.table))
+            try:
+                with table.stage(must_exist=options.dry_run) as staging:
+                    sender = staging_writer(staging)
+                    with closing(with_progress(pairs, "loading", file)) as read, sender:
+                        for puts in read:
+                            sender.write(puts)
+                    if not sender.stored:
+                        notes.say("The input has no keys.")
+                    print_notes(notes)
+                    with progress_bar.shown("comparing", None) as show:
+                        show(sender.stored, 0)
+                        outcome = UNCHANGED if options.dry_run else IN_DOUBT
+                        return staging.commit(
+                            max_deleted=share, force=options.force, dry_run=options.dry_run
+                        )
+            except RegattaError as error:
+                if error.code not in DOUBTFUL_CODES:
+                    outcome = UNCHANGED
+                raise guard_error(error) or explained(error, options.table, found) from None
+    except KeyboardInterrupt:
+        print_notice(f"regatta: interrupted. {outcome}")
+        raise
+    except StartError as error:
+        remedy = f"{error.remedy} {outcome}".strip()
+        raise CommandError(str(error), remedy, exit_code=exit_code_of(error)) from None
+
+
+def guard_error(error: "RegattaError") -> CommandError | None:
+    """Return the error for a replacement that would delete too many keys; None for others."""
+    remedy = "Check that the input is complete. If it is, add --force or raise --max-deleted."
+    refused = GUARD.match(error.text)
+    return CommandError(refused[1], remedy) if refused else None
+
+
+def after(count: int, pairs: Iterable[Puts]) -> Iterator[Puts]:
+    """Yield the records that follow the first *count*."""
+    for puts in pairs:
+        if not count:
+            yield puts
+        elif count < len(puts):
+            yield from in_lists(islice(puts, count, None))
+        count = max(count - len(puts), 0)
+
+
 def resume_hint(sender: "BulkWriter", options: argparse.Namespace) -> str:
     """Describe how many keys were stored, and how to resume."""
     count = sender.stored + options.skip
@@ -188,14 +298,16 @@ def resume_hint(sender: "BulkWriter", options: argparse.Namespace) -> str:
     return f"{counted(count, 'key')} stored so far. Resume with --skip={count}."
 
 
-def with_progress(pairs: Iterable[Pair], what: str, file: BinaryIO) -> Generator[Pair]:
+def with_progress(pairs: Iterable[Puts], what: str, file: BinaryIO) -> Generator[Puts]:
     """Yield *pairs* while showing progress. Raises StartError for invalid input."""
-    size = size_of(file)
+    size, count, shown_count = size_of(file), 0, 0
     with nullcontext() if file.isatty() else progress_bar.shown(what, size) as show:
         try:
-            for count, pair in enumerate(pairs, 1):
-                yield pair
-                if show and not count % shown_every:
+            for puts in pairs:
+                yield puts
+                count += len(puts)
+                if show and count >= shown_count + shown_every:
+                    shown_count = count
                     show(count, file.tell() if size else 0)
         except ValueError as error:
             raise StartError(str(error), getattr(error, "remedy", ""), usage=True) from error
@@ -226,11 +338,19 @@ def size_of(file: BinaryIO) -> int | None:
 
 
 def columns(text: str) -> tuple[str, ...]:
-    """Parse two comma-separated column names. Raises ArgumentTypeError."""
+    """Parse one or two comma-separated column names. Raises ArgumentTypeError."""
     names = tuple(name.strip() for name in text.split(","))
-    if len(names) != 2 or not all(names):
+    if len(names) > 2 or not all(names):
         raise argparse.ArgumentTypeError(f"expected two columns such as id,name, not {text!r}")
     return names
+
+
+def percentage(text: str) -> float:
+    """Parse a percentage, and return it as a share of 1. Raises ArgumentTypeError."""
+    found = re.fullmatch(r"([0-9]*\.?[0-9]+) ?%|0", text)
+    if not found or float(found[1] or 0) > 100:
+        raise argparse.ArgumentTypeError(f"expected a percentage from 0% to 100%, not {text!r}")
+    return float(f"{found[1] or 0}e-2")
 
 
 def separator(text: str) -> str:
@@ -269,6 +389,11 @@ def parser() -> Parser:
         default=(),
         metavar="KEY,VALUE",
         help="columns or fields with the key and value, such as id,name; 1,2 if there is no header",
+    )
+    found.add_argument(
+        "--whole-row",
+        action="store_true",
+        help="store each row as a JSON object; --columns names only the key, as in --columns=id",
     )
     found.add_argument(
         "--encoding",
@@ -314,6 +439,23 @@ def parser() -> Parser:
     )
     found.add_argument(
         "--skip", type=number, default=0, metavar="N", help="skip the first N keys of the input"
+    )
+    found.add_argument(
+        "--replace",
+        action="store_true",
+        help="replace all keys of the table with those of the input, in one step",
+    )
+    found.add_argument(
+        "--max-deleted",
+        type=percentage,
+        metavar="PERCENT",
+        help="refuse a replacement that would delete more of the table's keys (default 50%%)",
+    )
+    found.add_argument(
+        "--force", action="store_true", help="replace the table, however many keys that deletes"
+    )
+    found.add_argument(
+        "--dry-run", action="store_true", help="only count what a replacement would change"
     )
     target.add_flags(found)
     return found
