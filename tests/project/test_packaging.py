@@ -18,6 +18,9 @@ ROOT = Path(__file__).parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 NEEDED = {canonicalize_name(Requirement(text).name): Requirement(text)
           for text in PROJECT["project"]["dependencies"]}  # fmt: skip
+OPTIONAL = {canonicalize_name(Requirement(text).name): Requirement(text)
+            for extra in PROJECT["project"]["optional-dependencies"].values()
+            for text in extra}  # fmt: skip
 OURS = {"regatta", "regatta_client"}
 CIMPORT = re.compile(r"^\s*(?:from|import) ([\w.]+)(?: import |$)", re.MULTILINE)
 PIN = re.compile(r"^([\w.-]+)==(\S+)(.*?)(?=^[\w]|\Z)", re.MULTILINE | re.DOTALL)
@@ -48,7 +51,7 @@ def test_every_import_is_a_dependency_and_every_dependency_is_imported() -> None
     known = OURS | sys.stdlib_module_names
     found = {distribution_of(name, distributions) for name in imports()
              if name.partition(".")[0] not in known}  # fmt: skip
-    assert found == set(NEEDED)
+    assert found == {*NEEDED, *OPTIONAL}
 
 
 @pytest.mark.parametrize("name", ["tools/requirements/runtime.txt", "tools/requirements/dev.txt"])
@@ -56,7 +59,7 @@ def test_pins_have_hashes_and_satisfy_requirements(name: str) -> None:
     pins = PIN.findall((ROOT / name).read_text())
     assert all("--hash=sha256:" in rest for _, _, rest in pins)
     versions = {canonicalize_name(name): version for name, version, _ in pins}
-    for needed, requirement in NEEDED.items():
+    for needed, requirement in (NEEDED | OPTIONAL if "dev" in name else NEEDED).items():
         assert requirement.specifier.contains(versions[needed]), requirement
 
 
