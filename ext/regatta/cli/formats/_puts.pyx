@@ -21,6 +21,9 @@ cdef enum:
     VALUE = 2 << 3 | 2
     TTL = 100 << 3
 
+cdef enum:
+    PUT_OVERHEAD_BYTES = 24     # enough for the tags, sizes and TTL of a usual put
+
 # Python's hash function is seeded, so no file can make its keys collide.
 cdef PyHash_FuncDef *HASH = PyHash_GetFuncDef()
 
@@ -160,6 +163,10 @@ cdef class Batch:
             self._mask = 2 * self._mask + 1
         self._slots = <uint32_t *>calloc(self._mask + 1, sizeof(uint32_t))
         if self._slots == NULL:
+            raise MemoryError
+        # Growing in steps would fragment the heap. Pages that stay unused cost no memory.
+        if (buffer_reserve(&self._puts._data, bytes_max + PUT_OVERHEAD_BYTES * <size_t>keys_max)
+                or buffer_reserve(&self._puts._entries, (keys_max + 1) * sizeof(Entry))):
             raise MemoryError
 
     def __dealloc__(self):
