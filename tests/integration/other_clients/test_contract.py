@@ -118,7 +118,8 @@ def test_every_method_has_successful_case(service: str) -> None:
         f"Maintenance/{name}"
         for name in ("Hold", "ReleaseNet", "Promote", "Switchover", "Divergence", "Rewind")
     }  # these succeed only in a follower cluster: see tests/integration/replication
-    assert {f"{service}/{method.name}" for method in methods} <= fine
+    needs_broker = {"Tables/Refill"}  # see tests/integration/kafka/test_decoded_topics.py
+    assert {f"{service}/{method.name}" for method in methods} - needs_broker <= fine
 
 
 @pytest.mark.parametrize("call", [by_grpcio, by_grpcurl])
