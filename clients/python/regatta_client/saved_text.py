@@ -8,7 +8,7 @@ the end.
 
 import codecs
 import io
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Protocol
 
 BYTE_ORDER_MARKS = {
@@ -47,13 +47,18 @@ def decode(data: bytes) -> str:
 
 
 def pieces_of(
-    file: Readable, errors: str = "strict", *, encoding: str = "", keep_line_ends: bool = False
+    file: Readable,
+    errors: str = "strict",
+    *,
+    encoding: str = "",
+    keep_line_ends: bool = False,
+    count: Callable[[str], int] | None = None,
 ) -> Iterator[str]:
     """Yield the text of a file in chunks, with LF line endings. Raises NotText.
 
     Only the first byte-order mark is removed. *errors* is as in bytes.decode(). If the caller names
     the *encoding*, the text may contain U+0000. With *keep_line_ends*, CR and CR LF stay as they
-    are, and no chunk ends between a CR and its LF.
+    are, and no chunk ends between a CR and its LF. *count* replaces count_line_ends().
     """
     data = b""
     while len(data) < mark_bytes_max and (more := file.read1(piece_bytes_max)):
@@ -82,7 +87,7 @@ def pieces_of(
         yield piece
         if not data:
             return
-        line_count += count_line_ends(piece)
+        line_count += (count or count_line_ends)(piece)
         data = file.read1(piece_bytes_max)
 
 

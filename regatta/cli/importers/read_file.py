@@ -7,6 +7,7 @@ from typing import BinaryIO
 
 from regatta.base.saved_text import UNMARKED, NotText, pieces_of
 from regatta.cli.formats._puts import Puts
+from regatta.cli.importers._line_ends import count_line_ends
 from regatta.cli.importers._seen_keys import SeenKeys
 from regatta.cli.importers.file_types import content_of, is_parquet
 from regatta.cli.importers.json_pairs import JsonPairs
@@ -48,7 +49,9 @@ class Pairs:
                 self._found = rows
                 yield from rows
             return
-        pieces = pieces_of(content, errors, encoding=wanted.encoding, keep_line_ends=True)
+        pieces = pieces_of(
+            content, errors, encoding=wanted.encoding, keep_line_ends=True, count=count_line_ends
+        )
         text = Text(explained(pieces))
         while (begin := text.held.strip(blank)) in ("", "[") and text.more():
             pass
