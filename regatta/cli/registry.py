@@ -16,7 +16,7 @@ GROUPS = {
         "touch": "extend the TTL of keys",
         "lock": "run a command while holding a lock",
         "load": "import keys from a file, including exports of other stores",
-        "dump": "export a table as JSON lines",
+        "dump": "export a table as JSON lines or CSV",
         "sync": "make keys equal to the files of a directory, in one step",
         "tables": "list, create, delete and undelete tables, and set their retention",
     },

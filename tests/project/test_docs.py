@@ -138,6 +138,7 @@ def type_of(field: Any) -> str:
     """Return a field's type as written in the .proto file."""
     kinds = {field.TYPE_BYTES: "bytes", field.TYPE_BOOL: "bool", field.TYPE_STRING: "string"}
     kinds |= {field.TYPE_INT64: "int64", field.TYPE_UINT64: "uint64", field.TYPE_UINT32: "uint32"}
+    kinds |= {field.TYPE_DOUBLE: "double"}
     if is_map_entry(field.message_type):
         return f"map<{', '.join(map(type_of, field.message_type.fields))}>"
     if field.message_type is not None:

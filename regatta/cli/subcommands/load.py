@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, BinaryIO
 from regatta.base.errors import StartError
 from regatta.base.printable import printable
 from regatta.cli.arguments.parser import Parser, number
+from regatta.cli.arguments.percentages import percentage
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected, explained
 from regatta.cli.exits import SUCCESS, CommandError, exit_code_of
@@ -238,7 +239,7 @@ def replace(options: argparse.Namespace, wanted: ImportOptions, file: BinaryIO) 
     """Replace the table with the input, which need not be validated first. Raises StartError."""
     found, notes = target.find(options), Notes()
     pairs = compared(Pairs(file, wanted, notes), notes)
-    share = max_deleted if options.max_deleted is None else options.max_deleted
+    share = max_deleted if options.max_deleted is None else float(options.max_deleted)
     outcome = UNCHANGED
     try:
         with connected(options, found) as client:
@@ -343,14 +344,6 @@ def columns(text: str) -> tuple[str, ...]:
     if len(names) > 2 or not all(names):
         raise argparse.ArgumentTypeError(f"expected two columns such as id,name, not {text!r}")
     return names
-
-
-def percentage(text: str) -> float:
-    """Parse a percentage, and return it as a share of 1. Raises ArgumentTypeError."""
-    found = re.fullmatch(r"([0-9]*\.?[0-9]+) ?%|0", text)
-    if not found or float(found[1] or 0) > 100:
-        raise argparse.ArgumentTypeError(f"expected a percentage from 0% to 100%, not {text!r}")
-    return float(f"{found[1] or 0}e-2")
 
 
 def separator(text: str) -> str:

@@ -2,16 +2,15 @@
 
 import argparse
 import os
-import re
 from collections.abc import Sequence
 from contextlib import closing
-from fractions import Fraction
 from functools import partial
 from typing import TYPE_CHECKING
 
 from regatta.base import limits
 from regatta.base.errors import StartError
 from regatta.cli.arguments.parser import Parser
+from regatta.cli.arguments.percentages import percentage
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import CONDITION_FALSE, SUCCESS, CommandError
@@ -32,7 +31,6 @@ all of the changes or none. The difference is printed as by `regatta diff`.
 .git and similar names are left out. Symbolic links are followed, and must stay in the directory.
 If a file cannot be read or stored, nothing is written. The exit code is 4 if other clients keep
 changing the keys, or if --exit-code finds a difference."""
-SHARE = re.compile(r"([0-9]{1,3}(?:\.[0-9]{1,9})?) ?%|0")
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -100,13 +98,6 @@ def check_deleted_share(options: argparse.Namespace, plan: "SyncPlan") -> None:
     )
 
 
-def share(text: str) -> Fraction:
-    """Parse a percentage. Raises ArgumentTypeError."""
-    if not (match := SHARE.fullmatch(text)) or (percent := Fraction(match[1] or 0)) > 100:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a percentage from 0% to 100%")
-    return percent / 100
-
-
 def parser() -> Parser:
     """Build the argument parser."""
     found = Parser("regatta sync", USAGE, description=DESCRIPTION)
@@ -128,7 +119,7 @@ def parser() -> Parser:
     found.add_argument("--delete", action="store_true", help="delete keys that have no file")
     found.add_argument(
         "--max-deleted",
-        type=share,
+        type=percentage,
         default="50%",
         metavar="PERCENT",
         help="refuse to delete more than this share of the keys (default 50%%)",
