@@ -62,7 +62,7 @@ lint: .venv/.requirements-dev ## check the code style
 types: $(DEV) ## check the type annotations and stubs
 	.venv/bin/mypy
 	MYPYPATH=.:$(CLIENT) .venv/bin/stubtest regatta $(CLIENT_MODULES) --ignore-missing-stub --ignore-unused-allowlist \
-	  --allowlist tools/stubtest-allowlist.txt
+	  --allowlist tools/stubtest-allowlist.txt --mypy-config-file pyproject.toml
 
 bench: bench-micro bench-load ## run the microbenchmarks and the load benchmark
 
