@@ -140,7 +140,7 @@ class Consumer:
         await asyncio.to_thread(self._thread.join)
         await asyncio.to_thread(self._refills.stop)
 
-    async def refill(self, table: bytes) -> Refilled:
+    async def refill(self, table: bytes, force: bool = False) -> Refilled:
         """Replace one of `tables` by what its topic has now. Raises RegattaError.
 
         The refill continues if this is cancelled.
@@ -148,7 +148,9 @@ class Consumer:
         topic = next(one for one in self._topics.values() if one.table == table)
         described = await asyncio.to_thread(self._descriptions.get)
         topic_id = described.get(topic.name, Description()).id or topic.id
-        refill = await asyncio.to_thread(self._refills.start_confirmed, topic, topic_id)
+        refill = await asyncio.to_thread(
+            self._refills.start_confirmed, topic, topic_id, force=force
+        )
         return await asyncio.wrap_future(refill.result)
 
     @property

@@ -80,6 +80,7 @@ class Refill:
         ttl_ms: int = 0,
         *,
         distrusts_table: bool = False,
+        is_guarded: bool = False,
         settings: TopicSettings | None = None,
         registry: Mapping[str, str] | None = None,
     ) -> None:
@@ -87,7 +88,8 @@ class Refill:
 
         *incomplete_ms_max* is how long the topic retains tombstones. For *ttl_ms* see Topic.
         With *distrusts_table* no value comes from the old table, for example because the brokers
-        have lost it. For *registry* see Decoder.
+        have lost it. If it *is_guarded*, it fails rather than lose most keys to skipped records.
+        For *registry* see Decoder.
         """
         self._begun_ms = unix_ms()
         self._id = secrets.token_bytes(id_bytes)
@@ -110,7 +112,7 @@ class Refill:
             one: ttls.after_records(one) if old_table else ttls.configured
             for one in self._partitions
         }
-        self._part_count = 0
+        self._part_count, self._is_guarded = 0, is_guarded
         self._incoming: TableRestore | None = None
         self._near_miss_count = 0  # how often the old table was ahead by a few records
         self._stopping = threading.Event()
@@ -182,11 +184,14 @@ class Refill:
                 if not self._is_ready(ends):
                     continue
                 previous_count = self._key_count()
+                skipped_count = sum(one.skipped for one in self._contents.positions.values())
+                if self._is_guarded and skipped_count:
+                    key_count = self._run_on_loop(incoming.state()).key_count
+                    check_loss(Refilled(previous_count, key_count, skipped_count))
                 if self._run_on_loop(self._replace_table(incoming)):
                     if order.disorder_warning:
                         log.warning("%s", order.disorder_warning)
                     self._finish()
-                    skipped_count = sum(one.skipped for one in self._contents.positions.values())
                     return Refilled(previous_count, self._key_count(), skipped_count)
             raise Unavailable("the node is stopping")
         finally:
@@ -324,6 +329,16 @@ class Refill:
             self._near_miss_count += 1
             return False
         return True
+
+
+def check_loss(outcome: Refilled) -> None:
+    """Raise FailedPrecondition if a refill leaves fewer than half as many keys."""
+    if 2 * outcome.key_count < outcome.previous_key_count:
+        raise FailedPrecondition(
+            f"the refill skipped {outcome.skipped_count:,} records, and would leave "
+            f"{outcome.key_count:,} of {outcome.previous_key_count:,} keys, so nothing was "
+            "changed: check the topic's settings and the node's log, or force the refill"
+        )
 
 
 def poll(client: Client) -> list[Message]:

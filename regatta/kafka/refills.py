@@ -69,7 +69,7 @@ class Refills:
             if not last or (last.refill.is_over and clock.monotonic() - last.at_s >= pause_s):
                 self._start(topic, stored, topic.id, reason, is_confirmed=False)
 
-    def start_confirmed(self, topic: Topic, topic_id: bytes) -> Refill:
+    def start_confirmed(self, topic: Topic, topic_id: bytes, *, force: bool) -> Refill:
         """Start a refill from the topic alone, or return the one that runs; blocks.
 
         Raises FailedPrecondition or Unavailable.
@@ -82,7 +82,14 @@ class Refills:
             if self._is_stopped:
                 raise Unavailable("the node is stopping")
             if not last or last.refill.result.done():
-                return self._start(topic, positions, topic_id, "on request", is_confirmed=True)
+                return self._start(
+                    topic,
+                    positions,
+                    topic_id,
+                    "on request",
+                    is_confirmed=True,
+                    is_guarded=not force,
+                )
             if not last.is_confirmed:
                 raise FailedPrecondition("the table is being refilled: try again when that ends")
             return last.refill
@@ -104,6 +111,7 @@ class Refills:
         reason: str,
         *,
         is_confirmed: bool,
+        is_guarded: bool = False,
     ) -> Refill:
         log.warning("topic %s: refilling its table alongside the old one: %s", topic.name, reason)
         topic.refill_count += 1
@@ -111,6 +119,7 @@ class Refills:
             *(self._engine, self._loop, self._properties, positions, topic_id),
             *(topic.incomplete_ms_max, topic.ttl_ms),
             distrusts_table=topic.has_lost or is_confirmed,
+            is_guarded=is_guarded,
             settings=topic.settings,
             registry=self._registry,
         )

@@ -660,10 +660,12 @@ class UndeleteTableResponse(_message.Message):
     def __init__(self, revision: _Optional[int] = ..., key_count: _Optional[int] = ...) -> None: ...
 
 class RefillTableRequest(_message.Message):
-    __slots__ = ("name",)
+    __slots__ = ("name", "force")
     NAME_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
     name: str
-    def __init__(self, name: _Optional[str] = ...) -> None: ...
+    force: bool
+    def __init__(self, name: _Optional[str] = ..., force: _Optional[bool] = ...) -> None: ...
 
 class RefillTableResponse(_message.Message):
     __slots__ = ("previous_key_count", "key_count", "skipped_count")

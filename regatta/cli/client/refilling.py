@@ -11,7 +11,9 @@ if TYPE_CHECKING:
     from regatta_client import Client
 
 
-def refill(client: "Client", names: Sequence[str], form: str | None, *, is_sure: bool) -> None:
+def refill(
+    client: "Client", names: Sequence[str], form: str | None, *, is_sure: bool, force: bool
+) -> None:
     """Ask for confirmation unless *is_sure*, refill the tables, and print their key counts."""
     question = f"Refill {', '.join(names)} from Kafka, and lose the keys that Kafka no longer has?"
     if not (is_sure or is_confirmed(question)):
@@ -19,5 +21,5 @@ def refill(client: "Client", names: Sequence[str], form: str | None, *, is_sure:
     rows = []
     for name in names:
         with about(name):
-            rows.append({"name": name, **client.tables.refill(name)._asdict()})
+            rows.append({"name": name, **client.tables.refill(name, force=force)._asdict()})
     print_facts(rows, form or "table")

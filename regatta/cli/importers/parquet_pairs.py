@@ -1,5 +1,6 @@
 """Reads key-value pairs from Parquet, a few thousand rows at a time."""
 
+import mmap
 from collections.abc import Callable, Iterator
 from itertools import repeat
 from typing import Any, BinaryIO, TypeVar
@@ -9,6 +10,7 @@ from pyarrow import parquet
 
 from regatta.cli.formats._puts import Puts
 from regatta.cli.formats.json_lines import to_json
+from regatta.cli.importers.file_types import PARQUET
 from regatta.cli.importers.load_warnings import Notes
 from regatta.cli.importers.parquet_values import Array, bytes_of, json_of
 from regatta.cli.importers.table_layout import POSITION, plain
@@ -58,6 +60,7 @@ class ParquetPairs:
             page_checksum_verification=True,
             arrow_extensions_enabled=True,
         )
+        check_is_single(self._file, file.metadata)
         names: list[str] = file.schema_arrow.names
         key, value = (self._column(name, names) for name in self._wanted.columns or (KEY, VALUE))
         left = self._column(TTL, names) if TTL in map(plain, names) else None
@@ -137,3 +140,23 @@ def whole_rows(batch: Any, names: list[str], labels: list[str]) -> list[Any]:
     form = "".join(f"{label.replace('%', '%%')}%s" for label in labels if label) + "}"
     columns = [converted(json_of, batch, name) for name in names if name]
     return [(form % row).encode() for row in zip(*columns, strict=True)]
+
+
+def check_is_single(file: BinaryIO, metadata: Any) -> None:
+    """Raise Refused if another Parquet file begins between the data and the footer.
+
+    The last footer of concatenated files would describe the first one, and hide all others.
+    """
+    data_end = 0
+    if metadata.num_row_groups:
+        group = metadata.row_group(metadata.num_row_groups - 1)
+        for column in map(group.column, range(group.num_columns)):
+            start = column.dictionary_page_offset or column.data_page_offset
+            data_end = max(data_end, start + column.total_compressed_size)
+    with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
+        footer = len(content) - metadata.serialized_size
+        if content.find(2 * PARQUET, data_end, footer) >= 0:
+            raise Refused(
+                "the input consists of several Parquet files",
+                "Merge them into one with a Parquet tool; `cat` cannot.",
+            )

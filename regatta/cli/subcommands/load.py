@@ -21,7 +21,7 @@ from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.arguments.percentages import percentage
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected, explained
-from regatta.cli.exits import SUCCESS, CommandError, exit_code_of
+from regatta.cli.exits import NOT_FOUND, SUCCESS, CommandError, exit_code_of
 from regatta.cli.formats._puts import Puts
 from regatta.cli.formats.input_files import opened
 from regatta.cli.importers.load_warnings import Notes
@@ -265,12 +265,17 @@ def replace(options: argparse.Namespace, wanted: ImportOptions, file: BinaryIO) 
             except RegattaError as error:
                 if error.code not in DOUBTFUL_CODES:
                     outcome = UNCHANGED
+                if options.dry_run and error.code == "NOT_FOUND":
+                    problem = f"table {options.table} not found"
+                    remedy = "A dry run needs an existing table; a replacement would create it."
+                    raise CommandError(problem, remedy, exit_code=NOT_FOUND) from None
                 raise guard_error(error) or explained(error, options.table, found) from None
     except KeyboardInterrupt:
         print_notice(f"regatta: interrupted. {outcome}")
         raise
     except StartError as error:
-        remedy = f"{error.remedy} {outcome}".strip()
+        is_said = "nothing was changed" in str(error)
+        remedy = f"{error.remedy} {'' if is_said else outcome}".strip()
         raise CommandError(str(error), remedy, exit_code=exit_code_of(error)) from None
 
 

@@ -64,7 +64,9 @@ def run(arguments: Sequence[str]) -> int:
         elif options.action == RAISE:
             raise_revisions(client, options.names, options.above, options.format)
         elif options.action == REFILL:
-            refilling.refill(client, options.names, options.format, is_sure=options.yes)
+            refilling.refill(
+                client, options.names, options.format, is_sure=options.yes, force=options.force
+            )
         elif options.yes or is_confirmed(f"Delete {', '.join(options.names)} with all keys?"):
             change(options.names, client.tables.delete)
     return SUCCESS
@@ -84,6 +86,10 @@ def check(options: argparse.Namespace) -> None:
     if (options.action == RETAIN) is (options.to is None):
         remedy = "For example: regatta tables set-retention users --to=7d"
         raise StartError("set-retention and --to must be used together", remedy, usage=True)
+    if options.force and options.action != REFILL:
+        raise StartError(
+            "--force applies only to refill", "To skip a question, use --yes.", usage=True
+        )
     if options.deleted and options.action != LIST:
         raise StartError("--deleted applies only to list", "Omit it.", usage=True)
 
@@ -142,6 +148,9 @@ def parser() -> Parser:
     found.add_argument("names", type=as_utf8, nargs="*", metavar="NAME", help="table names")
     found.add_argument(
         "--yes", action="store_true", help="delete or refill without asking for confirmation"
+    )
+    found.add_argument(
+        "--force", action="store_true", help="refill even if skipped records cost most keys"
     )
     found.add_argument(
         "--deleted", action="store_true", help="list the deleted tables that can be undeleted"

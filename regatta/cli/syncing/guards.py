@@ -1,7 +1,7 @@
 """Builds the comparisons with which a transaction detects writes since the keys were compared."""
 
 from collections.abc import Iterable, Iterator
-from typing import NamedTuple
+from typing import NamedTuple, final
 
 from regatta.base import limits
 from regatta.cli.syncing.planning import SyncPlan
@@ -19,6 +19,7 @@ class TxnGuard(NamedTuple):
     is_complete: bool  # they detect every change of a selected key
 
 
+@final
 class NoNewerKey(Condition):
     """The condition that no key of a range was written after a revision. It misses deletes."""
 

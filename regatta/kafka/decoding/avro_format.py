@@ -2,26 +2,47 @@
 
 confluent-kafka's deserializer resolves a schema and its references once. For every record it would
 then have fastavro interpret that schema, which is several times too slow. So the schema is turned
-into a tree of compiled readers, which leave only logical types to fastavro.
+into a tree of compiled readers.
 """
 
+import json
 from collections.abc import Callable
 from typing import Any
+from uuid import UUID
 
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer
-from fastavro.read import LOGICAL_READERS
 
-from regatta.kafka.decoding import scalars
+from regatta.kafka.decoding import scalars, times
 from regatta.kafka.decoding._avro import AvroType
 from regatta.kafka.decoding.framing import Reader
 
 ROWS = ["before", "after"]  # the first fields of a change event
+LOGICAL: dict[str, Callable[[Any], Any]] = {
+    "int-date": times.day,
+    "int-time-millis": times.time_of_day(1000),
+    "long-time-micros": times.time_of_day(1),
+    "long-timestamp-millis": times.timestamp(1000),
+    "long-timestamp-micros": times.timestamp(1),
+    "long-timestamp-nanos": times.nanosecond_timestamp("Z"),
+    "long-local-timestamp-millis": times.timestamp(1000, times.LOCAL_EPOCH),
+    "long-local-timestamp-micros": times.timestamp(1, times.LOCAL_EPOCH),
+    "long-local-timestamp-nanos": times.nanosecond_timestamp(""),
+    "fixed-uuid": lambda data: UUID(bytes=data) if len(data) == 16 else data,
+}
 
 
 def avro_reader(client: SchemaRegistryClient, schema: Schema) -> Reader:
     """Return a function that reads what follows the framing. This may ask the registry."""
-    return reader_of(AvroDeserializer(client)._get_parsed_schema(schema))
+    text = json.dumps(json.loads(schema.schema_str or "", object_hook=without_default))
+    lenient = Schema(text, schema.schema_type, schema.references)
+    return reader_of(AvroDeserializer(client)._get_parsed_schema(lenient))
+
+
+def without_default(part: dict[str, Any]) -> dict[str, Any]:
+    """Drop a field's default. Reading does not use it, and many a schema has an invalid one."""
+    part.pop("default", None)
+    return part
 
 
 def reader_of(schema: Any) -> Reader:
@@ -69,5 +90,4 @@ def converter(schema: dict[str, Any]) -> Callable[[Any], Any] | None:
     name = f"{schema['type']}-{schema.get('logicalType')}"
     if name in ("bytes-decimal", "fixed-decimal"):
         return lambda data: scalars.decimal(data, schema.get("scale", 0))
-    convert: Any = None if name == "string-uuid" else LOGICAL_READERS.get(name)
-    return (lambda value: convert(value, schema, None)) if convert else None
+    return LOGICAL.get(name)

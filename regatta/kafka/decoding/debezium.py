@@ -40,7 +40,10 @@ def row_of(event: Any) -> bytes | None:
     if operation == "m":
         raise NoChange("it is a logical decoding message")
     if operation in WRITES:
-        raise Undecodable("its change event has no row in the field 'after'")
+        raise Undecodable(
+            "its change event has no row in the field 'after': only the connectors for relational "
+            "databases are supported"
+        )
     raise Undecodable(
         "its value is not a Debezium change event with a known 'op': if the connector unwraps "
         "events, remove the setting debezium"

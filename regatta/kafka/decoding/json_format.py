@@ -2,25 +2,27 @@
 
 from base64 import b64decode
 from collections.abc import Callable
-from datetime import timedelta
 from functools import lru_cache
 from typing import Any, TypedDict
 
 import msgspec
 
-from regatta.kafka.decoding import scalars
+from regatta.kafka.decoding import scalars, times
 from regatta.kafka.decoding.framing import FRAME_BYTES
-from regatta.kafka.decoding.scalars import EPOCH
 
 Convert = Callable[[Any], Any]
 
 BYTE_ORDER_MARK = b"\xef\xbb\xbf"
 CONNECT = "org.apache.kafka.connect.data."
+TYPES = (
+    *("int8", "int16", "int32", "int64", "float", "double", "boolean", "string", "bytes"),
+    *("array", "map", "struct"),
+)
 # Logical types that are converted as they are in Avro, by name.
 LOGICAL: dict[str, Convert] = {
-    f"{CONNECT}Date": lambda days: (EPOCH + timedelta(days=days)).date(),
-    f"{CONNECT}Time": lambda ms: (EPOCH + timedelta(milliseconds=ms)).time(),
-    f"{CONNECT}Timestamp": lambda ms: EPOCH + timedelta(milliseconds=ms),
+    f"{CONNECT}Date": times.day,
+    f"{CONNECT}Time": times.time_of_day(1000),
+    f"{CONNECT}Timestamp": times.timestamp(1000),
     scalars.VARIABLE_DECIMAL: (
         lambda parts: scalars.decimal(b64decode(parts["value"]), parts["scale"])
     ),
@@ -68,7 +70,7 @@ def read_json(data: bytes, is_event: bool) -> Any:
 def wrapper_converter(text: bytes) -> Convert | None:
     """Return the converter for a wrapper's payload, or None if *text* is no schema of Connect."""
     schema = parse(text)
-    if schema is not None and not (isinstance(schema, dict) and "type" in schema):
+    if schema is not None and not (isinstance(schema, dict) and schema.get("type") in TYPES):
         return None
     return (schema and converter(schema)) or (lambda payload: payload)
 

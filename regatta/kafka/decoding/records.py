@@ -11,6 +11,7 @@ from regatta.kafka.decoding.keys import key_of, to_json
 from regatta.kafka.decoding.protocol import Decoded
 
 problem_length_max = 400
+NULL_KEY = "its key is null: give the records a key, or set key-fields and key-from=value"
 
 
 class RecordDecoder:
@@ -63,7 +64,7 @@ class RecordDecoder:
                     raise Undecodable("it is a tombstone, which has no value to take the key from")
                 key = key_of(content, settings.key_fields)
             elif key is None:
-                raise Undecodable("its key is null")
+                raise Undecodable(NULL_KEY)
             elif self._read_key:
                 key = key_of(self._read_key(key, False), settings.key_fields)
         except (Undecodable, SchemaUnavailable, Truncate, NoChange):

@@ -92,7 +92,7 @@ class TablesService:
         engine: Engine,
         read_only: frozenset[bytes] = frozenset(),
         follower: "Follower | None" = None,
-        refill: Callable[[bytes], Awaitable[RefillTableResponse]] | None = None,
+        refill: Callable[[bytes, bool], Awaitable[RefillTableResponse]] | None = None,
     ) -> None:
         """*read_only* names the tables filled from Kafka topics, which cannot be deleted.
 
@@ -251,7 +251,7 @@ class TablesService:
             )
         context.proposed = True
         log.info("%s requested a refill of table %s", context.caller_name, table_name(name))
-        return await self._refill(name)
+        return await self._refill(name, request.force)
 
     def _check_is_local(self, name: bytes, action: str) -> None:
         if self._follower is not None and not self._follower.is_local(name):

@@ -66,8 +66,8 @@ class Topics:
         consumer.start()
         return consumer
 
-    async def refill(self, table: bytes) -> RefillTableResponse:
+    async def refill(self, table: bytes, force: bool) -> RefillTableResponse:
         """Replace a topic's table by what the topic has now. Raises RegattaError."""
         if self._consumer is None:
             raise Unavailable("the node is starting")
-        return RefillTableResponse(**(await self._consumer.refill(table))._asdict())
+        return RefillTableResponse(**(await self._consumer.refill(table, force))._asdict())

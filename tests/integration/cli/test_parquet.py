@@ -150,6 +150,12 @@ def test_truncated_or_damaged_file_is_rejected():
         read(b"key,value\n", "parquet")
 
 
+@pytest.mark.parametrize("counts", [(100, 100), (100, 10), (10, 100), (100, 0), (0, 100)])
+def test_concatenated_files_are_rejected(counts):
+    with pytest.raises(Refused, match=r"several Parquet files|damaged"):
+        read(b"".join(saved(numbered(count), compression="none") for count in counts))
+
+
 def test_missing_library_is_named(monkeypatch):
     data = saved(numbered(1))
     monkeypatch.setitem(sys.modules, "pyarrow", None)

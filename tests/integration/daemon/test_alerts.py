@@ -72,6 +72,9 @@ def test_node_exports_every_queried_metric(stopped_daemon: Daemon, tmp_path: Pat
     stopped_daemon.flags = (*kafka, *tls, "--api.workers=1", "--tables.names=table")
     stopped_daemon.flags += ("--replication.leader-address=127.0.0.1:1",)
     stopped_daemon.start()
+    subprocess.run(
+        stopped_daemon.asking("tables", "set-quota", "table", "--max-keys=1"), check=True
+    )
     lines = fetch(stopped_daemon, "/metrics").text.splitlines()
     told = {re.split(r"[ {]", line)[0] for line in lines if not line.startswith("#")}
     asked = {name for query in queries() for name in NAME.findall(MATCHERS.sub("", query))}

@@ -86,6 +86,9 @@ def test_every_method_starts_at_zero(daemon: Daemon) -> None:
         "Changes": "unary",
         "Diff": "unary",
         "Rollback": "unary",
+        "Write": "unary",
+        "Commit": "unary",
+        "Cancel": "unary",
     }
     for name, labels in methods.items():
         called = 1.0 if name == "Check" else 0.0  # the health check at startup

@@ -350,3 +350,22 @@ def test_node_with_old_settings_stops_after_refill(tmp_path: Path, cluster: Mock
         assert not nodes.failures
 
     asyncio.run(scene())
+
+
+def test_refill_that_skips_most_records_must_be_forced(
+    tmp_path: Path, cluster: MockCluster
+) -> None:
+    rows = {b"1": b"1", b"2": b"{", b"3": b"{"}
+    cluster.produce(TOPIC, list(rows.items()))
+
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine:
+            async with consuming(engine, cluster, JSON._replace(value_format="raw")):
+                await wait_for(engine, rows)
+            async with consuming(engine, cluster, JSON._replace(skips_errors=True)) as consumer:
+                with pytest.raises(FailedPrecondition, match="would leave 1 of 3 keys"):
+                    await consumer.refill(TABLE)
+                await wait_for(engine, rows)
+                assert await consumer.refill(TABLE, force=True) == (3, 1, 2)
+
+    asyncio.run(scene())

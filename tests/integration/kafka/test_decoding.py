@@ -578,3 +578,25 @@ def test_missing_library_prevents_the_start(monkeypatch: pytest.MonkeyPatch) -> 
 def test_hint_for_framed_records(form: str, key: bytes, value: bytes, setting: str) -> None:
     hint = framing_hint(settings(form), Message("t", 0, 0, key, value))
     assert setting in hint if setting else not hint
+
+
+@pytest.mark.parametrize(
+    ("kind", "logical", "number", "expected"),
+    [
+        ("int", "time-millis", 1500, "00:00:01.500000"),
+        ("int", "time-millis", -1000, -1000),
+        ("int", "time-millis", 86_400_000, 86_400_000),
+        ("int", "date", 2**31 - 1, 2**31 - 1),
+        ("long", "timestamp-millis", 9223372036825200000, 9223372036825200000),
+        ("long", "timestamp-nanos", -1, "1969-12-31T23:59:59.999999999Z"),
+        ("long", "local-timestamp-micros", 0, "1970-01-01T00:00:00"),
+    ],
+)
+def test_avro_time_is_exact_or_stays_a_number(registry, kind, logical, number, expected) -> None:
+    field = {"name": "at", "type": {"type": kind, "logicalType": logical}, "default": None}
+    schema = {"type": "record", "name": "Row", "fields": [field]}  # the default is invalid
+    head = frame(registry.register("row", {"schema": json.dumps(schema)})["id"])
+    fastavro.schemaless_writer(data := BytesIO(), "long", number)
+    assert stored(decoding(settings("avro"), registry.url)(head + data.getvalue())) == {
+        "at": expected
+    }

@@ -1,6 +1,8 @@
 """Replacing a table, and quotas, through the Python client."""
 
 import asyncio
+import subprocess
+import sys
 
 import pytest
 
@@ -108,4 +110,20 @@ def test_async_client_replaces_a_table(node: Daemon, table: Table) -> None:
             return (await db.table(table.name).replace({"a": "1", "b": "2"}, ttl_s=3600)).changed
 
     assert asyncio.run(run()) == 2
+    assert dict(table.items()) == {b"a": b"1", b"b": b"2"}
+
+
+@pytest.mark.long
+def test_forked_child_leaves_the_hidden_table_alone(node: Daemon, table: Table) -> None:
+    program = f"""if True:
+        import os, sys
+        from regatta_client import Client
+        with Client(**{options(node)!r}).table({table.name!r}).stage() as staging:
+            staging.put_many({{"a": "1", "b": "2"}})
+            if not os.fork():
+                sys.exit()
+            os.wait()
+            staging.commit()
+    """
+    subprocess.run([sys.executable, "-c", f"from pathlib import *\n{program}"], check=True)
     assert dict(table.items()) == {b"a": b"1", b"b": b"2"}

@@ -36,7 +36,7 @@ class Staging:
     def __init__(self, table: Replaceable, first: pb.StagingWriteRequest) -> None:
         self._table, self._nodes, self._first = table, table._nodes, first
         first.table, first.id = table.name, os.urandom(16)
-        self._position = 0
+        self._position, self._process_id = 0, os.getpid()
         self._is_open = False  # a hidden table may exist
         self._is_ended = False  # committed, cancelled, or incomplete after an error
 
@@ -149,7 +149,8 @@ class Staging:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        self.cancel()
+        if os.getpid() == self._process_id:  # not in a forked child
+            self.cancel()
 
 
 class Replaceable:

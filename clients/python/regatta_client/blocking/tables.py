@@ -43,6 +43,9 @@ class Tables:
         self, name: str, *, max_bytes: int | None = None, max_keys: int | None = None
     ) -> Quota:
         """Limit a table's size or its number of keys. 0 removes a limit, and None keeps it."""
+        for argument, limit in ("max_bytes", max_bytes), ("max_keys", max_keys):
+            if limit is not None and limit < 0:
+                raise ValueError(f"{argument}: must not be negative")
         request = pb.SetQuotaRequest(name=name, max_bytes=max_bytes, max_keys=max_keys)
         answer = self._nodes.call(
             "/regatta.v1.Tables/SetQuota", request, pb.SetQuotaResponse, feature=features.QUOTAS
@@ -58,14 +61,15 @@ class Tables:
         )
         return [to_quota(one) for one in answer.quotas]
 
-    def refill(self, name: str, *, timeout_s: float = math.inf) -> Refilled:
+    def refill(self, name: str, *, force: bool = False, timeout_s: float = math.inf) -> Refilled:
         """Read a table's Kafka topic again with the node's settings, and then replace the table.
 
-        Keys that the topic no longer has are lost. The refill continues after a timeout.
+        Keys that the topic no longer has are lost. Without *force*, it raises FailedPrecondition
+        if records are skipped, and most keys are lost. The refill continues after a timeout.
         """
         answer = self._nodes.call(
             "/regatta.v1.Tables/Refill",
-            pb.RefillTableRequest(name=name),
+            pb.RefillTableRequest(name=name, force=force),
             pb.RefillTableResponse,
             feature=features.REFILLS,
             timeout_s=timeout_s,

@@ -123,7 +123,7 @@ class Names:
     async def raise_revision(self, request, context):
         return regatta_pb2.RaiseRevisionResponse()
 
-    set_retention = compact = undelete = refill = raise_revision
+    set_retention = compact = undelete = refill = set_quota = quotas = raise_revision
 
 
 HEADER = regatta_pb2.ResponseHeader(shard_id=10001, replica_id=1, raft_term=2, raft_leader_id=1)

@@ -22,6 +22,7 @@ NAMES = [
     "regatta.v1.Maintenance",
     "regatta.v1.Members",
     "regatta.v1.Replication",
+    "regatta.v1.Staging",
     "regatta.v1.Tables",
     "regatta.v1.Watch",
 ]
