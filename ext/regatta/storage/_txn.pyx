@@ -14,7 +14,7 @@ from regatta.storage._deletions cimport deletions_add, deletions_look
 from regatta.storage._env cimport cursor_close, cursor_open, txn_abort, txn_begin, txn_commit
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
 from regatta.storage._pairs cimport (
-    PAIRS_DAMAGED, pair_put, pairs_delete, pairs_read, status_from_code,
+    PAIRS_DAMAGED, pair_put_at, pairs_delete, pairs_read, status_from_code,
 )
 from regatta.storage._record cimport USER_KEY_MAX, Record, record_open
 from regatta.storage._recorder cimport RecorderMark, recorder_mark, recorder_undo
@@ -62,6 +62,7 @@ cdef int transact(MDB_env *env, MDB_txn *txn, MDB_dbi dbi, Table *table, Recorde
     cdef RecorderMark recorder_before = recorder_mark(recorder)
     cdef size_t result_before = result.size
     cdef bint changed = False
+    cdef MDB_cursor *puts = NULL
     cdef Work compares, work
     cdef int code
     writing_begin(&compares, compare_pairs_max, COMPARES_TOO_MUCH)
@@ -71,8 +72,9 @@ cdef int transact(MDB_env *env, MDB_txn *txn, MDB_dbi dbi, Table *table, Recorde
         code = txn_begin(env, txn, 0, &inner)
         if code != 0:
             return code
-    code = _run(inner, dbi, table, recorder, command, revision, &compares, &work, &changed,
+    code = _run(inner, dbi, &puts, table, recorder, command, revision, &compares, &work, &changed,
                 result, deletions, status)
+    _close(&puts)
     if nested:
         if code == 0 and status.code == 0:
             return txn_commit(inner)
@@ -100,10 +102,19 @@ cdef void writing_begin(Work *work, uint64_t pairs, const char *text) noexcept n
     work.text = text
 
 
-cdef int _run(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, const Command *command,
+cdef inline void _close(MDB_cursor **cursor) noexcept nogil:
+    if cursor[0] != NULL:
+        cursor_close(cursor[0])
+        cursor[0] = NULL
+
+
+cdef int _run(MDB_txn *txn, MDB_dbi dbi, MDB_cursor **puts, Table *table, Recorder *recorder, const Command *command,
               uint64_t revision, Work *compares, Work *work, bint *changed, Buffer *result,
               Deletions *deletions, CommandStatus *status) noexcept nogil:
-    """Run the transaction; *changed* becomes True before anything is changed."""
+    """Run the transaction; *changed* becomes True before anything is changed.
+
+    Consecutive puts share the cursor *puts*, which finds an adjacent key without a search.
+    """
     cdef Slice rest = command.txn, part
     cdef Operation operation
     cdef size_t result_before = result.size
@@ -129,7 +140,7 @@ cdef int _run(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, const
         code = work_count_pairs(work, operation_pairs)
         if code == 0:
             changed[0] = changed[0] or operation.type != OP_RANGE
-            code = _operate(txn, dbi, table, recorder, &operation, command, revision, work,
+            code = _operate(txn, dbi, puts, table, recorder, &operation, command, revision, work,
                             result, deletions)
         if code != 0:
             return status_from_code(code, work, status)
@@ -140,7 +151,7 @@ cdef int _run(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, const
             return 0
 
 
-cdef int _operate(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder,
+cdef int _operate(MDB_txn *txn, MDB_dbi dbi, MDB_cursor **puts, Table *table, Recorder *recorder,
                   const Operation *operation, const Command *command, uint64_t revision, Work *work,
                   Buffer *result, Deletions *deletions) noexcept nogil:
     """Run one operation and append its ResponseOp."""
@@ -157,10 +168,12 @@ cdef int _operate(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder,
     if (message_begin(result, 1, &response) < 0
             or message_begin(result, <uint32_t>operation.type, &body) < 0):
         return ENOMEM
+    if operation.type != OP_PUT:
+        _close(puts)
     if operation.type == OP_PUT:
         pair = pair_of(operation, command)
-        code = pair_put(txn, dbi, table, recorder, &pair, revision,
-                        result if operation.prev_kv else NULL, 1, work)
+        code = (cursor_open(txn, dbi, puts) if puts[0] == NULL else 0) or pair_put_at(
+            puts[0], table, recorder, &pair, revision, result if operation.prev_kv else NULL, 1, work)
     elif operation.type == OP_DELETE:
         code = deletions_look(deletions, txn, dbi, table.id, &query)
         if code == 0:

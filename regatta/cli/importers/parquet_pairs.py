@@ -155,7 +155,7 @@ def check_is_single(file: BinaryIO, metadata: Any) -> None:
             data_end = max(data_end, start + column.total_compressed_size)
     with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
         footer = len(content) - metadata.serialized_size
-        if content.find(2 * PARQUET, data_end, footer) >= 0:
+        if content.find(PARQUET[:4] + PARQUET, data_end, footer) >= 0:
             raise Refused(
                 "the input consists of several Parquet files",
                 "Merge them into one with a Parquet tool; `cat` cannot.",

@@ -227,6 +227,8 @@ cdef int operation_decode(Slice message, Operation *operation) noexcept nogil:
     cdef Field field
     cdef int code
     memset(operation, 0, sizeof(Operation))
+    if _plain_put_decode(message.data, message.data + message.size, operation):
+        return 0
     while True:
         code = field_next(&message, &field)
         if code <= 0:
@@ -238,6 +240,34 @@ cdef int operation_decode(Slice message, Operation *operation) noexcept nogil:
                 operation.type = <int>field.number
             if _request_decode(field.bytes, operation) < 0:
                 return -1
+
+
+cdef inline bint _plain_put_decode(const uint8_t *at, const uint8_t *end, Operation *operation) noexcept nogil:
+    """Decode a put that has only a key and a value, which is what bulk loads consist of."""
+    cdef size_t size = 0, key_size = 0
+    at = _head_read(at, end, OP_PUT, &size)
+    if at == NULL or at + size != end:
+        return False
+    cdef const uint8_t *key = _head_read(at, end, 1, &key_size)
+    at = NULL if key == NULL else _head_read(key + key_size, end, 2, &size)
+    if at == NULL or at + size != end:
+        return False
+    operation.type, operation.key, operation.value = OP_PUT, Slice(key, key_size), Slice(at, size)
+    return True
+
+
+cdef inline const uint8_t *_head_read(const uint8_t *at, const uint8_t *end, uint32_t number,
+                                      size_t *size) noexcept nogil:
+    """Return the content of the next field if it has that *number* and under 16 KiB, or else NULL."""
+    if end - at < 3 or number > 15 or at[0] != number << 3 | KIND_BYTES:
+        return NULL
+    if at[1] < 0x80:
+        size[0], at = at[1], at + 2
+    elif at[2] < 0x80:
+        size[0], at = (at[1] & 0x7F) | <size_t>at[2] << 7, at + 3
+    else:
+        return NULL
+    return at if size[0] <= <size_t>(end - at) else NULL
 
 
 cdef int _request_decode(Slice message, Operation *operation) noexcept nogil:
@@ -309,8 +339,15 @@ cdef int comparison_decode(Slice message, Comparison *comparison) noexcept nogil
 
 
 cdef int next_message(Slice *rest, uint32_t number, Slice *message) noexcept nogil:
+    cdef const uint8_t *end = rest.data + rest.size
+    cdef size_t size = 0
+    cdef const uint8_t *at = _head_read(rest.data, end, number, &size)
     cdef Field field
     cdef int code
+    if at != NULL:
+        message.data, message.size = at, size
+        rest.data, rest.size = at + size, <size_t>(end - at) - size
+        return 1
     while True:
         code = field_next(rest, &field)
         if code <= 0:
