@@ -10,6 +10,7 @@ from regatta.cli.importers.text_stream import Text
 
 # Also skips what appears between concatenated files: byte-order marks and jq's record separators.
 SPACE = re.compile(r"[ \t\r\n\ufeff\x1e\x1a]*")
+tail_size = 1024  # characters at the end of a chunk
 longest_word = 12  # longest token that the end of the buffer may split, such as -Infinity or \ud83d
 
 
@@ -66,10 +67,13 @@ class Json:
         text = self._text
         while True:
             self._begin = at = text.at
+            # An error counts all lines before it, and the end of each chunk causes one.
+            skipped = at if len(text.held) - at < tail_size else 0
             try:
-                found, end = self._scan(text.held, at)
+                found, end = self._scan(text.held[skipped:], at - skipped)
+                end += skipped
             except JSONDecodeError as error:
-                problem, where = error.msg.lower(), error.pos
+                problem, where = error.msg.lower(), error.pos + skipped
                 is_cut = where >= len(text.held) - longest_word or problem.startswith("untermin")
             except RecursionError:
                 raise ValueError(f"line {self.line}: arrays are nested too deeply") from None
