@@ -90,9 +90,9 @@ GO_BY_IT = {
     "regatta/cli/subcommands/report.py",
     "regatta/kafka/descriptions.py",
     # These only convert the times in records.
-    "regatta/kafka/decoding/json_format.py",
     "regatta/kafka/decoding/protobuf_format.py",
     "regatta/kafka/decoding/scalars.py",
+    "regatta/kafka/decoding/times.py",
     "regatta/server/node/certificate_authority.py",
     "regatta/server/net/certificate_expiry.py",
     "regatta/storage/revision_floors.py",

@@ -9,7 +9,11 @@ import pytest
 from regatta.base.errors import Code, FailedPrecondition
 from regatta.base.wire._command import revision_of_result
 from regatta.cluster.replica import format6
-from regatta.cluster.replica.table_commands import upstream_command
+from regatta.cluster.replica.table_commands import (
+    quota_command,
+    retention_command,
+    upstream_command,
+)
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.peer_pb2 import PieceRequest
 from regatta.storage import ReadSnapshot, StateMachine
@@ -110,11 +114,11 @@ def test_revisions_continue_above_a_raised_revision(machine: StateMachine) -> No
 
 
 def test_raised_revision_and_options_survive_emptying_and_restore(machine: StateMachine) -> None:
-    applier, options = Applier(machine), TableOptions(60_000, 1 << 30)
-    setting = Command(type=Command.SET_OPTIONS, meta={"options": options._asdict()})
+    applier, options = Applier(machine), TableOptions(60_000, 1 << 30, 1000)
+    settings = quota_command(1 << 30, 1000), retention_command(60_000)
     restore = Command.Restore(id=INCARNATION, incarnation=INCARNATION)
     finish = Command(type=Command.FINISH_RESTORE, restore=restore)
-    assert codes(applier, raising(5000), setting, EMPTYING, finish) == [0] * 4
+    assert codes(applier, raising(5000), *settings, EMPTYING, finish) == [0] * 5
     assert applier.state().meta == TableMeta(revision_offset=4999, options=options)
 
 
