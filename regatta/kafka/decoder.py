@@ -1,4 +1,4 @@
-"""Has records decoded by a child process.
+"""Decodes records in a child process.
 
 Decoding runs Python for every record. In the node it would hold the GIL and delay reads, and a
 malformed record could exhaust the memory.
