@@ -69,6 +69,7 @@ def api_settings(values: Values) -> ApiSettings:
         max_concurrent_connections=values["api.max-concurrent-connections"],
         max_concurrent_streams=values["api.max-concurrent-streams"] or limits.streams_max,
         allowed_hosts=tuple(values["api.allowed-hosts"]),
+        checks_hosts=values["api.check-hosts"],
         allowed_origins=tuple(origin_of(values, text) for text in values["api.allowed-origins"]),
         access_filename=Path(name) if (name := values["api.access-filename"]) else None,
         reflection_api=values["api.reflection-api"],
@@ -140,6 +141,7 @@ def operators_settings(values: Values) -> OperatorsSettings:
         ca_filename=given_path(values, "rest.ca-filename"),
         address_given=values.is_given("rest.address"),
         read_timeout_s=values["rest.read-timeout"],
+        health_socket=given_path(values, "rest.health-socket"),
     )
 
 

@@ -149,8 +149,15 @@ FLAGS = Flags(
             "api.allowed-hosts",
             STRINGS,
             "",
-            "host names accepted on loopback in addition to localhost, IP addresses and the names "
-            "in the certificate",
+            "host names accepted in addition to localhost, IP addresses and the names in the "
+            "certificate, on loopback or with api.check-hosts",
+        ),
+        Flag(
+            "api.check-hosts",
+            BOOL,
+            "false",
+            "reject requests for other host names on every address, not only on loopback; blocks "
+            "DNS rebinding on the published ports of a container",
         ),
         Flag(
             "api.allowed-origins",
@@ -199,6 +206,12 @@ FLAGS = Flags(
         ),
         Flag(
             "rest.read-timeout", DURATION, "5s", "timeout for reading a request on the admin port"
+        ),
+        Flag(
+            "rest.health-socket",
+            PATH,
+            "",
+            "Unix socket that reports the state of /healthz, for the health check of the image",
         ),
         Flag("console.write", BOOL, "false", "allow the console to modify data"),
         Flag(
@@ -469,10 +482,16 @@ FLAGS = Flags(
             "replication.ca-filename",
             PATH,
             "",
-            "CA certificate used to verify the leader cluster; defaults to the system's CAs",
+            "CA certificate used to verify the leader cluster, by default the system's CAs; on the "
+            "replication port, the CA whose certificates followers need",
         ),
-        Flag("replication.cert-filename", PATH, "", "client certificate for the leader cluster"),
-        Flag("replication.key-filename", PATH, "", "private key of the client certificate"),
+        Flag(
+            "replication.cert-filename",
+            PATH,
+            "",
+            "client certificate for the leader cluster, or certificate of the replication port",
+        ),
+        Flag("replication.key-filename", PATH, "", "private key of that certificate"),
         Flag("replication.token", SECRET, "", "token sent to the leader cluster"),
         Flag("replication.token-filename", PATH, "", "file containing replication.token"),
         Flag(
@@ -527,6 +546,20 @@ FLAGS = Flags(
             "0",
             "combined send rate limit from this node to all follower clusters; changes have "
             "priority over full copies; 0 means no limit",
+        ),
+        Flag(
+            "replication.address",
+            STRING,  # an invalid address only keeps the port closed
+            "",
+            "listen address of a separate port for follower clusters, written like api.address",
+        ),
+        Flag("replication.enabled", BOOL, "true", "open the port of replication.address"),
+        Flag(
+            "replication.client-cert-auth",
+            BOOL,
+            "false",
+            "require client certificates on that port; needs replication.ca-filename, which has "
+            "the same effect",
         ),
         *ACCEPTED,
     ],

@@ -17,12 +17,15 @@ shared_names = ("LOG_LEVEL", "DEV_MODE", "CORE_DUMPS")
 # Minimum similarity for an unknown REGATTA_ variable to count as a typo. Container platforms also
 # set variables with this prefix, such as REGATTA_SERVICE_HOST for a service named regatta.
 typo_cutoff = 0.85
+# Variables that replace a flag's default. An image sets them without overriding its users' files.
+DEFAULT_VARIABLES = {"rest.address": "REGATTA_DEFAULT_REST_ADDRESS"}
 
 
 def read_environment(flags: Flags, environment: Mapping[str, str]) -> tuple[Source, list[str]]:
     """Return the settings in *environment*, and a warning for each name that looks misspelt."""
     source = source_of(flags, environment, "the environment")
     names = {name for flag in flags.by_name.values() for name in names_of(flag)}
+    names.update(DEFAULT_VARIABLES.values())
     warnings = [*doubles(flags, environment, "the environment")]
     for name in sorted(environment):
         if name.startswith("\ufeff") and name[1:] in names:
@@ -33,6 +36,15 @@ def read_environment(flags: Flags, environment: Mapping[str, str]) -> tuple[Sour
             if near:
                 warnings.append(f"{name} in the environment is unknown: did you mean {near}?")
     return source, warnings
+
+
+def read_defaults(environment: Mapping[str, str]) -> Source:
+    """Return the defaults that *environment* replaces: the source with the lowest precedence."""
+    return {
+        flag: Given([environment[name]], f"{name} in the environment", is_default=True)
+        for flag, name in DEFAULT_VARIABLES.items()
+        if environment.get(name)
+    }
 
 
 def source_of(flags: Flags, variables: Mapping[str, str], place: str) -> Source:

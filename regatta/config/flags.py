@@ -26,6 +26,7 @@ class Given(NamedTuple):
     texts: Sequence[str]
     place: str  # such as --raft.node-id, or raft.node-id in config.yaml
     advice: str = ""  # an additional remedy for an invalid value
+    is_default: bool = False  # only replaces the default, so the flag does not count as given
 
 
 Source = Mapping[str, Given]  # by flag name
@@ -111,11 +112,11 @@ class Values(dict[str, Any]):
         self._defaults: dict[str, str] = {}
         for flag in flags:
             self._defaults[flag.name] = flag.default
-            of_default = Given([flag.default], f"--{flag.name}")
+            of_default = Given([flag.default], f"--{flag.name}", is_default=True)
             given = next((s[flag.name] for s in sources if flag.name in s), of_default)
             self[flag.name] = resolve_flag(flag, given)
             self._places[flag.name] = given.place
-            if given is not of_default:
+            if not given.is_default:
                 self.given[flag.name] = given.place
             text = whole_text(flag.kind, given)
             self.shown[flag.name] = starred if flag.kind.secret and text else text

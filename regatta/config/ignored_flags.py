@@ -1,10 +1,9 @@
 """Flags that existing Helm charts and scripts pass, and that this version accepts but ignores."""
 
-from regatta.config.flags import BOOL, STRING, Flag
+from regatta.config.flags import STRING, Flag
 
 no_effect = "accepted but ignored"  # prefix of the help text of such a flag
 
-SWITCHES = ("replication.enabled", "replication.client-cert-auth")
 # Flag names, grouped by the reason why they are ignored.
 REASONS = {
     "requests do not use a worker pool": ("api.stream-workers",),
@@ -17,10 +16,7 @@ REASONS = {
         "storage.block-cache-size",
         "storage.table-cache-size",
     ),
-    "follower clusters connect to the API port": (
-        "replication.enabled",
-        "replication.address",
-        "replication.client-cert-auth",
+    "changes are sent from the log, in batches of a fixed size": (
         "replication.max-send-message-size-bytes",
         "replication.log-cache-size",
     ),
@@ -37,9 +33,7 @@ REASONS = {
 }
 
 ACCEPTED = [
-    Flag(name, BOOL, "false", f"{no_effect}: {reason}")
-    if name in SWITCHES
-    else Flag(name, STRING, "", f"{no_effect}: {reason}")
+    Flag(name, STRING, "", f"{no_effect}: {reason}")
     for reason, names in REASONS.items()
     for name in names
 ]

@@ -17,6 +17,7 @@ from regatta.config.history import history_settings
 from regatta.config.kafka import kafka_settings
 from regatta.config.raft import raft_settings
 from regatta.config.replication import replication_settings
+from regatta.config.replication_port import replication_port_settings
 from regatta.config.settings import ConsoleSettings, MemberlistSettings, ScrubSettings, Settings
 from regatta.config.unused_settings import idle_settings
 
@@ -48,6 +49,7 @@ def load(*sources: Source, warnings: Sequence[str] = ()) -> Settings:
         ),
         raft=raft_settings(values),
         replication=replication_settings(values),
+        replication_port=replication_port_settings(values),
         followers_bytes_per_s=values["replication.max-send-bytes-per-second"],
         shown=values.shown,
         given=values.given,

@@ -5,7 +5,7 @@ from pathlib import Path
 from regatta.base import limits
 from regatta.base.errors import StartError
 from regatta.config.endpoint import Endpoint, parse_endpoint
-from regatta.config.flags import Values, quoted
+from regatta.config.flags import HOST_NAME, Values, quoted
 from regatta.config.kafka_topics import topic_tables
 from regatta.config.settings import ReplicationSettings
 from regatta.config.token import token_of
@@ -76,8 +76,10 @@ def patterns(values: Values, flag: str) -> tuple[bytes, ...]:
 
 def leader(values: Values, text: str) -> Endpoint:
     """Return the endpoint of a node of the leader cluster. Raises StartError if it is invalid."""
+    # Go Regatta's Helm chart passes such a URL.
+    has_no_port = text.startswith("https://") and HOST_NAME.fullmatch(text.removeprefix("https://"))
     try:
-        return parse_endpoint(text)
+        return parse_endpoint(f"{text}:443" if has_no_port else text)
     except ValueError:
         problem = f"{values.place('replication.leader-address')}: invalid address {quoted(text)}"
         raise usage_error(

@@ -30,6 +30,7 @@ class ApiSettings:
     max_concurrent_connections: int  # 0 to derive the limit from the available memory
     max_concurrent_streams: int  # per connection
     allowed_hosts: tuple[str, ...]  # accepted by the host check, besides the certificate's names
+    checks_hosts: bool  # on every address, not only on loopback
     allowed_origins: tuple[str, ...]  # of web pages, as browsers send them
     access_filename: Path | None  # the ACL file; None gives every client full access
     reflection_api: bool
@@ -46,6 +47,7 @@ class OperatorsSettings:
     ca_filename: Path | None  # verifies client certificates; None if they are not required
     address_given: bool  # False for the default address, which may already be in use
     read_timeout_s: float
+    health_socket: Path | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,6 +193,15 @@ class ReplicationSettings:
 
 
 @dataclass(frozen=True, slots=True)
+class ReplicationPortSettings:
+    """The separate port for follower clusters."""
+
+    address: Endpoint
+    cert_and_key: tuple[Path, Path] | None  # None without TLS
+    ca_filename: Path | None  # verifies client certificates; None if they are not required
+
+
+@dataclass(frozen=True, slots=True)
 class EtcdSettings:
     """The port that serves a table through etcd's API."""
 
@@ -223,6 +234,7 @@ class Settings:
     memberlist: MemberlistSettings
     raft: RaftSettings
     replication: ReplicationSettings
+    replication_port: ReplicationPortSettings | None  # None if followers only use the API port
     followers_bytes_per_s: int  # combined send rate to follower clusters; 0 for no limit
     shown: Mapping[str, str]  # every flag as a string, with secrets masked
     given: Mapping[str, str]  # the location of each explicitly set flag

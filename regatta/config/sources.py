@@ -6,7 +6,7 @@ from pathlib import Path
 from regatta.base.files import hint_on_missing
 from regatta.config.config_file import find_files, read_file, searched
 from regatta.config.definitions import FLAGS
-from regatta.config.environment import read_environment
+from regatta.config.environment import read_defaults, read_environment
 from regatta.config.flags import Source, resolve_flag, whole_text
 from regatta.config.usage import usage_error
 
@@ -34,7 +34,7 @@ def find_sources(
         file, more_warnings = read_file(FLAGS, path, is_named=named is not None)
         sources.append(file)
         warnings += more_warnings
-    return sources, [*warnings, *overruled(sources)], path
+    return [*sources, read_defaults(environment)], [*warnings, *overruled(sources)], path
 
 
 def overruled(sources: Sequence[Source]) -> Iterator[str]:

@@ -50,6 +50,16 @@ def without_others(values: Values) -> Iterator[str]:
             not values["replication.delay"],
             "without --replication.delay",
         ),
+        (
+            ["replication.client-cert-auth"],
+            not values["replication.address"],
+            "without --replication.address",
+        ),
+        (
+            ["replication.address"],
+            not values["replication.enabled"],
+            "while --replication.enabled is false",
+        ),
         (etcd, not values["etcd.address"], "without --etcd.address"),
         (kafka, not values["kafka.topics"], "without --kafka.topics"),
         (KAFKA_FILES, values["kafka.topics"] and not values["kafka.tls"], "without --kafka.tls"),

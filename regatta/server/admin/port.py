@@ -18,7 +18,7 @@ from regatta.server.admin.http1 import ClientFaults, Http1Protocol, check, refus
 from regatta.server.net import Acceptor
 from regatta.server.net.acceptor import handshake_timeout_s
 from regatta.server.net.connection_limit import Slots
-from regatta.server.net.origin import Guard, Hosts
+from regatta.server.net.origin import Guard, Hosts, is_loopback_name
 from regatta.server.net.wrong_protocol import WrongProtocol
 
 MENU = """\
@@ -72,17 +72,28 @@ class AdminPort:
         self._servers: list[asyncio.Server | Acceptor] = []
         self._hosts = hosts
         self._guard: Guard | None = None
+        self._loopback_guard: Guard | None = None  # for requests that arrive on loopback
         self._answering: set[object] = set()  # connections whose request was read
         self._scraping = asyncio.Lock()
         # Scrapes that have not started, keyed by Accept header and whether to compress.
         self._scrapes: dict[tuple[str, bool], asyncio.Task[tuple[bytes, str]]] = {}
 
     async def serve(
-        self, sockets: Sequence[socket.socket], tls: ssl.SSLContext | None = None
+        self,
+        sockets: Sequence[socket.socket],
+        tls: ssl.SSLContext | None = None,
+        *,
+        guards_loopback: bool = False,
     ) -> None:
-        """Accept connections on *sockets*, which must already be bound."""
+        """Accept connections on *sockets*, which must already be bound.
+
+        With *guards_loopback*, the host names of requests that arrive on loopback are checked even
+        if the sockets listen on all addresses.
+        """
         if self._hosts is not None:
-            self._guard = Guard.of(sockets, self._hosts)
+            self._guard = self._loopback_guard = Guard.of(sockets, self._hosts)
+            if guards_loopback:
+                self._loopback_guard = Guard(self._hosts, origins=self._hosts.origins)
         if tls is not None:
             self._read_timeout_s += handshake_timeout_s  # the timeout includes the handshake
         slots, wrong_protocol = Slots(2 * limits.handshakes_max), WrongProtocol()
@@ -121,8 +132,8 @@ class AdminPort:
 
     async def _answer(self, request: web.BaseRequest) -> web.StreamResponse:
         self._answering.add(request.protocol)
-        guard = None if is_page(request.path) else self._guard
-        problem = check(guard, request) if guard else ""
+        guard = self._loopback_guard if arrived_on_loopback(request) else self._guard
+        problem = check(guard, request) if guard and not is_page(request.path) else ""
         response = refusal(problem) if problem else await self._respond(request)
         response.headers["Server"] = "regatta"
         response.force_close()
@@ -167,6 +178,11 @@ class AdminPort:
         async with self._scraping:
             del self._scrapes[accept, zipped]
             return await asyncio.to_thread(make)
+
+
+def arrived_on_loopback(request: web.BaseRequest) -> bool:
+    """Return whether a request was sent to a loopback address."""
+    return is_loopback_name(request.get_extra_info("sockname"))
 
 
 def is_page(path: str) -> bool:

@@ -6,7 +6,8 @@ them without a preflight request. Browsers name the site of the page in `Origin`
 
 With DNS rebinding, a site points its own name at a loopback address after its page was loaded, so
 that its requests appear to be same-origin. So a node on a loopback address also checks the host
-name of requests.
+name of requests. A container's published port leads from the host's loopback address to another
+address, so --api.check-hosts extends the check to all addresses.
 
 Pages of the origins in --api.allowed-origins are exempt from the first check.
 """
@@ -35,7 +36,7 @@ standard_ports = {"http": ":80", "https": ":443"}
 
 
 class Hosts:
-    """The host names that a node on a loopback address accepts, and the origins that it allows."""
+    """The host names that a node accepts, and the origins that it allows."""
 
     def __init__(
         self,
@@ -44,12 +45,15 @@ class Hosts:
         origins: Sequence[str] = (),
         *,
         apply_to_grpc: bool = True,
+        apply_everywhere: bool = False,
     ) -> None:
         """Accept addresses, `localhost`, the names in *allowed*, and those in the certificate.
 
-        *origins* are written as browsers send them.
+        *origins* are written as browsers send them. Without *apply_everywhere*, names are only
+        checked on loopback.
         """
         self.origins, self.apply_to_grpc = frozenset(origins), apply_to_grpc
+        self._apply_everywhere = apply_everywhere
         self._allowed = frozenset(name.lower().rstrip(".") for name in allowed)
         self._cert_file = cert_file
 
@@ -59,6 +63,12 @@ class Hosts:
         if name in self._allowed or name == "localhost" or name.endswith(".localhost"):
             return True
         return is_address(name) or self._is_certified(name)
+
+    def apply_to(self, listening: socket.socket) -> bool:
+        """Return whether host names are checked on a socket. Browsers reach no Unix socket."""
+        if self._apply_everywhere:
+            return listening.family != socket.AF_UNIX
+        return is_loopback(listening)
 
     def _is_certified(self, name: str) -> bool:
         if self._cert_file is None:
@@ -93,9 +103,11 @@ class Guard:
         hosts: Hosts | None,
         required_names: RequiredNames = ANY,
     ) -> Self:
-        """Return the guard for a port; it checks host names if all *sockets* are on loopback."""
-        origins = frozenset[str]() if hosts is None else hosts.origins
-        return cls(hosts if all(map(is_loopback, sockets)) else None, required_names, origins)
+        """Return the guard for a port; it checks host names if *hosts* apply to all *sockets*."""
+        if hosts is None:
+            return cls(None, required_names)
+        checked = hosts if all(map(hosts.apply_to, sockets)) else None
+        return cls(checked, required_names, hosts.origins)
 
     def certificate_problem(self, certificate: Mapping[str, Any] | None) -> str:
         """Return why all requests of a client with this certificate are rejected, or ""."""
@@ -212,7 +224,11 @@ def name_of(host: str) -> str:
 
 def is_loopback(listening: socket.socket) -> bool:
     """Return whether a socket listens on a loopback address; a Unix socket does not."""
-    name = listening.getsockname()
+    return is_loopback_name(listening.getsockname())
+
+
+def is_loopback_name(name: object) -> bool:
+    """Return whether the name of a socket, as getsockname() returns it, is a loopback address."""
     return isinstance(name, tuple) and ip_address(name[0].partition("%")[0]).is_loopback
 
 

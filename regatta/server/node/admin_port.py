@@ -16,6 +16,7 @@ from regatta.server.admin import NodeStatus
 from regatta.server.net import tls_context
 from regatta.server.net.listener import bind
 from regatta.server.net.origin import is_loopback
+from regatta.server.node.health_socket import HealthSocket
 from regatta.server.node.ports import own_hosts, required_names_of, suggesting_address
 
 if TYPE_CHECKING:
@@ -41,6 +42,7 @@ class OperatorsPort:
         self._view = view
         self.tls = operators_tls(settings)
         self._sockets: list[socket.socket] = []
+        self._health = HealthSocket(view.health_problem)
         self._clients_are_served = asyncio.Event()
         self._opening: asyncio.Task[AdminPort] | None = None
         self._console: asyncio.Task[Site] | None = None
@@ -64,6 +66,8 @@ class OperatorsPort:
                 raise
             log.warning("no metrics: %s; choose another address, such as %s", error, example)
             address = None
+        if path := self._settings.operators.health_socket:
+            await self._health.open(path, log)
         self._opening = asyncio.create_task(self._open())
         return address
 
@@ -78,7 +82,8 @@ class OperatorsPort:
             *(view.problem, view.scrape, timeout_s, view.notice, hosts, view.health_problem),
             self._answer_console,
         )
-        await admin.serve(self._sockets, self.tls)
+        is_default = not self._settings.operators.address_given
+        await admin.serve(self._sockets, self.tls, guards_loopback=is_default)
         return admin
 
     async def _answer_console(self, request: "web.BaseRequest") -> "web.StreamResponse":
@@ -90,13 +95,16 @@ class OperatorsPort:
 
     def _load_console(self) -> "Site":
         from regatta.server.console.authorization import ConsoleAuthorizer
+        from regatta.server.console.loopback_only import LoopbackAuthorizer
         from regatta.server.console.site import Site
 
-        is_local = all(map(is_loopback, self._sockets))
-        admission = ConsoleAuthorizer(
-            self._settings, required_names_of(self._settings.api), is_local=is_local
-        )
-        return Site(self._view, self._settings, admission)
+        settings, wanted = self._settings, required_names_of(self._settings.api)
+        if settings.operators.address_given:
+            is_local = all(map(is_loopback, self._sockets))
+            admission = ConsoleAuthorizer(settings, wanted, is_local=is_local)
+        else:
+            admission = LoopbackAuthorizer(settings, wanted, is_local=True)
+        return Site(self._view, settings, admission)
 
     async def answer(self) -> None:
         """Record that the API port is serving, and wait until the admin port is, too."""
@@ -106,6 +114,7 @@ class OperatorsPort:
 
     async def close(self) -> None:
         """Stop accepting requests, and end the requests in progress."""
+        self._health.close()
         if self._opening is None:
             return
         if self._opening.done():

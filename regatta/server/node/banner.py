@@ -85,7 +85,8 @@ def banner(settings: Settings, endpoint: Endpoint) -> str:
     if endpoint.encrypted:
         facts["certificate"] = str(settings.api.cert_filename)
     if settings.operators.address:
-        operators = Endpoint(settings.operators.address, settings.operators.encrypted)
+        listening = Endpoint(settings.operators.address, settings.operators.encrypted)
+        operators = f"{listening.scheme}://{reachable(listening)}"
         facts["console"] = f"{operators}/console"
         facts["metrics"] = f"{operators}/metrics"
     facts["to stop"] = "Ctrl-C"

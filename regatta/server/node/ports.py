@@ -117,6 +117,7 @@ async def start_workers(
         max_read_age_s=api.max_read_age_s,
         txn_operations_max=engine.txn_operations_max,
         allowed_hosts=api.allowed_hosts,
+        checks_hosts=api.checks_hosts,
         allowed_origins=api.allowed_origins,
         access_filename=str(api.access_filename or ""),
         token=handlers.token,
@@ -141,7 +142,11 @@ async def start_workers(
 def own_hosts(api: ApiSettings, *, apply_to_grpc: bool = True) -> Hosts:
     """Return the host names and origins that the node accepts."""
     cert_file = api.cert_filename if api.address.encrypted else None
-    return Hosts(api.allowed_hosts, cert_file, api.allowed_origins, apply_to_grpc=apply_to_grpc)
+    return Hosts(
+        *(api.allowed_hosts, cert_file, api.allowed_origins),
+        apply_to_grpc=apply_to_grpc,
+        apply_everywhere=api.checks_hosts,
+    )
 
 
 def api_tls(api: ApiSettings) -> ssl.SSLContext | None:

@@ -63,6 +63,7 @@ from regatta.server.node.ports import (
     suggesting_address,
     with_port_of,
 )
+from regatta.server.node.replication_port import ReplicationPort
 from regatta.server.node.service_manager import notify
 from regatta.server.node.shutdown import FAILED, Shutdown
 from regatta.storage.opening import Stores, open_stores
@@ -102,6 +103,7 @@ class Node:
         self._operators = OperatorsPort(settings, self._view)
         self._joining: Joining | None = None  # set in a cluster
         self._etcd: EtcdPort | None = None  # set once the node serves etcd's API
+        self._followers = ReplicationPort(settings, self._bounds)
         self._exit_stack = AsyncExitStack()  # stops the started parts in reverse order
 
     async def run(self) -> int:
@@ -156,7 +158,8 @@ class Node:
         await asyncio.sleep(0.0 if self._stop.failed else self._settings.api.drain_s)
         await engine.hand_over()
         await engine.expirer.close()  # clients cannot renew their TTLs here any longer
-        await stop_services(parts, self._etcd, 0.0 if self._stop.failed else limits.stop_grace_s)
+        grace_s = 0.0 if self._stop.failed else limits.stop_grace_s
+        await stop_services(parts, self._etcd, self._followers, grace_s)
         leaving.end_service(engine)
         await self._stop.wait()  # the groups of a leaving node may need its vote until then
 
@@ -194,6 +197,7 @@ class Node:
             listener, workers = await open_ports(
                 settings, self._clients_tls, self._bounds, handlers, engine
             )
+        await self._followers.open(router)  # last, so that it takes no other port's address
         if workers is not None:
             router.rest.native_counts += workers.rest_counts
         # All objects that exist now are long-lived: the garbage collector need not scan them.
@@ -232,7 +236,7 @@ class Node:
         shown = self._clients_tls or self._operators.tls  # both have the same certificate
         expiry = Expiry(shown, api.cert_filename, self._log) if shown else None
         peer_expiry = peer_expiry_of(raft, self._nodes_tls, self._log)
-        for watched in (expiry, peer_expiry, self._rights):
+        for watched in (expiry, peer_expiry, self._followers.expiry, self._rights):
             if watched is not None:
                 self._exit_stack.callback(asyncio.create_task(watched.watch()).cancel)
         return expiry, peer_expiry
@@ -431,12 +435,14 @@ def read_only_tables(kafka: KafkaSettings) -> frozenset[bytes]:
     return frozenset(table.encode() for table in kafka.tables)
 
 
-async def stop_services(parts: NodeParts, etcd: EtcdPort | None, grace_s: float) -> None:
+async def stop_services(
+    parts: NodeParts, etcd: EtcdPort | None, followers: ReplicationPort, grace_s: float
+) -> None:
     """Stop all services; calls in flight have *grace_s* to finish."""
     # All at the same time: they share the grace period, and no client reconnects to a part that is
     # about to stop.
     ends = [] if parts.workers is None else [parts.workers.stop(grace_s)]
-    ends.append(parts.listener.stop(grace_s))
+    ends += [parts.listener.stop(grace_s), followers.stop(grace_s)]
     if etcd is not None:
         # After that time, only clients that do not read their responses are left.
         ends.append(etcd.listener.stop(min(grace_s, limits.etcd_wait_s_max)))

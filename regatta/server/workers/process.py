@@ -71,6 +71,7 @@ class WorkerConfig:
     connections_max: int  # of this process
     streams_max: int  # of a connection
     allowed_hosts: tuple[str, ...]  # host names that requests may have
+    checks_hosts: bool  # on every address, not only on loopback
     allowed_origins: tuple[str, ...]
     access_filename: str  # of the ACL file; empty for none
     token: str  # authenticates this process to the node if permissions are checked
@@ -166,7 +167,10 @@ async def open_listener(
         handler,
         forwarder.connection,
         (lambda: age_s * chance.uniform(0.9, 1.1)) if age_s else None,
-        Hosts(config.allowed_hosts, cert_file, config.allowed_origins),
+        Hosts(
+            *(config.allowed_hosts, cert_file, config.allowed_origins),
+            apply_everywhere=config.checks_hosts,
+        ),
         Bounds(config.connections_max, config.streams_max),
         RequiredNames(*config.required_names),
     )

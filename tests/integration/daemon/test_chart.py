@@ -1,8 +1,10 @@
-"""The command line from Regatta's Helm charts starts this daemon, standalone and as a cluster."""
+"""The command lines of Go Regatta's Helm charts start leaders, followers and backups."""
 
 import os
+import subprocess
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +19,9 @@ from regatta.pb.regatta_pb2 import (
     PutRequest,
     RangeRequest,
 )
-from testing.daemon import KV, Certificate, Daemon, unary
+from regatta_client import Client, RegattaError
+from testing.authority import Authority
+from testing.daemon import KV, Certificate, Daemon, free_port, unary
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.daemon.scrape import fetch
 
@@ -33,6 +37,18 @@ class Pod(Daemon):
         super().__init__(directory, certificate)
         self.name = f"regatta-{number}"
         self.members = f"1=127.0.0.1:{self.raft_port}"
+        self.mode = "leader"
+        self.tables_flags = "--tables.names=table-1,table-2 --tables.delete="
+        self.maintenance = "--maintenance.enabled=false --maintenance.token="
+        self.replication = """
+            --replication.enabled=false
+            --replication.address=0.0.0.0:8444
+            --replication.cert-filename=/replication-cert/tls.crt
+            --replication.key-filename=/replication-cert/tls.key
+            --replication.ca-filename=
+            --replication.client-cert-auth=false
+            --replication.max-send-message-size-bytes=4194304
+            --replication.log-cache-size=0"""
 
     def command(self) -> list[str]:
         """Return the container's command."""
@@ -48,7 +64,7 @@ class Pod(Daemon):
         """Return the bash command line, with local addresses instead of pod addresses."""
         return f"""
             export NODE_ID=$(expr $(echo "${{POD_NAME: -1}}") + 1);
-            regatta leader
+            regatta {self.mode}
             --memberlist.address=0.0.0.0:7432
             --memberlist.advertise-address=
             --memberlist.members=dnssrv+regatta.tables.kv.svc.cluster.local
@@ -88,18 +104,9 @@ class Pod(Daemon):
             --storage.table-cache-size=1024
             --tables.enabled=true
             --tables.token=
-            --tables.names=table-1,table-2
-            --tables.delete=
-            --replication.enabled=false
-            --replication.address=0.0.0.0:8444
-            --replication.cert-filename=/replication-cert/tls.crt
-            --replication.key-filename=/replication-cert/tls.key
-            --replication.ca-filename=
-            --replication.client-cert-auth=false
-            --replication.max-send-message-size-bytes=4194304
-            --replication.log-cache-size=0
-            --maintenance.enabled=false
-            --maintenance.token="""
+            {self.tables_flags}
+            {self.replication}
+            {self.maintenance}"""
 
     def is_healthy(self) -> bool:
         """Return the result of a health probe."""
@@ -156,7 +163,7 @@ def test_pod_honors_chart_flags(make_pods: Callable[[int], list[Pod]]) -> None:
     assert (pod.directory / "state-machine-1-1").is_dir()
     assert pod.stop() == 0
     warnings = [line for line in pod.stderr.splitlines() if "no effect" in line]
-    assert len(warnings) == len(set(warnings)) == 5
+    assert len(warnings) == len(set(warnings)) == 6
     assert '"level":"debug"' not in pod.stderr
 
 
@@ -175,6 +182,58 @@ def test_pods_started_sequentially_form_cluster(
     request = RangeRequest(table=b"table-1", key=b"key", linearizable=True)
     with pods[2].channel() as channel:
         assert KV(channel).range(request, timeout=TIMEOUT_S).kvs[0].value == b"v"
+
+
+def test_follower_release_follows_replication_port(
+    make_pods: Callable[[int], list[Pod]], tmp_path: Path
+) -> None:
+    leader, follower = make_pods(2)
+    # Both releases mount a secret with a certificate that is valid for servers and clients.
+    secret, port = Authority(tmp_path / "ca").node("localhost"), free_port()
+    files = f"""
+        --replication.cert-filename={secret}/node.crt
+        --replication.key-filename={secret}/node.key
+        --replication.ca-filename={secret}/nodes-ca.crt"""
+    leader.replication = f"""
+        --replication.enabled=true --replication.address=https://127.0.0.1:{port} {files}"""
+    follower.name, follower.mode, follower.tables_flags = leader.name, "follower", ""
+    follower.replication = f"""
+        --replication.leader-address=https://localhost:{port}
+        --replication.max-snapshot-recv-bytes-per-second=0
+        --replication.log-rpc-timeout=5m {files}"""
+    for pod in leader, follower:
+        pod.members = f"1=127.0.0.1:{pod.raft_port}"
+        pod.start_as_probed()
+    ca = leader.certificate.certificate_path
+    with (
+        Client(f"localhost:{leader.port}", ca=ca, timeout_s=TIMEOUT_S) as there,
+        Client(f"localhost:{follower.port}", ca=ca, timeout_s=TIMEOUT_S) as here,
+    ):
+        there.table("table-1").put("key", "v")
+
+        def has_write() -> bool:
+            with suppress(RegattaError):
+                return dict(here.table("table-1").items()) == {b"key": b"v"}
+            return False
+
+        wait_until(has_write, lambda: follower.stderr)
+        here.table("table-1").put("forwarded", "w")
+        assert there.table("table-1")["forwarded"] == b"w"
+    assert leader.stop() == 0
+    assert "calls still in flight" not in leader.stderr
+
+
+def test_backup_job_writes_directory(make_pods: Callable[[int], list[Pod]], tmp_path: Path) -> None:
+    (pod,) = make_pods(1)
+    pod.maintenance = "--maintenance.enabled=true --maintenance.token=secret-token"
+    pod.start_as_probed()
+    (volume := tmp_path / "backup").mkdir()
+    arguments = [
+        *("backup", f"--address=localhost:{pod.port}", "--token=secret-token"),
+        *(f"--ca={pod.certificate.certificate_path}", f"--dir={volume}", "--json=true"),
+    ]
+    subprocess.run([*pod.executable, *arguments], check=True, timeout=TIMEOUT_S)
+    assert "table-2" in (volume / "manifest.json").read_text()
 
 
 def test_flags_create_and_delete_tables_at_startup(stopped_daemon: Daemon) -> None:
