@@ -1,0 +1,9 @@
+# Connects Grafana to the Prometheus in compose.yaml.
+apiVersion: 1
+datasources:
+  - name: Prometheus
+    uid: prometheus
+    type: prometheus
+    access: proxy
+    url: http://prometheus:9090
+    isDefault: true
