@@ -45,7 +45,8 @@ def image_variables() -> dict[str, str]:
 ENTRYPOINT = json.loads(*instructions("ENTRYPOINT"))
 HEALTH_CHECK = json.loads(instructions("HEALTHCHECK")[0].partition(" CMD ")[2])
 (USER,), (WORKDIR,) = instructions("USER"), instructions("WORKDIR")
-AS_USER = "setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups", "--no-new-privs"
+# Changing the user would clear the signal that ends a container together with its parent.
+AS_USER = "setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups", "--pdeathsig=keep"
 
 
 def has_namespaces() -> bool:

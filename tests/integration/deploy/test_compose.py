@@ -3,6 +3,7 @@
 import json
 import shutil
 import subprocess
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -103,8 +104,9 @@ def test_nodes_form_cluster_with_follower(services, tmp_path):
                 nodes[needed].wait_until_healthy()
             nodes[name].start([*ENTRYPOINT, *service["command"]], service["environment"])
 
-        def follower_has(value):
-            return nodes["follower"].fetch(8443, KEY) == (200, value)
+        def has(name, value):
+            with suppress(ConnectionRefusedError):  # a node is healthy while it waits for peers
+                return nodes[name].fetch(8443, KEY) == (200, value)
 
         def healthy_members():
             return nodes["hub1"].execute("regatta", "status", "--all").stdout.count(" healthy ")
@@ -112,9 +114,9 @@ def test_nodes_form_cluster_with_follower(services, tmp_path):
         for name in sorted(described, key=lambda name: "depends_on" in described[name]):
             start(name)
         nodes["follower"].wait_until_healthy()
-        assert nodes["hub1"].execute("regatta", "put", "t", "k", "first").returncode == 0
-        wait_until(lambda: follower_has("first"), "the write at the follower")
         wait_until(lambda: healthy_members() == 3, "three healthy members")
+        assert nodes["hub1"].execute("regatta", "put", "t", "k", "first").returncode == 0
+        wait_until(lambda: all(has(name, "first") for name in nodes), "the write at all nodes")
 
         for name, service in described.items():
             paths = {8443: KEY, 8079: "/metrics"}
@@ -132,9 +134,9 @@ def test_nodes_form_cluster_with_follower(services, tmp_path):
         assert nodes["hub1"].stop() == 0
         put = "regatta", "put", "t", "k", "second"
         wait_until(lambda: nodes["follower"].execute(*put).returncode == 0, "a forwarded write")
-        assert follower_has("second")
+        assert has("follower", "second")
         start("hub1")
         nodes["hub1"].wait_until_healthy()
-        wait_until(lambda: nodes["hub1"].fetch(8443, KEY) == (200, "second"), "hub1 to catch up")
+        wait_until(lambda: has("hub1", "second"), "hub1 to catch up")
         for node in nodes.values():
             assert "no effect" not in node.stderr
