@@ -266,6 +266,9 @@ metrics_slice_tables = 20  # between pauses for the event loop, a fifth of a mil
 
 # Connections between nodes. A frame has messages of all groups. It is larger than the first limit
 # only if a single message is, since entries are never split.
+replica_set_max = 9  # nodes that --raft.address-pattern names
+join_block_s = 300.0  # after a scale-down, until the removed ordinals may join again
+member_change_s_max = 15.0  # for a change that a replica set requests
 peer_frame_bytes = MIB
 peer_frame_bytes_max = 16 * MIB
 peer_handshake_bytes_max = 4 * KIB

@@ -31,6 +31,7 @@ GROUPS = {
         "hash": "print a hash of one or all tables, to compare nodes",
         "bench": "measure a node's throughput and latency",
         "members": "list, add and remove cluster members",
+        "replicas": "create or scale a cluster whose nodes have numbered addresses",
         "replication": "show the lag of follower clusters, hold tables, or switch over",
         "backup": "back up the tables of a running node to a directory",
         "restore": "restore tables from a backup, to the same or another cluster",

@@ -358,6 +358,13 @@ FLAGS = Flags(
             "unset, the node runs alone",
         ),
         Flag(
+            "raft.address-pattern",
+            STRING,
+            "",
+            "raft.address of all nodes, with {} for an ordinal from 0 to 8; the node then chooses "
+            "its id and joins the cluster by itself",
+        ),
+        Flag(
             "memberlist.cluster-name",
             NAME,
             "default",

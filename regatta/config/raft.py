@@ -4,6 +4,7 @@ from pathlib import Path
 
 from regatta.config.definitions import single_node_address
 from regatta.config.flags import Address, Values
+from regatta.config.replica_set import FOUNDER_ID, check_replica, replica_set, stored_node_id
 from regatta.config.settings import PeerTlsSettings, RaftSettings
 from regatta.config.usage import required, usage_error
 
@@ -43,11 +44,17 @@ def raft_settings(values: Values) -> RaftSettings:
         )
     node_host_dir = required(values, "raft.node-host-dir")
     state_machine_dir = Path(required(values, "raft.state-machine-dir"))
+    initial_members = members(values, node_id, address)
+    if replicas := replica_set(values):
+        check_replica(values, replicas)
+        node_id = stored_node_id(state_machine_dir) or FOUNDER_ID
+        initial_members = {FOUNDER_ID: address} if node_id == FOUNDER_ID else {}
     return RaftSettings(
         address=address,
         listen_address=values["raft.listen-address"] or address,
-        initial_members=members(values, node_id, address),
-        takes_part=bool(values["raft.initial-members"]),
+        initial_members=initial_members,
+        replica_set=replicas,
+        takes_part=bool(values["raft.initial-members"] or replicas),
         cluster_id=cluster_id,
         node_id=node_id,
         log_dir=Path(values["raft.wal-dir"] or node_host_dir),

@@ -146,12 +146,26 @@ class PeerTlsSettings:
 
 
 @dataclass(frozen=True, slots=True)
+class ReplicaSet:
+    """Nodes with numbered addresses, which join their cluster by themselves."""
+
+    addresses: tuple[Address, ...]  # by ordinal, including those that are not in use
+    cluster_id: int
+    cluster_name: str
+
+    def ordinal_of(self, address: str) -> int | None:
+        """Return the ordinal of the node at *address*, or None if it is not in this set."""
+        return next((at for at, one in enumerate(self.addresses) if str(one) == address), None)
+
+
+@dataclass(frozen=True, slots=True)
 class RaftSettings:
     """The node's identity, its cluster and its directories."""
 
     address: Address
     listen_address: Address
     initial_members: Mapping[int, Address]  # excludes this node if it is joining
+    replica_set: ReplicaSet | None
     takes_part: bool  # whether the node belongs to a cluster, even as its only member
     cluster_id: int
     node_id: int

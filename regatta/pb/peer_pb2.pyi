@@ -18,7 +18,7 @@ NO_MEMBER: Refusal
 HAS_FORGOTTEN: Refusal
 
 class Handshake(_message.Message):
-    __slots__ = ("version", "cluster_id", "node_id", "to_node_id", "directory_id", "boot_id", "epoch", "refusal", "asks", "features", "address", "client_url", "name", "release", "etcd_url", "etcd_table", "is_removed", "refusal_kind", "asks_permission", "run", "earlier_runs", "has_begun", "members_as_of", "members")
+    __slots__ = ("version", "cluster_id", "node_id", "to_node_id", "directory_id", "boot_id", "epoch", "refusal", "asks", "features", "address", "client_url", "name", "release", "etcd_url", "etcd_table", "is_removed", "refusal_kind", "asks_permission", "run", "earlier_runs", "has_begun", "members_as_of", "members", "request")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -43,6 +43,7 @@ class Handshake(_message.Message):
     HAS_BEGUN_FIELD_NUMBER: _ClassVar[int]
     MEMBERS_AS_OF_FIELD_NUMBER: _ClassVar[int]
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
     version: int
     cluster_id: int
     node_id: int
@@ -67,7 +68,62 @@ class Handshake(_message.Message):
     has_begun: bool
     members_as_of: int
     members: _members_pb2.Members
-    def __init__(self, version: _Optional[int] = ..., cluster_id: _Optional[int] = ..., node_id: _Optional[int] = ..., to_node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., boot_id: _Optional[bytes] = ..., epoch: _Optional[int] = ..., refusal: _Optional[str] = ..., asks: _Optional[bool] = ..., features: _Optional[int] = ..., address: _Optional[str] = ..., client_url: _Optional[str] = ..., name: _Optional[str] = ..., release: _Optional[str] = ..., etcd_url: _Optional[str] = ..., etcd_table: _Optional[bytes] = ..., is_removed: _Optional[bool] = ..., refusal_kind: _Optional[_Union[Refusal, str]] = ..., asks_permission: _Optional[bool] = ..., run: _Optional[int] = ..., earlier_runs: _Optional[bytes] = ..., has_begun: _Optional[bool] = ..., members_as_of: _Optional[int] = ..., members: _Optional[_Union[_members_pb2.Members, _Mapping]] = ...) -> None: ...
+    request: ReplicaSetRequest
+    def __init__(self, version: _Optional[int] = ..., cluster_id: _Optional[int] = ..., node_id: _Optional[int] = ..., to_node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., boot_id: _Optional[bytes] = ..., epoch: _Optional[int] = ..., refusal: _Optional[str] = ..., asks: _Optional[bool] = ..., features: _Optional[int] = ..., address: _Optional[str] = ..., client_url: _Optional[str] = ..., name: _Optional[str] = ..., release: _Optional[str] = ..., etcd_url: _Optional[str] = ..., etcd_table: _Optional[bytes] = ..., is_removed: _Optional[bool] = ..., refusal_kind: _Optional[_Union[Refusal, str]] = ..., asks_permission: _Optional[bool] = ..., run: _Optional[int] = ..., earlier_runs: _Optional[bytes] = ..., has_begun: _Optional[bool] = ..., members_as_of: _Optional[int] = ..., members: _Optional[_Union[_members_pb2.Members, _Mapping]] = ..., request: _Optional[_Union[ReplicaSetRequest, _Mapping]] = ...) -> None: ...
+
+class ReplicaSetRequest(_message.Message):
+    __slots__ = ("kind", "cluster_name", "process_id", "node_id", "address", "replicas", "blocks_joins")
+    class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        STATUS: _ClassVar[ReplicaSetRequest.Kind]
+        INIT: _ClassVar[ReplicaSetRequest.Kind]
+        JOIN: _ClassVar[ReplicaSetRequest.Kind]
+        SCALE: _ClassVar[ReplicaSetRequest.Kind]
+    STATUS: ReplicaSetRequest.Kind
+    INIT: ReplicaSetRequest.Kind
+    JOIN: ReplicaSetRequest.Kind
+    SCALE: ReplicaSetRequest.Kind
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_NAME_FIELD_NUMBER: _ClassVar[int]
+    PROCESS_ID_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    REPLICAS_FIELD_NUMBER: _ClassVar[int]
+    BLOCKS_JOINS_FIELD_NUMBER: _ClassVar[int]
+    kind: ReplicaSetRequest.Kind
+    cluster_name: str
+    process_id: bytes
+    node_id: int
+    address: str
+    replicas: int
+    blocks_joins: bool
+    def __init__(self, kind: _Optional[_Union[ReplicaSetRequest.Kind, str]] = ..., cluster_name: _Optional[str] = ..., process_id: _Optional[bytes] = ..., node_id: _Optional[int] = ..., address: _Optional[str] = ..., replicas: _Optional[int] = ..., blocks_joins: _Optional[bool] = ...) -> None: ...
+
+class ReplicaSetResponse(_message.Message):
+    __slots__ = ("state", "problem", "process_id", "members_as_of", "members", "replicas")
+    class State(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        UNKNOWN: _ClassVar[ReplicaSetResponse.State]
+        EMPTY: _ClassVar[ReplicaSetResponse.State]
+        WAITING: _ClassVar[ReplicaSetResponse.State]
+        RUNNING: _ClassVar[ReplicaSetResponse.State]
+    UNKNOWN: ReplicaSetResponse.State
+    EMPTY: ReplicaSetResponse.State
+    WAITING: ReplicaSetResponse.State
+    RUNNING: ReplicaSetResponse.State
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    PROCESS_ID_FIELD_NUMBER: _ClassVar[int]
+    MEMBERS_AS_OF_FIELD_NUMBER: _ClassVar[int]
+    MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    REPLICAS_FIELD_NUMBER: _ClassVar[int]
+    state: ReplicaSetResponse.State
+    problem: str
+    process_id: bytes
+    members_as_of: int
+    members: _members_pb2.Members
+    replicas: int
+    def __init__(self, state: _Optional[_Union[ReplicaSetResponse.State, str]] = ..., problem: _Optional[str] = ..., process_id: _Optional[bytes] = ..., members_as_of: _Optional[int] = ..., members: _Optional[_Union[_members_pb2.Members, _Mapping]] = ..., replicas: _Optional[int] = ...) -> None: ...
 
 class Condition(_message.Message):
     __slots__ = ("trouble", "unheard", "behind", "serves", "releases", "time_ms", "made_up_ms")

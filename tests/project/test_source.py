@@ -30,6 +30,7 @@ ALLOWED: dict[str, str] = {
     "cluster.replica": "base.wire pb raft storage",
     "cluster.peer": "base.wire pb raft",
     "cluster.members": "pb raft storage cluster.replica",
+    "cluster.replica_set": "pb config cluster.peer cluster.members",
     "tables.history": "base.wire pb raft storage cluster.replica",
     "tables.watch": "base pb raft storage cluster.replica tables.history",
     "tables.expiry": "pb storage cluster.replica",

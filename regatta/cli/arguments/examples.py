@@ -159,6 +159,17 @@ EXAMPLES = {
         ("use a node's configuration file", "regatta check --config=/etc/regatta/config.yaml"),
         ("check a copy of the directories", "regatta check --raft.node-host-dir=raft"),
     ),
+    "replicas": (
+        (
+            "create a cluster of three new nodes",
+            "regatta replicas init 3 --raft.address-pattern=127.0.0.1:501{} --timeout=1",
+        ),
+        (
+            "remove all members but the first, before you stop them",
+            "regatta replicas scale 1 --raft.address-pattern=127.0.0.1:501{} --timeout=1",
+        ),
+        ("use a node's configuration file", "regatta replicas scale 3 --config=/etc/regatta/config.yaml"),
+    ),
     "recover": (
         ("show what a stopped node's data contains", "regatta recover --dry-run"),
         (

@@ -30,6 +30,11 @@ def gather(
 
 def raft_settings_of(given: Source) -> RaftSettings:
     """Return the raft.* settings for these flags, even if other settings are invalid."""
+    return raft_settings(raft_values(given))
+
+
+def raft_values(given: Source) -> Values:
+    """Return the values of the flags that describe the node's cluster."""
     sources, _, _ = find_sources(given, os.environ)
-    needed = [flag for name, flag in FLAGS.by_name.items() if name.startswith("raft.")]
-    return raft_settings(Values(needed, sources))
+    groups = ("raft.", "memberlist.")
+    return Values([flag for name, flag in FLAGS.by_name.items() if name.startswith(groups)], sources)

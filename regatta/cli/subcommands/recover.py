@@ -223,13 +223,16 @@ def recover(settings: RaftSettings, source: Path) -> None:
     unmark(settings.log_dir)
     for name in damaged:
         print_notice(f"table {table_name(name)} is missing writes: some of its pages are damaged")
+    flags = f"--raft.cluster-id={settings.cluster_id}"
+    if settings.replica_set is None:
+        flags += f" --raft.initial-members={node}={settings.address}"
+        then = "add new nodes with `regatta members add`, using node IDs that were never used."
+    else:
+        then = "start the other replicas with the same cluster ID and empty directories."
     print_text(
         f"Node {node} is now the only member of cluster {settings.cluster_id}, with its data in"
         f"\n{target}."
-        "\nStart it with its previous flags, except for:"
-        f"\n  --raft.cluster-id={settings.cluster_id} "
-        f"--raft.initial-members={node}={settings.address}"
-        "\nThen add new nodes with `regatta members add`, using node IDs that were never used."
+        f"\nStart it with its previous flags, except for:\n  {flags}\nThen {then}"
     )
 
 

@@ -165,7 +165,7 @@ class Reconciler:
     def announce(self, member: Member) -> None:
         """Record a peer's announcement and refresh connections: it may have sent newer members."""
         self._announced[member.id] = member
-        self._connect_members()
+        self.connect_members()
 
     def add(self, replica: Replica) -> None:
         """Schedule a membership check for a new group."""
@@ -184,13 +184,13 @@ class Reconciler:
         if self.own.id in self.record.members.removed:
             self._on_removed("this node was removed from the cluster")
             return
-        self._connect_members()
+        self.connect_members()
         own = find(self.record.members, self.own.id)
         self._driver.conditions.is_drained = own is not None and own.is_drained
         if self.record.index:
             self._unreconciled = dict.fromkeys(self._driver.handler.replicas, "")
 
-    def _connect_members(self) -> None:
+    def connect_members(self) -> None:
         """Connect to all members, and monitor them."""
         if nodes := self._connect(self.record):
             self._driver.set_nodes(tuple(nodes))

@@ -152,6 +152,8 @@ def read_handshake(data: bytes) -> Handshake:
         handshake = Handshake.FromString(data)
     except DecodeError:
         raise RefusedError("invalid handshake: the peer is not a Regatta node") from None
+    if handshake.HasField("request"):
+        return handshake  # its sender may have no directories
     if not len(handshake.directory_id) == len(handshake.boot_id) == id_bytes:
         raise RefusedError("invalid handshake: missing directory id or run id")
     return handshake
@@ -159,6 +161,8 @@ def read_handshake(data: bytes) -> Handshake:
 
 def check(own: Identity, handshake: Handshake, members: KnownMembers) -> None:
     """Raise RefusedError unless *handshake* comes from a member and is addressed to this node."""
+    if handshake.HasField("request"):
+        raise RefusedError("invalid handshake: unexpected request")
     if (
         handshake.is_removed
         and handshake.cluster_id == own.cluster_id

@@ -6,7 +6,7 @@ import logging
 import secrets
 import socket
 import ssl
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import TypeAlias, cast
@@ -20,7 +20,7 @@ from regatta.cluster.peer.identity import Identity, RefusedError, read_handshake
 from regatta.cluster.peer.known import KnownPeers
 from regatta.cluster.peer.link import Link, MessageReceiver
 from regatta.cluster.peer.requests import PeerRequests
-from regatta.pb.peer_pb2 import NO_MEMBER, Handshake
+from regatta.pb.peer_pb2 import NO_MEMBER, Handshake, ReplicaSetResponse
 from regatta.raft import MalformedMessage, Message, MessageType, decode_message
 
 logger = logging.getLogger("regatta.peer")
@@ -30,6 +30,12 @@ refusals_logged = 10, 60.0  # rate limit (lines, seconds), since anyone can trig
 Addresses: TypeAlias = Mapping[int, Sequence[tuple[str, int]]]
 # A factory for the client-side TLS context, and the server-side TLS context.
 PeerTls: TypeAlias = tuple[Callable[[], ssl.SSLContext], ssl.SSLContext]
+ReplicaSetHandler: TypeAlias = Callable[[Handshake], Awaitable[ReplicaSetResponse]]
+
+
+async def refuse_replica_set(_: Handshake) -> ReplicaSetResponse:
+    """Respond as a node whose members only an operator changes."""
+    return ReplicaSetResponse(problem="the node was started without --raft.address-pattern")
 
 
 class Transport:
@@ -54,6 +60,7 @@ class Transport:
         self.own = own
         self.received_count = 0  # messages
         self.dropped_count = 0  # invalid messages
+        self.answer_replica_set: ReplicaSetHandler = refuse_replica_set
         self._replicas = replicas
         self._tls = tls
         self._known = known
@@ -294,6 +301,9 @@ class InboundConnection(asyncio.Protocol):
     async def _answer(self, handshake: Handshake) -> None:
         """Respond to a handshake with this node's handshake or a rejection."""
         transport = self._transport
+        if handshake.HasField("request"):
+            await self._answer_replica_set(handshake)
+            return
         try:
             if handshake.asks_permission:
                 transport.check(handshake)
@@ -316,6 +326,16 @@ class InboundConnection(asyncio.Protocol):
         self.boot_id = handshake.boot_id
         transport.add_inbound(self, self._node)
         transport.set_announced_address(self._node, handshake.address)
+
+    async def _answer_replica_set(self, handshake: Handshake) -> None:
+        if self._deadline is not None:
+            self._deadline.cancel()  # the handler has its own timeout
+        try:
+            response = await self._transport.answer_replica_set(handshake)
+            if self._writer is not None:
+                self._writer.write(frame(0, response.SerializeToString()))
+        finally:
+            self.end()
 
     async def _answer_request(self, request: bytes) -> None:
         try:

@@ -19,6 +19,7 @@ class NodeStatus:
         self.node: NodeParts | None = None
         self.rates: Rates | None = None  # set while the node serves
         self.on_stopping: set[Callable[[], None]] = set()  # each ends a long-lived response
+        self.membership_problem: Callable[[], str] = str  # a further reason not to be ready
         self.begun_s = clock.monotonic()
         self._lone_s = math.inf  # when a node that is waiting for its peers starts to be healthy
 
@@ -62,7 +63,8 @@ class NodeStatus:
         if self.phase or self.node is None:
             return self.phase
         follower = self.node.replication.following
-        return problem_of(self.node.engine) or (follower.lack if follower else "")
+        problem = problem_of(self.node.engine) or self.membership_problem()
+        return problem or (follower.lack if follower else "")
 
     def notice(self) -> str:
         """Return one line of warnings that do not affect readiness, or ""."""

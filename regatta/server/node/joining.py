@@ -19,6 +19,7 @@ from regatta.pb.members_pb2 import MEMBERS
 from regatta.server.net.listener import bind
 from regatta.server.node.peer_addresses import addresses, own_member
 from regatta.server.node.ports import suggesting_address
+from regatta.server.node.replica_set import ReplicaSetNode
 from regatta.storage import ReadSnapshot
 from regatta.storage.opening import Stores, lock_name
 from regatta.tables.engine import Engine
@@ -33,11 +34,16 @@ class Joining:
     configured_addresses: dict[int, Address]  # of the other nodes, from the flags
     sockets: list[socket]  # that other nodes connect to
     runs: OwnRuns
+    replica: ReplicaSetNode | None  # set with --raft.address-pattern
     joins: bool = False  # the cluster already exists, so the node must not bootstrap one
 
 
 async def wait_for_permission(
-    settings: Settings, stores: Stores, tls: PeerTls | None, report: Callable[[str], None]
+    settings: Settings,
+    stores: Stores,
+    tls: PeerTls | None,
+    report: Callable[[str], None],
+    replica: ReplicaSetNode | None = None,
 ) -> Joining:
     """Wait until this node may join its cluster; *report* is called with the reasons for waiting.
 
@@ -59,7 +65,7 @@ async def wait_for_permission(
         node: at for node, at in raft.initial_members.items() if node != own.node_id
     }
     known = await asyncio.to_thread(KnownPeers, raft.log_dir, configured_addresses)
-    joining = Joining(own, known, configured_addresses, sockets, runs)
+    joining = Joining(own, known, configured_addresses, sockets, runs, replica)
     await ask_for_permission(joining, stores, tls, report)
     try:
         await asyncio.to_thread(runs.begin, own.boot_id)
@@ -88,6 +94,8 @@ async def ask_for_permission(
     )
     own = replace(joining.own, asks_permission=True)
     joining.known.update_members(own, record.index, record.members)
+    if joining.replica is not None:
+        joining.replica.add_members(own, joining.known)
     check = PermissionCheck(own, lambda: addresses_to_ask(joining), joining.known, tls, state)
     async with answering(own, joining, tls):
         await check.run(report)
@@ -99,6 +107,8 @@ async def ask_for_permission(
 async def answering(own: Identity, joining: Joining, tls: PeerTls | None) -> AsyncIterator[None]:
     """Respond to the join checks of other nodes meanwhile, since all may start at once."""
     transport = Transport(own, {}, joining.known, InactiveReceiver(), tls)
+    if joining.replica is not None:
+        transport.answer_replica_set = joining.replica.responder.answer
     await transport.listen([bound.dup() for bound in joining.sockets])
     try:
         yield
@@ -122,6 +132,9 @@ async def join_cluster(
 
     engine.peers.join(*(peers.send, peers.ask, connect, own_member(settings, stores), MEMBERS))
     engine.peers.comparer.begin(settings.raft.compare_interval_s)
+    if joining.replica is not None:
+        joining.replica.responder.reconciler = engine.peers.reconciler
+        peers.answer_replica_set = joining.replica.responder.answer
     await peers.listen(joining.sockets)
     return peers
 

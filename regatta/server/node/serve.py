@@ -63,6 +63,7 @@ from regatta.server.node.ports import (
     suggesting_address,
     with_port_of,
 )
+from regatta.server.node.replica_set import ReplicaSetNode
 from regatta.server.node.service_manager import notify
 from regatta.server.node.shutdown import FAILED, Shutdown
 from regatta.storage.opening import Stores, open_stores
@@ -101,6 +102,7 @@ class Node:
         self._view = NodeStatus()
         self._operators = OperatorsPort(settings, self._view)
         self._joining: Joining | None = None  # set in a cluster
+        self._replica: ReplicaSetNode | None = None  # set in a replica set
         self._etcd: EtcdPort | None = None  # set once the node serves etcd's API
         self._exit_stack = AsyncExitStack()  # stops the started parts in reverse order
 
@@ -111,6 +113,8 @@ class Node:
         operators = replace(self._settings.operators, address=address)
         self._settings = replace(self._settings, operators=operators)
         try:
+            if not await self._stop.finishes(self._choose_id()):
+                return self._stop.exit_code
             stores = await open_directories(self._settings.raft)
             may_begin = not self._settings.raft.takes_part
             if not (may_begin or await self._stop.finishes(self._wait_for_permission(stores))):
@@ -124,10 +128,24 @@ class Node:
             await self._operators.close()
         return self._stop.exit_code
 
+    async def _choose_id(self) -> None:
+        """In a replica set, wait until this node has an id."""
+        raft = self._settings.raft
+        if raft.replica_set is None:
+            return
+        self._replica = ReplicaSetNode(raft, raft.replica_set, self._nodes_tls)
+        await self._replica.choose_id(partial(self._view.wait, self._log))
+        raft = self._replica.raft
+        shown = {**self._settings.shown, "raft.node-id": str(raft.node_id)}
+        self._settings = replace(self._settings, raft=raft, shown=shown)
+        self._view.membership_problem = self._replica.problem
+
     async def _wait_for_permission(self, stores: Stores) -> None:
         """Wait until this node may join its cluster."""
         report = partial(self._view.wait, self._log, level=logging.WARNING)
-        self._joining = await wait_for_permission(self._settings, stores, self._nodes_tls, report)
+        self._joining = await wait_for_permission(
+            self._settings, stores, self._nodes_tls, report, self._replica
+        )
 
     async def _serve(self, stores: Stores, engine: Engine) -> None:
         peers: Transport | None = None
@@ -137,6 +155,9 @@ class Node:
             self._exit_stack.push_async_callback(peers.close)
             renewing = asyncio.create_task(renew(self._joining.own, self._joining.runs, peers))
             self._exit_stack.callback(renewing.cancel)
+            if self._replica is not None:
+                members = self._replica.follow_members(engine, peers.own, self._joining.known)
+                self._exit_stack.callback(asyncio.create_task(members).cancel)
         if not await self._stop.finishes(self._catch_up(engine, peers)):
             return
         arranging = await configured_tables.begin(engine, self._settings.tables)
@@ -163,7 +184,8 @@ class Node:
     async def _catch_up(self, engine: Engine, peers: Transport | None) -> None:
         """Wait for snapshots, other nodes and topics, so that clients find current data."""
         if peers is not None:
-            await engine.peers.wait_for_copies(partial(self._view.wait, self._log))
+            report = partial(self._view.wait, self._log)
+            await engine.peers.wait_for_copies(report, is_member=self._replica is not None)
             self._view.wait_for_others()
             if await engine.peers.catch_up():
                 engine.expirer.note_caught_up()

@@ -163,14 +163,19 @@ class Peers:
 
     # Catching up.
 
-    async def wait_for_copies(self, report: Callable[[str], None]) -> None:
+    async def wait_for_copies(
+        self, report: Callable[[str], None], *, is_member: bool = False
+    ) -> None:
         """Wait until this node has received a snapshot of every table that it is missing.
 
         Until then, reads would find no keys. *report* is called with the reason for waiting.
+        *is_member* means that the cluster is known to have added this node.
         """
         while not self._tables.catalogue.has_members:
             report(
-                f"node {self._node} is not a member: run `regatta members add {self._node}` "
+                "the catalogue is being copied from other nodes"
+                if is_member
+                else f"node {self._node} is not a member: run `regatta members add {self._node}` "
                 "against another node"
             )
             await asyncio.sleep(copies_poll_s)

@@ -53,6 +53,7 @@ LINES = {
     "migrate-etcd": ["unixs:///dev/null/etcd"],
     "check": ["directory"],
     "recover": ["--dry-run --raft.node-host-dir=raft --raft.state-machine-dir=data"],
+    "replicas": ["scale 3 --timeout=0.1 --raft.address-pattern=127.0.0.1:1{}"],
     "cert": ["ca", "node localhost", "client me localhost"],
     "report": ["--rest.address= --raft.node-host-dir=raft --raft.state-machine-dir=data"],
     "cheat": ["get"],

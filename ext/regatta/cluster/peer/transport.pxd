@@ -4,6 +4,7 @@ cdef class Transport:
     cdef readonly object own
     cdef public object received_count
     cdef public object dropped_count
+    cdef public object answer_replica_set
     cdef object _replicas
     cdef object _tls
     cdef object _known

@@ -1,0 +1,99 @@
+{{/* What the specifications of all pods share. */}}
+{{- define "regatta.pod" -}}
+automountServiceAccountToken: false
+{{- /* A node would read variables such as KAFKA_PORT or REGATTA_PORT as settings. */}}
+enableServiceLinks: false
+securityContext:
+  {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- range list "nodeSelector" "tolerations" "priorityClassName" }}
+{{- if get $.Values . }}
+{{ pick $.Values . | toYaml }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* What all containers share. */}}
+{{- define "regatta.container" -}}
+{{- $image := .Values.image -}}
+{{- $version := $image.digest | empty | ternary (printf ":%s" ($image.tag | default .Chart.AppVersion)) (printf "@%s" $image.digest) -}}
+image: {{ print $image.repository $version | quote }}
+imagePullPolicy: {{ $image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  {{- toYaml .Values.securityContext | nindent 2 }}
+{{- end -}}
+
+{{/* Turns a YAML map of names and values into a container's variables. */}}
+{{- define "regatta.env" -}}
+{{- $variables := list -}}
+{{- range $name, $value := fromYaml . -}}
+{{- $variables = append $variables (dict "name" $name "value" (toString $value)) -}}
+{{- end -}}
+{{- toYaml $variables -}}
+{{- end -}}
+
+{{/* Both take a YAML map from directories in /etc/regatta to the sources of their volumes. */}}
+{{- define "regatta.secretVolumes" -}}
+{{- range $name, $source := fromYaml . }}
+- name: {{ $name }}
+  secret:
+    {{- merge (dict "defaultMode" 0440) $source | toYaml | nindent 4 }}
+{{- end }}
+{{- end -}}
+
+{{- define "regatta.secretMounts" -}}
+{{- range $name, $_ := fromYaml . }}
+- {name: {{ $name }}, mountPath: /etc/regatta/{{ $name }}, readOnly: true}
+{{- end }}
+{{- end -}}
+
+{{/* The settings with which nodes and `regatta replicas` reach the Raft ports. */}}
+{{- define "regatta.peerSettings" -}}
+REGATTA_RAFT_ADDRESS_PATTERN: "{{ include "regatta.fullname" . }}-{}.{{ include "regatta.peerDomain" . }}:5012"
+REGATTA_RAFT_CLUSTER_ID: {{ int64 .Values.clusterId | quote }}
+REGATTA_MEMBERLIST_CLUSTER_NAME: {{ .Values.clusterName | default .Release.Name | quote }}
+{{- if .Values.peerTLS.enabled }}
+REGATTA_RAFT_TLS_CERT_FILENAME: /etc/regatta/peer-tls/tls.crt
+REGATTA_RAFT_TLS_KEY_FILENAME: /etc/regatta/peer-tls/tls.key
+REGATTA_RAFT_TLS_CA_FILENAME: /etc/regatta/peer-tls/ca.crt
+{{- end }}
+{{- end -}}
+
+{{- define "regatta.peerSecrets" -}}
+{{- if .Values.peerTLS.enabled }}
+peer-tls: {secretName: {{ include "regatta.peerTLSSecret" . }}}
+{{- end }}
+{{- end -}}
+
+{{/* The pod of a Job that runs `regatta replicas`. Takes a list of the root context and the arguments. */}}
+{{- define "regatta.replicasPod" -}}
+{{- $root := first . -}}
+metadata:
+  labels:
+    {{- include "regatta.labels" (list $root "replicas") | nindent 4 }}
+spec:
+  {{- include "regatta.pod" $root | nindent 2 }}
+  restartPolicy: Never
+  terminationGracePeriodSeconds: 1
+  containers:
+    - name: replicas
+      {{- include "regatta.container" $root | nindent 6 }}
+      args: {{ prepend (rest .) "replicas" | toStrings | toJson }}
+      env:
+        {{- include "regatta.env" (include "regatta.peerSettings" $root) | nindent 8 }}
+      resources:
+        requests: {cpu: 50m, memory: 96Mi}
+        limits: {memory: 256Mi}
+      {{- with include "regatta.peerSecrets" $root }}
+      volumeMounts:
+        {{- include "regatta.secretMounts" . | trim | nindent 8 }}
+  volumes:
+    {{- include "regatta.secretVolumes" . | trim | nindent 4 }}
+      {{- end }}
+{{- end -}}

@@ -1,0 +1,91 @@
+"""`regatta replicas`: creates and scales a cluster whose nodes have --raft.address-pattern."""
+
+import argparse
+import asyncio
+from collections.abc import Sequence
+from functools import partial
+
+from regatta.base import limits
+from regatta.base.errors import StartError
+from regatta.cli.arguments.node_settings import raft_values
+from regatta.cli.arguments.parser import Parser, number
+from regatta.cli.arguments.times import seconds
+from regatta.cli.exits import NO_ANSWER, SUCCESS, CommandError
+from regatta.cli.output.text import counted, print_notice, print_text
+from regatta.cluster.replica_set.calls import ReplicaSetClient
+from regatta.cluster.replica_set.scaling import create_cluster, scale
+from regatta.config import FLAGS
+from regatta.config.flags import Values
+from regatta.config.raft import peer_tls_settings
+from regatta.config.replica_set import replica_set
+from regatta.server.net.tls import mutual_tls
+
+DESCRIPTION = """\
+Create or scale a cluster whose nodes have --raft.address-pattern, such as the pods of a
+StatefulSet. `init` creates the cluster once all COUNT nodes have reported that they have no data,
+and does nothing if it exists. `scale` removes the members from ordinal COUNT on; run it before you
+stop them. The command connects to the Raft ports, so give it the nodes' --raft.address-pattern,
+--raft.tls.* flags, --raft.cluster-id and --memberlist.cluster-name."""
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Run the command and return its exit code."""
+    options, others = parser().parse_known_args(arguments)
+    given, words = FLAGS.read(others)
+    if words:
+        raise StartError(f'unexpected argument: "{words[0]}"', usage=True)
+    print_text(asyncio.run(perform(client_of(raft_values(given)), options)))
+    return SUCCESS
+
+
+def parser() -> Parser:
+    """Build the parser for the arguments that are not node flags."""
+    root = Parser("regatta replicas", description=DESCRIPTION, others=FLAGS.by_name)
+    root.add_argument("action", choices=("init", "scale"), help="what to do")
+    count = partial(number, most=limits.replica_set_max)
+    root.add_argument("count", type=count, metavar="COUNT", help="number of replicas")
+    root.add_argument(
+        "--timeout", type=seconds, metavar="SECONDS", help="fail after this time (default: never)"
+    )
+    root.add_argument(
+        "--if-running",
+        action="store_true",
+        help="with scale: succeed without a change if no member responds for 10 s",
+    )
+    return root
+
+
+def client_of(values: Values) -> ReplicaSetClient:
+    """Return a client for the replica set in the node flags. Raises StartError."""
+    replicas, files = replica_set(values), peer_tls_settings(values)
+    if replicas is None:
+        remedy = "Give the value that the nodes have, such as kv-{}.kv-peers:5012."
+        raise StartError("--raft.address-pattern must be set", remedy, usage=True)
+    if files is None:
+        return ReplicaSetClient(replicas, None)
+    outgoing, _ = mutual_tls(files.cert_filename, files.key_filename, files.ca_filename)
+    return ReplicaSetClient(replicas, outgoing)
+
+
+async def perform(client: ReplicaSetClient, options: argparse.Namespace) -> str:
+    """Perform the action, and return its result as a line of text."""
+    reasons = ["no node has responded"]
+    report = partial(note_reason, reasons)
+    try:
+        async with asyncio.timeout(options.timeout):
+            if options.action == "init":
+                is_new = await create_cluster(client, options.count, report)
+                return "created the cluster" if is_new else "the cluster exists already"
+            if await scale(client, options.count, report, if_running=options.if_running):
+                return f"the cluster has no member beyond {counted(options.count, 'replica')}"
+            return "no member of the cluster responds: nothing was changed"
+    except TimeoutError:
+        remedy = "Check that the nodes are running and reachable, and run the command again."
+        raise CommandError(f"timed out: {reasons[0]}", remedy, exit_code=NO_ANSWER) from None
+
+
+def note_reason(last: list[str], reason: str) -> None:
+    """Print a reason for waiting unless it is the *last* one, which it replaces."""
+    if [reason] != last:
+        print_notice(f"waiting: {reason}")
+    last[:] = [reason]
