@@ -6,7 +6,13 @@ import sys
 from typing import Any, NamedTuple
 
 columns, width, height = 3, 8, 7  # panels in a row, and the size of each in Grafana's grid
-CHOSEN = 'job=~"$job",instance=~"$instance"'
+# The dashboard shows one cluster. Outside Kubernetes, the namespace is empty.
+CLUSTER = 'job="$job",namespace="$namespace"'
+CHOSEN = f'{CLUSTER},instance=~"$instance"'
+FAILED = ',grpc_code!~"OK|NotFound|Canceled"'
+UNARY = ',grpc_type="unary"'
+ETCD = ',grpc_service=~"etcdserverpb.+|v3lockpb.+|v3electionpb.+"'
+WATCH = ',grpc_service=~"regatta.v1.Watch|etcdserverpb.Watch"'
 SOURCE = {"type": "prometheus", "uid": "${source}"}
 
 
@@ -33,29 +39,23 @@ def quantile(share: float, name: str, by: str = "instance", more: str = "") -> s
     return f"histogram_quantile({share}, {rate(f'{name}_bucket', f'{by}, le', more)})"
 
 
-def by_method(share: float) -> str:
+def by_method(share: float, more: str = "") -> str:
     """Return the query for a latency quantile of each unary method."""
-    return quantile(share, "grpc_server_handling_seconds", "grpc_method", ',grpc_type="unary"')
+    return quantile(share, "grpc_server_handling_seconds", "grpc_method", UNARY + more)
+
+
+def calls(by: str, more: str = "") -> str:
+    """Return the query for the rate of completed RPCs, without the series that are 0."""
+    return rate("grpc_server_handled_total", by, more) + " > 0"
 
 
 ROWS = {
     "Requests": [
-        Panel(
-            "gRPC requests",
-            "reqps",
-            {"{{grpc_method}}": rate("grpc_server_handled_total", "grpc_method") + " > 0"},
-        ),
+        Panel("gRPC requests", "reqps", {"{{grpc_method}}": calls("grpc_method")}),
         Panel(
             "Failed gRPC requests",
             "reqps",
-            {
-                "{{grpc_method}} {{grpc_code}}": rate(
-                    "grpc_server_handled_total",
-                    "grpc_method, grpc_code",
-                    ',grpc_code!~"OK|NotFound|Canceled"',
-                )
-                + " > 0"
-            },
+            {"{{grpc_method}} {{grpc_code}}": calls("grpc_method, grpc_code", FAILED)},
         ),
         Panel(
             "REST requests",
@@ -95,6 +95,42 @@ ROWS = {
                 "connections, out of memory": rate("regatta_api_memory_evictions_total", "job"),
                 "requests, out of memory": rate("regatta_api_memory_refusals_total", "job"),
             },
+        ),
+    ],
+    "Watches": [
+        Panel("Watchers", "none", {"{{instance}}": value("regatta_watchers")}),
+        Panel(
+            "Watch responses",
+            "cps",
+            {"{{grpc_service}}": rate("grpc_server_msg_sent_total", "grpc_service", WATCH)},
+        ),
+        Panel(
+            "Ended watch streams",
+            "cps",
+            {"{{grpc_service}} {{grpc_code}}": calls("grpc_service, grpc_code", WATCH)},
+        ),
+    ],
+    "etcd API": [
+        Panel("etcd requests", "reqps", {"{{grpc_method}}": calls("grpc_method", ETCD)}),
+        Panel(
+            "Failed etcd requests",
+            "reqps",
+            {"{{grpc_method}} {{grpc_code}}": calls("grpc_method, grpc_code", ETCD + FAILED)},
+        ),
+        Panel(
+            "etcd latency, 99th percentile",
+            "s",
+            # Lock and Campaign wait for as long as the client wants.
+            {"{{grpc_method}}": by_method(0.99, ',grpc_service=~"etcdserverpb.+"')},
+        ),
+    ],
+    "Expiry": [
+        Panel("Expired keys", "cps", {"{{instance}}": rate("regatta_expired_keys_total")}),
+        Panel("Expiry delay", "s", {"{{instance}}": value("regatta_expiry_late_seconds")}),
+        Panel(
+            "Expiry suspended by a wrong clock",
+            "none",
+            {"{{instance}}": value("regatta_expiry_stopped")},
         ),
     ],
     "Cluster": [
@@ -189,6 +225,29 @@ ROWS = {
             {"{{instance}}": value("regatta_snapshot_kept_bytes")},
         ),
     ],
+    "History and backups": [
+        Panel(
+            "History size",
+            "bytes",
+            {
+                "{{instance}}": value("regatta_history_bytes"),
+                "limit {{instance}}": value("regatta_history_max_bytes"),
+            },
+        ),
+        Panel(
+            "History dropped before the end of its retention",
+            "Bps",
+            {"{{instance}}": rate("regatta_history_evicted_bytes_total")},
+        ),
+        Panel(
+            "Age of the last complete backup",
+            "s",
+            {
+                "age": "time() - "
+                f"(max(regatta_backup_last_success_timestamp_seconds{{{CLUSTER}}}) > 0)"
+            },
+        ),
+    ],
     "Follower clusters": [
         Panel(
             "Replication lag",
@@ -261,7 +320,7 @@ def dashboard() -> dict[str, Any]:
         "refresh": "30s",
         "time": {"from": "now-3h", "to": "now"},
         "annotations": {"list": []},
-        "templating": {"list": [source(), variable("job"), variable("instance")]},
+        "templating": {"list": [source(), *variables()]},
         "panels": panels,
     }
 
@@ -291,17 +350,24 @@ def source() -> dict[str, Any]:
     return {"name": "source", "label": "Prometheus", "type": "datasource", "query": "prometheus"}
 
 
-def variable(label: str) -> dict[str, Any]:
-    """Return the variable that selects one, several or all values of a label."""
+def variables() -> list[dict[str, Any]]:
+    """Return the variables that select one cluster, and one, several or all of its nodes."""
+    several = {"multi": True, "includeAll": True, "current": {"text": "All", "value": "$__all"}}
+    return [
+        variable("job", 'job!=""'),
+        variable("namespace", 'job="$job"'),
+        variable("instance", CLUSTER) | several,
+    ]
+
+
+def variable(label: str, matchers: str) -> dict[str, Any]:
+    """Return the variable that selects a value of a label, among the nodes that match."""
     return {
         "name": label,
         "type": "query",
         "datasource": SOURCE,
-        "query": f"label_values(regatta_build_info, {label})",
+        "query": f"label_values(regatta_build_info{{{matchers}}}, {label})",
         "refresh": 2,
-        "multi": True,
-        "includeAll": True,
-        "current": {"text": "All", "value": "$__all"},
     }
 
 

@@ -1,4 +1,7 @@
 # Alerts for Regatta. docs/metrics.md describes the metrics, and tests.yml tests each alert.
+#
+# A cluster is identified by the labels namespace, if there is one, and job. Every selector starts
+# with a matcher for the job, so that a text replacement can restrict all rules to one cluster.
 groups:
   - name: regatta
     rules:
@@ -18,7 +21,7 @@ groups:
           description: See the node's log for the cause.
 
       - alert: RegattaNotReady
-        expr: regatta_ready == 0
+        expr: regatta_ready{job=~".*"} == 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -27,10 +30,11 @@ groups:
 
       - alert: RegattaNodeBehind
         expr: >-
-          count by (job, instance) (regatta_applied_index
-          < on (job, shard_id) group_left () max by (job, shard_id) (regatta_applied_index offset 5m))
-          and on (job, instance) sum by (job, instance) (regatta_members) > 1
-          and on (job, instance) regatta_ready == 1
+          count by (namespace, job, instance) (regatta_applied_index{job=~".*"}
+          < on (namespace, job, shard_id) group_left ()
+          max by (namespace, job, shard_id) (regatta_applied_index{job=~".*"} offset 5m))
+          and on (namespace, job, instance) sum by (namespace, job, instance) (regatta_members{job=~".*"}) > 1
+          and on (namespace, job, instance) regatta_ready{job=~".*"} == 1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -38,7 +42,7 @@ groups:
           description: The node is serving stale reads. Its log may show the cause.
 
       - alert: RegattaDataOld
-        expr: regatta_data_age_seconds > 60
+        expr: regatta_data_age_seconds{job=~".*"} > 60
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -46,7 +50,7 @@ groups:
           description: The node has no contact with a leader, or cannot keep up. See its /readyz. --api.max-read-age limits how stale reads may be.
 
       - alert: RegattaTablesWithoutLeader
-        expr: count by (job) (max by (job, shardid) (dragonboat_raftnode_has_leader) == 0) > 0
+        expr: count by (namespace, job) (max by (namespace, job, shardid) (dragonboat_raftnode_has_leader{job=~".*"}) == 0) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -55,8 +59,8 @@ groups:
 
       - alert: RegattaMemberUnreachable
         expr: >-
-          dragonboat_transport_message_connections
-          < on (job, instance) sum by (job, instance) (regatta_members) - 1
+          dragonboat_transport_message_connections{job=~".*"}
+          < on (namespace, job, instance) sum by (namespace, job, instance) (regatta_members{job=~".*"}) - 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -64,7 +68,7 @@ groups:
           description: "`regatta members list` shows which node is unreachable, and the log shows why."
 
       - alert: RegattaMemberLeadsNothing
-        expr: avg by (job, member) (regatta_member_can_lead) < 0.5
+        expr: avg by (namespace, job, member) (regatta_member_can_lead{job=~".*"}) < 0.5
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -72,7 +76,7 @@ groups:
           description: The node is drained, down or unreachable, or its disk is full or stalled. See the logs of the other nodes.
 
       - alert: RegattaMemberBehind
-        expr: max by (job, member) (regatta_member_unfinished_tables) > 0
+        expr: max by (namespace, job, member) (regatta_member_unfinished_tables{job=~".*"}) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -81,8 +85,8 @@ groups:
 
       - alert: RegattaManyElections
         expr: >-
-          max by (job) (sum by (job, shardid)
-          (increase(dragonboat_raftnode_campaign_launched_total[5m]))) > 5
+          max by (namespace, job) (sum by (namespace, job, shardid)
+          (increase(dragonboat_raftnode_campaign_launched_total{job=~".*"}[5m]))) > 5
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -91,9 +95,9 @@ groups:
 
       - alert: RegattaLogsRefuse
         expr: >-
-          sum by (job, instance) (increase(dragonboat_raftnode_proposal_dropped_total[5m]))
-          + sum by (job, instance) (increase(dragonboat_raftnode_read_index_dropped_total[5m]))
-          + sum by (job, instance) (increase(dragonboat_raftnode_replication_rejected_total[5m])) > 50
+          sum by (namespace, job, instance) (increase(dragonboat_raftnode_proposal_dropped_total{job=~".*"}[5m]))
+          + sum by (namespace, job, instance) (increase(dragonboat_raftnode_read_index_dropped_total{job=~".*"}[5m]))
+          + sum by (namespace, job, instance) (increase(dragonboat_raftnode_replication_rejected_total{job=~".*"}[5m])) > 50
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -102,8 +106,8 @@ groups:
 
       - alert: RegattaCopiesFail
         expr: >-
-          increase(dragonboat_transport_snapshot_send_failure_total[5m])
-          + increase(dragonboat_transport_failed_snapshot_connection_attempt_total[5m]) > 25
+          increase(dragonboat_transport_snapshot_send_failure_total{job=~".*"}[5m])
+          + increase(dragonboat_transport_failed_snapshot_connection_attempt_total{job=~".*"}[5m]) > 25
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -111,7 +115,7 @@ groups:
           description: A node that was down for a long time cannot catch up. See its log for the cause.
 
       - alert: RegattaStrangeMessages
-        expr: increase(dragonboat_transport_received_message_dropped_total[10m]) > 0
+        expr: increase(dragonboat_transport_received_message_dropped_total{job=~".*"}[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is receiving invalid peer messages"
@@ -119,26 +123,91 @@ groups:
 
       - alert: RegattaCallsFail
         expr: >-
-          sum by (job, instance) (rate(grpc_server_handled_total{grpc_code=~"Unknown|Internal|Unavailable|ResourceExhausted|DeadlineExceeded|DataLoss"}[5m]))
-          / sum by (job, instance) (rate(grpc_server_handled_total[5m])) > 0.01
+          sum by (namespace, job, instance) (rate(grpc_server_handled_total{job=~".*",
+          grpc_code=~"Unknown|Internal|Unavailable|ResourceExhausted|DeadlineExceeded|DataLoss"}[5m]))
+          / sum by (namespace, job, instance) (rate(grpc_server_handled_total{job=~".*"}[5m])) > 0.01
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of gRPC requests are failing on {{ $labels.instance }}"
           description: grpc_server_handled_total breaks the failures down by method and code.
 
+      - alert: RegattaRestRequestsFail
+        expr: >-
+          sum by (namespace, job, instance) (rate(regatta_rest_requests_total{job=~".*", code=~"429|500|503|504"}[5m]))
+          / sum by (namespace, job, instance) (rate(regatta_rest_requests_total{job=~".*"}[5m])) > 0.01
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of REST requests are failing on {{ $labels.instance }}"
+          description: regatta_rest_requests_total breaks the failures down by path and code. See the node's /readyz and log.
+
+      # Reads of other tables can hide these failures from RegattaCallsFail. etcd exports the same
+      # series, so regatta_build_info selects the nodes.
+      - alert: RegattaEtcdCallsFail
+        expr: >-
+          sum by (namespace, job, instance) (rate(grpc_server_handled_total{job=~".*", grpc_service=~"etcdserverpb.+",
+          grpc_code=~"Unknown|Internal|Unavailable|ResourceExhausted|DeadlineExceeded|DataLoss"}[5m]))
+          / sum by (namespace, job, instance) (rate(grpc_server_handled_total{job=~".*", grpc_service=~"etcdserverpb.+"}[5m])) > 0.01
+          and on (namespace, job, instance) regatta_build_info{job=~".*"}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of etcd requests are failing on {{ $labels.instance }}"
+          description: >-
+            Check that the table in --etcd.table exists, has a leader and is within its quota. At a
+            follower cluster, check the connection to the leader cluster with `regatta replication status`.
+
+      - alert: RegattaEtcdWatchesNearLimit
+        expr: >-
+          regatta_watchers{job=~".*"} > 80000
+          and on (namespace, job, instance) grpc_server_started_total{job=~".*", grpc_service="etcdserverpb.Watch"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value }} watches"
+          description: >-
+            The etcd port refuses new watches once it has 100,000. Look for a client that does not
+            cancel its watches, or spread the clients over more nodes.
+
+      # A restore ends each watch only once, which raises no alert.
+      - alert: RegattaWatchesFallBehind
+        expr: >-
+          sum by (namespace, job, instance)
+          (increase(grpc_server_handled_total{job=~".*", grpc_service="regatta.v1.Watch", grpc_code="OutOfRange"}[10m])) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Watches on {{ $labels.instance }} keep failing because their changes are no longer in the log"
+          description: >-
+            Clients read too slowly, or resume from an old revision, and must read the table again.
+            Fix these clients, or raise --raft.log-kept-bytes.
+
       - alert: RegattaReadsSlow
         expr: >-
-          histogram_quantile(0.99, sum by (job, instance, le)
-          (rate(grpc_server_handling_seconds_bucket{grpc_method="Range"}[5m]))) > 0.5
+          histogram_quantile(0.99, sum by (namespace, job, instance, le)
+          (rate(grpc_server_handling_seconds_bucket{job=~".*", grpc_method="Range"}[5m]))) > 0.5
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The 99th percentile of read latency is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
           description: Check regatta_event_loop_held_seconds and the size of range reads.
 
+      - alert: RegattaWritesSlow
+        expr: >-
+          histogram_quantile(0.99, sum by (namespace, job, instance, grpc_service, le)
+          (rate(grpc_server_handling_seconds_bucket{job=~".*", grpc_method=~"Put|Txn"}[5m]))) > 1
+          and on (namespace, job, instance) regatta_build_info{job=~".*"}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The 99th percentile of write latency in {{ $labels.grpc_service }} is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
+          description: >-
+            Check regatta_store_sync_seconds for a slow disk, and regatta_pending_writes for overload.
+            At a follower cluster, also check the replication lag.
+
       - alert: RegattaWritesStalled
-        expr: max by (job, instance) (regatta_store_stalled) > 0
+        expr: max by (namespace, job, instance) (regatta_store_stalled{job=~".*"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -146,31 +215,98 @@ groups:
           description: The disk or memory is full. Writes resume as soon as space is available.
 
       - alert: RegattaQuotaNearlyUsed
-        expr: max by (job, table, resource) (regatta_table_quota_used_ratio) > 0.8
+        expr: max by (namespace, job, table, resource) (regatta_table_quota_used_ratio{job=~".*"}) > 0.8
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Table {{ $labels.table }} uses {{ $value | humanizePercentage }} of its quota of {{ $labels.resource }}"
           description: Writes that exceed the quota will be rejected. Delete keys, or raise it with `regatta tables set-quota`.
 
+      - alert: RegattaExpiryStopped
+        expr: regatta_expiry_stopped{job=~".*"} == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No key or lease expires in the tables that {{ $labels.instance }} leads"
+          description: >-
+            The node's clock differs from the cluster time, so the locks of dead programs stay held.
+            Correct the clock. If it is correct, the node's log says how to reset the cluster time.
+
+      - alert: RegattaExpiryLate
+        expr: regatta_expiry_late_seconds{job=~".*"} > 60 unless regatta_expiry_stopped{job=~".*"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Expired keys are deleted {{ $value | humanizeDuration }} late on {{ $labels.instance }}"
+          description: >-
+            They stay visible, and locks stay held. If regatta_expired_keys_total is growing, too many
+            keys expire at once: spread their TTLs. Otherwise see the node's /readyz and log.
+
+      # Emptying or replacing a large table evicts history only once, which raises no alert.
+      - alert: RegattaHistoryEvicted
+        expr: increase(regatta_history_evicted_bytes_total{job=~".*"}[1h]) > 0
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps dropping history before the end of its retention"
+          description: >-
+            `regatta tables` shows how far back each table can be read and rolled back. Raise
+            --history.max-bytes, or shorten the retention of busy tables with `regatta tables set-retention`.
+
+      # After a restart, the cause may be a lower --history.max-bytes.
+      - alert: RegattaHistoryLimitShrinks
+        expr: >-
+          regatta_history_max_bytes{job=~".*"} < max_over_time(regatta_history_max_bytes{job=~".*"}[6h])
+          unless changes(process_start_time_seconds{job=~".*"}[6h]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has room for only {{ $value | humanize1024 }}B of history"
+          description: The disk is nearly full. Once the history is gone, writes are rejected. Enlarge the disk, or free space on it.
+
       - alert: RegattaDataDamaged
-        expr: regatta_damaged_tables > 0 or increase(regatta_scrub_findings_total[1h]) > 0
+        expr: regatta_damaged_tables{job=~".*"} > 0 or increase(regatta_scrub_findings_total{job=~".*"}[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "Data is damaged on {{ $labels.instance }}"
           description: The log names the damaged page and what to do. Check the disk.
 
       - alert: RegattaCopyDiffers
-        expr: regatta_differing_tables > 0
+        expr: regatta_differing_tables{job=~".*"} > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} tables on {{ $labels.instance }} differ from the other replicas"
           description: The log names the tables and what to do. The node may be returning wrong data.
 
+      # Replicas are compared once an hour, so this takes more than one comparison.
+      - alert: RegattaCopiesUncompared
+        expr: increase(regatta_uncompared_parts_total{job=~".*"}[2h]) > 0
+        for: 3h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reads its data too slowly to compare it with other replicas"
+          description: Differences between replicas go undetected. Check the disk, and the load on it.
+
+      - alert: RegattaConnectionLimitReached
+        expr: sum by (namespace, job, instance) (increase(regatta_api_connections_shut_out_total{job=~".*"}[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is closing connections because it has too many"
+          description: Look for a client that leaks connections, or raise --api.max-concurrent-connections and the limit on open files.
+
+      - alert: RegattaLongReadsWait
+        expr: regatta_snapshots_waiting{job=~".*"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} requests are waiting for a read snapshot on {{ $labels.instance }}"
+          description: Too many long reads run at once. Let clients read smaller ranges, or spread them over more nodes.
+
       - alert: RegattaMemoryShort
         expr: >-
-          increase(regatta_api_memory_evictions_total[5m])
-          + increase(regatta_api_memory_refusals_total[5m]) > 0
+          increase(regatta_api_memory_evictions_total{job=~".*"}[5m])
+          + increase(regatta_api_memory_refusals_total{job=~".*"}[5m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -178,14 +314,14 @@ groups:
           description: Clients request large responses and read them slowly, or --memory.max-bytes is too low.
 
       - alert: RegattaReadersGivenUp
-        expr: regatta_reader_processes{state="given_up"} > 0
+        expr: regatta_reader_processes{job=~".*", state="given_up"} > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} reader processes of {{ $labels.instance }} have failed permanently"
           description: See the node's log for the cause. Restart the node to start them again.
 
       - alert: RegattaCertificateExpires
-        expr: regatta_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
+        expr: regatta_certificate_expiry_timestamp_seconds{job=~".*"} - time() < 14 * 24 * 3600
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -193,7 +329,7 @@ groups:
           description: Replace the certificate files. No restart is needed.
 
       - alert: RegattaNodeCertificateExpires
-        expr: regatta_peer_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
+        expr: regatta_peer_certificate_expiry_timestamp_seconds{job=~".*"} - time() < 14 * 24 * 3600
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -203,7 +339,7 @@ groups:
             cannot open new peer connections and cannot be restarted.
 
       - alert: RegattaBrokersUnreachable
-        expr: regatta_kafka_brokers == 0
+        expr: regatta_kafka_brokers{job=~".*"} == 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -211,7 +347,7 @@ groups:
           description: Its topic tables are becoming stale. See the node's log for the cause.
 
       - alert: RegattaTopicUnread
-        expr: max by (job, topic) (kafka_reader_lag) < 0
+        expr: max by (namespace, job, topic) (kafka_reader_lag{job=~".*"}) < 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -219,7 +355,7 @@ groups:
           description: The topic does not exist, or its brokers are unreachable or deny access. See the logs.
 
       - alert: RegattaTopicBlocked
-        expr: max by (job, topic, reason) (regatta_kafka_blocked) > 0
+        expr: max by (namespace, job, topic, reason) (regatta_kafka_blocked{job=~".*"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -227,16 +363,39 @@ groups:
           description: Its table is becoming stale. The log and the console give the record and the remedy.
 
       - alert: RegattaTopicBehind
-        expr: sum by (job, topic) (kafka_reader_lag) > 100000
+        expr: sum by (namespace, job, topic) (kafka_reader_lag{job=~".*"}) > 100000
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "The consumer lag of {{ $labels.topic }} is {{ $value }} records"
           description: Records arrive faster than they are applied, or no node is consuming them.
 
+      - alert: RegattaTopicRecordsSkipped
+        expr: max by (namespace, job, topic) (increase(regatta_kafka_skipped_records_total{job=~".*"}[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Records of {{ $labels.topic }} were skipped"
+          description: They cannot be decoded or stored, so the table lacks their changes. See the logs for the cause, and fix the producer.
+
+      - alert: RegattaTopicTtlDiffers
+        expr: max by (namespace, job, topic) (regatta_kafka_ttl_mismatch{job=~".*"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The table of {{ $labels.topic }} has keys whose TTL differs from --kafka.ttl"
+          description: Give all nodes the same --kafka.ttl, and run `regatta tables refill`.
+
+      - alert: RegattaFollowerDisconnected
+        expr: regatta_replication_connected{job=~".*"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not connected to its leader cluster"
+          description: The node receives no changes, and cannot forward writes. `regatta replication status` shows why.
+
       # Nodes of version 0.7 or older export only the plain lag.
       - alert: RegattaFollowerBehind
-        expr: (regatta_replication_overdue_seconds or regatta_replication_lag_seconds) > 60 < +Inf
+        expr: (regatta_replication_overdue_seconds{job=~".*"} or regatta_replication_lag_seconds{job=~".*"}) > 60 < +Inf
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -244,7 +403,7 @@ groups:
           description: The node is serving stale reads. `regatta replication status` shows why.
 
       - alert: RegattaFollowerLagUnknown
-        expr: regatta_replication_lag_seconds == +Inf
+        expr: regatta_replication_lag_seconds{job=~".*"} == +Inf
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -252,7 +411,7 @@ groups:
           description: The node's tables may be of any age. `regatta replication status` shows why.
 
       - alert: RegattaFollowerStopped
-        expr: regatta_replication_stopped_tables > 0
+        expr: regatta_replication_stopped_tables{job=~".*"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -260,7 +419,7 @@ groups:
           description: An operator must intervene. `regatta replication status` shows what to do.
 
       - alert: RegattaFollowerStalled
-        expr: regatta_replication_stalled_tables > 0
+        expr: regatta_replication_stalled_tables{job=~".*"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -268,7 +427,7 @@ groups:
           description: The cause may be in a cluster above this one. `regatta replication status` names it.
 
       - alert: RegattaLeaderReplaced
-        expr: regatta_replication_replaced == 1
+        expr: regatta_replication_replaced{job=~".*"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -276,3 +435,12 @@ groups:
           description: >-
             This cluster may have writes that its successor lacks. Send clients to the successor.
             `regatta replication status` shows what to do here.
+
+      # The metric is 0 in a cluster that has had no backup.
+      - alert: RegattaBackupTooOld
+        expr: time() - (max by (namespace, job) (regatta_backup_last_success_timestamp_seconds{job=~".*"}) > 0) > 26 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last complete backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
+          description: Check that `regatta backup` still runs on schedule, and see its output for the error.

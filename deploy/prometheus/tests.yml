@@ -81,7 +81,7 @@ tests:
     input_series:
       - {series: 'dragonboat_raftnode_has_leader{job="regatta", instance="a", shardid="10001"}', values: 1x30}
       - {series: 'dragonboat_raftnode_has_leader{job="regatta", instance="a", shardid="10002"}', values: 1x10 0x20}
-      - {series: 'dragonboat_raftnode_has_leader{job="regatta", instance="b", shardid="10002"}', values: 0x30}
+      - {series: 'dragonboat_raftnode_has_leader{job="regatta", instance="b", shardid="10002"}', values: '0x30'}
     promql_expr_test:
       - expr: *firing
         eval_time: 11m
@@ -92,7 +92,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'regatta_members{job="regatta", instance="a", role="voter"}', values: 3x30}
-      - {series: 'regatta_members{job="regatta", instance="a", role="learner"}', values: 0x30}
+      - {series: 'regatta_members{job="regatta", instance="a", role="learner"}', values: '0x30'}
       - {series: 'dragonboat_transport_message_connections{job="regatta", instance="a"}', values: 2x10 1x20}
     promql_expr_test:
       - expr: *firing
@@ -125,7 +125,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'dragonboat_raftnode_campaign_launched_total{job="regatta", instance="a", shardid="10001"}', values: 1x10 31x30}
-      - {series: 'dragonboat_transport_snapshot_send_failure_total{job="regatta", instance="a"}', values: 0x40}
+      - {series: 'dragonboat_transport_snapshot_send_failure_total{job="regatta", instance="a"}', values: '0x40'}
       - {series: 'dragonboat_transport_failed_snapshot_connection_attempt_total{job="regatta", instance="a"}', values: 0x10 100x30}
     promql_expr_test:
       - expr: *firing
@@ -137,9 +137,9 @@ tests:
   - name: twenty linearizable reads a minute get no response
     interval: 1m
     input_series:
-      - {series: 'dragonboat_raftnode_proposal_dropped_total{job="regatta", instance="a", shardid="10001"}', values: 0x40}
+      - {series: 'dragonboat_raftnode_proposal_dropped_total{job="regatta", instance="a", shardid="10001"}', values: '0x40'}
       - {series: 'dragonboat_raftnode_read_index_dropped_total{job="regatta", instance="a", shardid="10001"}', values: 0x10 20+20x30}
-      - {series: 'dragonboat_raftnode_replication_rejected_total{job="regatta", instance="a", shardid="10001"}', values: 0x40}
+      - {series: 'dragonboat_raftnode_replication_rejected_total{job="regatta", instance="a", shardid="10001"}', values: '0x40'}
     promql_expr_test:
       - expr: *firing
         eval_time: 15m
@@ -150,7 +150,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'dragonboat_transport_snapshot_send_failure_total{job="regatta", instance="a"}', values: 0x10 10+10x40}
-      - {series: 'dragonboat_transport_failed_snapshot_connection_attempt_total{job="regatta", instance="a"}', values: 0x50}
+      - {series: 'dragonboat_transport_failed_snapshot_connection_attempt_total{job="regatta", instance="a"}', values: '0x50'}
     promql_expr_test:
       - expr: *firing
         eval_time: 20m
@@ -194,7 +194,7 @@ tests:
   - name: the disk is full
     interval: 1m
     input_series:
-      - {series: 'regatta_store_stalled{job="regatta", instance="a", environment="log"}', values: 0x30}
+      - {series: 'regatta_store_stalled{job="regatta", instance="a", environment="log"}', values: '0x30'}
       - {series: 'regatta_store_stalled{job="regatta", instance="a", environment="data"}', values: 0x10 1x20}
     promql_expr_test:
       - expr: *firing
@@ -205,7 +205,7 @@ tests:
   - name: a page is damaged
     interval: 1m
     input_series:
-      - {series: 'regatta_damaged_tables{job="regatta", instance="a"}', values: 0x30}
+      - {series: 'regatta_damaged_tables{job="regatta", instance="a"}', values: '0x30'}
       - {series: 'regatta_scrub_findings_total{job="regatta", instance="a"}', values: 0x10 1x20}
     promql_expr_test:
       - expr: *firing
@@ -226,7 +226,7 @@ tests:
   - name: requests are rejected continuously
     interval: 1m
     input_series:
-      - {series: 'regatta_api_memory_evictions_total{job="regatta", instance="a"}', values: 0x30}
+      - {series: 'regatta_api_memory_evictions_total{job="regatta", instance="a"}', values: '0x30'}
       - {series: 'regatta_api_memory_refusals_total{job="regatta", instance="a"}', values: 0x10 1+1x20}
     promql_expr_test:
       - expr: *firing
@@ -279,7 +279,7 @@ tests:
   - name: one of two topics is deleted, and each is read by one of two nodes
     interval: 1m
     input_series:
-      - {series: 'kafka_reader_lag{job="regatta", instance="a", topic="orders"}', values: 0x40}
+      - {series: 'kafka_reader_lag{job="regatta", instance="a", topic="orders"}', values: '0x40'}
       - {series: 'kafka_reader_lag{job="regatta", instance="b", topic="orders"}', values: -1x40}
       - {series: 'kafka_reader_lag{job="regatta", instance="a", topic="users"}', values: -1x40}
       - {series: 'kafka_reader_lag{job="regatta", instance="b", topic="users"}', values: 0x10 -1x30}
@@ -390,7 +390,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'regatta_replication_lag_seconds{job="regatta", instance="a"}', values: +Inf +Inf +Inf +Inf +Inf +Inf +Inf +Inf}
-      - {series: 'regatta_replication_overdue_seconds{job="regatta", instance="a"}', values: 0x7}
+      - {series: 'regatta_replication_overdue_seconds{job="regatta", instance="a"}', values: '0x7'}
       - {series: 'regatta_replication_stopped_tables{job="regatta", instance="a"}', values: 1x7}
     promql_expr_test:
       - expr: *firing
@@ -402,7 +402,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'regatta_replication_lag_seconds{job="regatta", instance="a"}', values: 600x30}
-      - {series: 'regatta_replication_overdue_seconds{job="regatta", instance="a"}', values: 0x30}
+      - {series: 'regatta_replication_overdue_seconds{job="regatta", instance="a"}', values: '0x30'}
       - {series: 'regatta_replication_lag_seconds{job="regatta", instance="b"}', values: 0x10 60+60x19}
     promql_expr_test:
       - expr: *firing
@@ -432,3 +432,222 @@ tests:
       - expr: *firing
         eval_time: 18m
         exp_samples: [{labels: '{alertname="RegattaQuotaNearlyUsed"}', value: 1}]
+  - name: a tenth of the REST requests fail on one node, and another gets requests for missing keys
+    interval: 1m
+    input_series:
+      - {series: 'regatta_rest_requests_total{job="regatta", instance="a", code="200"}', values: 0+90x30}
+      - {series: 'regatta_rest_requests_total{job="regatta", instance="a", code="503"}', values: 0x10 10+10x20}
+      - {series: 'regatta_rest_requests_total{job="regatta", instance="b", code="404"}', values: 0+90x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+      - expr: *firing
+        eval_time: 25m
+        exp_samples: [{labels: '{alertname="RegattaRestRequestsFail"}', value: 1}]
+  - name: etcd requests fail on a node that serves many other reads, and on another only ask for compacted revisions
+    interval: 1m
+    input_series:
+      - {series: 'regatta_build_info{job="regatta", instance="a"}', values: 1x30}
+      - {series: 'grpc_server_handled_total{job="regatta", instance="a", grpc_service="regatta.v1.KV", grpc_code="OK"}', values: 0+100000x30}
+      - {series: 'grpc_server_handled_total{job="regatta", instance="a", grpc_service="etcdserverpb.KV", grpc_code="OK"}', values: 0+90x30}
+      - {series: 'grpc_server_handled_total{job="regatta", instance="a", grpc_service="etcdserverpb.KV", grpc_code="Unavailable"}', values: 0x10 10+10x20}
+      - {series: 'regatta_build_info{job="regatta", instance="b"}', values: 1x30}
+      - {series: 'grpc_server_handled_total{job="regatta", instance="b", grpc_service="etcdserverpb.KV", grpc_code="OutOfRange"}', values: 0+90x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+      - expr: *firing
+        eval_time: 25m
+        exp_samples: [{labels: '{alertname="RegattaEtcdCallsFail"}', value: 1}]
+  - name: a real etcd with failing requests and slow writes raises no alert
+    interval: 1m
+    input_series:
+      - {series: 'grpc_server_handled_total{job="etcd", instance="a", grpc_service="other", grpc_code="OK"}', values: 0+100000x30}
+      - {series: 'grpc_server_handled_total{job="etcd", instance="a", grpc_service="etcdserverpb.KV", grpc_code="Unavailable"}', values: 0+10x30}
+      - {series: 'grpc_server_handling_seconds_bucket{job="etcd", instance="a", grpc_service="etcdserverpb.KV", grpc_method="Txn", le="2.5"}', values: '0x30'}
+      - {series: 'grpc_server_handling_seconds_bucket{job="etcd", instance="a", grpc_service="etcdserverpb.KV", grpc_method="Txn", le="+Inf"}', values: 0+100x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 25m
+  - name: a client leaks etcd watches, and another node has many watches of Regatta's API
+    interval: 1m
+    input_series:
+      - {series: 'regatta_watchers{job="regatta", instance="a"}', values: 1000x10 90000x20}
+      - {series: 'grpc_server_started_total{job="regatta", instance="a", grpc_service="etcdserverpb.Watch"}', values: 5x30}
+      - {series: 'regatta_watchers{job="regatta", instance="b"}', values: 200000x30}
+      - {series: 'grpc_server_started_total{job="regatta", instance="b", grpc_service="etcdserverpb.Watch"}', values: '0x30'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 14m
+      - expr: *firing
+        eval_time: 17m
+        exp_samples: [{labels: '{alertname="RegattaEtcdWatchesNearLimit"}', value: 1}]
+  - name: a slow watcher keeps losing its position, and on another node a restore ends all watches once
+    interval: 1m
+    input_series:
+      - {series: 'grpc_server_handled_total{job="regatta", instance="a", grpc_service="regatta.v1.Watch", grpc_code="OutOfRange"}', values: 0x10 1+1x50}
+      - {series: 'grpc_server_handled_total{job="regatta", instance="b", grpc_service="regatta.v1.Watch", grpc_code="OutOfRange"}', values: 0x10 500x50}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 35m
+      - expr: *firing
+        eval_time: 45m
+        exp_samples: [{labels: '{alertname="RegattaWatchesFallBehind"}', value: 1}]
+  - name: every tenth etcd transaction takes more than a second
+    interval: 1m
+    input_series:
+      - {series: 'regatta_build_info{job="regatta", instance="a"}', values: 1x30}
+      - {series: 'grpc_server_handling_seconds_bucket{job="regatta", instance="a", grpc_service="etcdserverpb.KV", grpc_method="Txn", le="1.0"}', values: 0+100x10 1090+90x20}
+      - {series: 'grpc_server_handling_seconds_bucket{job="regatta", instance="a", grpc_service="etcdserverpb.KV", grpc_method="Txn", le="2.5"}', values: 0+100x30}
+      - {series: 'grpc_server_handling_seconds_bucket{job="regatta", instance="a", grpc_service="etcdserverpb.KV", grpc_method="Txn", le="+Inf"}', values: 0+100x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+      - expr: *firing
+        eval_time: 25m
+        exp_samples: [{labels: '{alertname="RegattaWritesSlow"}', value: 1}]
+  - name: a wrong clock suspends expiry, until it is corrected
+    interval: 1m
+    input_series:
+      - {series: 'regatta_expiry_stopped{job="regatta", instance="a"}', values: 0x10 1x14 0x10}
+      - {series: 'regatta_expiry_late_seconds{job="regatta", instance="a"}', values: 0x10 60+60x14 0x10}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 12m
+      - expr: *firing
+        eval_time: 24m
+        exp_samples: [{labels: '{alertname="RegattaExpiryStopped"}', value: 1}]
+      - expr: *firing
+        eval_time: 28m
+  - name: one node cannot keep up with expiry, and another is late for two minutes
+    interval: 1m
+    input_series:
+      - {series: 'regatta_expiry_stopped{job="regatta", instance="a"}', values: '0x30'}
+      - {series: 'regatta_expiry_late_seconds{job="regatta", instance="a"}', values: 0.4x10 70+30x20}
+      - {series: 'regatta_expiry_late_seconds{job="regatta", instance="b"}', values: 0x10 70 130 0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 14m
+      - expr: *firing
+        eval_time: 17m
+        exp_samples: [{labels: '{alertname="RegattaExpiryLate"}', value: 1}]
+  - name: one node evicts history all the time, and another once
+    interval: 1m
+    input_series:
+      - {series: 'regatta_history_evicted_bytes_total{job="regatta", instance="a"}', values: 0x10 1000+1000x140}
+      - {series: 'regatta_history_evicted_bytes_total{job="regatta", instance="b"}', values: 0x10 1000000x140}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2h
+      - expr: *firing
+        eval_time: 135m
+        exp_samples: [{labels: '{alertname="RegattaHistoryEvicted"}', value: 1}]
+  - name: the disk of one node fills up, and another restarts with a lower limit for its history
+    interval: 1m
+    input_series:
+      - {series: 'regatta_history_max_bytes{job="regatta", instance="a"}', values: 1000x10 900-50x15}
+      - {series: 'process_start_time_seconds{job="regatta", instance="a"}', values: 1x30}
+      - {series: 'regatta_history_max_bytes{job="regatta", instance="b"}', values: 1000x2 500x30}
+      - {series: 'process_start_time_seconds{job="regatta", instance="b"}', values: 1x2 180x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 14m
+      - expr: *firing
+        eval_time: 17m
+        exp_samples: [{labels: '{alertname="RegattaHistoryLimitShrinks"}', value: 1}]
+  - name: one node misses a key range in each hourly comparison, and another did once
+    interval: 5m
+    input_series:
+      - {series: 'regatta_uncompared_parts_total{job="regatta", instance="a"}', values: 0 1x11 2x11 3x11 4x11}
+      - {series: 'regatta_uncompared_parts_total{job="regatta", instance="b"}', values: 0 3x47}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3h
+      - expr: *firing
+        eval_time: 3h15m
+        exp_samples: [{labels: '{alertname="RegattaCopiesUncompared"}', value: 1}]
+  - name: one node stays at its connection limit, and another reached it once
+    interval: 1m
+    input_series:
+      - {series: 'regatta_api_connections_shut_out_total{job="regatta", instance="a", how="displaced"}', values: 0x10 5+5x20}
+      - {series: 'regatta_api_connections_shut_out_total{job="regatta", instance="b", how="refused"}', values: 0x10 100x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 18m
+      - expr: *firing
+        eval_time: 22m
+        exp_samples: [{labels: '{alertname="RegattaConnectionLimitReached"}', value: 1}]
+  - name: long reads keep waiting on one node, and briefly on another
+    interval: 1m
+    input_series:
+      - {series: 'regatta_snapshots_waiting{job="regatta", instance="a"}', values: 0x10 40x20}
+      - {series: 'regatta_snapshots_waiting{job="regatta", instance="b"}', values: 0x10 40 40 0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 18m
+      - expr: *firing
+        eval_time: 22m
+        exp_samples: [{labels: '{alertname="RegattaLongReadsWait"}', value: 1}]
+  - name: a record is skipped, and another topic had skipped records long ago
+    interval: 1m
+    input_series:
+      - {series: 'regatta_kafka_skipped_records_total{job="regatta", instance="a", topic="orders", partition="0"}', values: 0x10 1x80}
+      - {series: 'regatta_kafka_skipped_records_total{job="regatta", instance="a", topic="users", partition="0"}', values: 7x90}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+      - expr: *firing
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="RegattaTopicRecordsSkipped"}', value: 1}]
+      - expr: *firing
+        eval_time: 80m
+  - name: the TTL of a topic is changed, and its table is not refilled
+    interval: 1m
+    input_series:
+      - {series: 'regatta_kafka_ttl_mismatch{job="regatta", instance="a", topic="orders"}', values: 0x10 1x70}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 60m
+      - expr: *firing
+        eval_time: 75m
+        exp_samples: [{labels: '{alertname="RegattaTopicTtlDiffers"}', value: 1}]
+  - name: one follower node loses its leader cluster, and another reconnects
+    interval: 1m
+    input_series:
+      - {series: 'regatta_replication_connected{job="regatta", instance="a"}', values: 1x10 0x20}
+      - {series: 'regatta_replication_connected{job="regatta", instance="b"}', values: 1x10 0 0 1x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 14m
+      - expr: *firing
+        eval_time: 17m
+        exp_samples: [{labels: '{alertname="RegattaFollowerDisconnected"}', value: 1}]
+  - name: backups stop in one cluster, go on in another, and were never made in a third
+    interval: 5m
+    input_series:
+      - {series: 'regatta_backup_last_success_timestamp_seconds{job="regatta", instance="a", namespace="hub"}', values: 0 300x330}
+      - {series: 'regatta_backup_last_success_timestamp_seconds{job="regatta", instance="b", namespace="hub"}', values: '0x330'}
+      - {series: 'regatta_backup_last_success_timestamp_seconds{job="regatta", instance="a", namespace="region"}', values: 300x330}
+      - {series: 'regatta_backup_last_success_timestamp_seconds{job="regatta", instance="b", namespace="region"}', values: 0x280 84300x50}
+      - {series: 'regatta_backup_last_success_timestamp_seconds{job="regatta", instance="a", namespace="edge"}', values: '0x330'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 26h
+      - expr: *firing
+        eval_time: 26h15m
+        exp_samples: [{labels: '{alertname="RegattaBackupTooOld"}', value: 1}]
+  - name: two clusters have the same job in different namespaces, and one has no leader
+    interval: 1m
+    input_series:
+      - {series: 'dragonboat_raftnode_has_leader{job="regatta", instance="a", namespace="hub", shardid="10001"}', values: 1x30}
+      - {series: 'dragonboat_raftnode_has_leader{job="regatta", instance="b", namespace="edge", shardid="10001"}', values: 1x10 0x20}
+      - {series: 'regatta_applied_index{job="regatta", instance="a", namespace="hub", table="t", shard_id="10001"}', values: 1000+100x30}
+      - {series: 'regatta_applied_index{job="regatta", instance="b", namespace="edge", table="t", shard_id="10001"}', values: 5x30}
+      - {series: 'regatta_members{job="regatta", instance="b", namespace="edge", role="voter"}', values: 3x30}
+      - {series: 'regatta_ready{job="regatta", instance="b", namespace="edge"}', values: 1x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 11m
+      - expr: *firing
+        eval_time: 25m
+        exp_samples: [{labels: '{alertname="RegattaTablesWithoutLeader"}', value: 1}]
