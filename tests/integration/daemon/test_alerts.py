@@ -193,7 +193,7 @@ def test_healthy_clusters_raise_no_alert(tmp_path: Path, certificate: Certificat
         nodes = [*hub, site.node("follower", leaders=tuple(hub))]
         site.start(*nodes)
         for node in nodes:
-            use(site, node)  # requests may fail until the table exists everywhere
+            once_available(use, site, node)
         before = [samples(node) for node in nodes]
         for node in nodes:
             use(site, node)
