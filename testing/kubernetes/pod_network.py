@@ -5,14 +5,18 @@ import http.client
 import itertools
 import os
 import secrets
+import select
 import shutil
 import socket
+import socketserver
 import subprocess
-from collections.abc import Mapping
-from contextlib import closing, suppress
+import threading
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 CLONE_NEWNET = 0x40000000
+GATEWAY = "10.244.0.1"
 libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -42,7 +46,7 @@ class PodNetwork:
         self.set_names({})
         ip("netns", "add", self._bridge)
         ip("-n", self._bridge, "link", "add", "pods", "up", "type", "bridge")
-        ip("-n", self._bridge, "address", "add", "10.244.0.1/16", "dev", "pods")
+        ip("-n", self._bridge, "address", "add", f"{GATEWAY}/16", "dev", "pods")
 
     def close(self) -> None:
         """Delete the bridge."""
@@ -73,12 +77,34 @@ class PodNetwork:
             (self.directory / "hosts.new").replace(self.directory / "hosts")
             self._hosts = hosts
 
-    def connect(self, address: str, port: int, timeout_s: float) -> socket.socket:
-        """Connect to a pod from outside it, as the kubelet does. Raises OSError."""
+    @contextmanager
+    def relay(self, port: int) -> Iterator[str]:
+        """Let pods reach a port on this machine's loopback interface; yield the address to use."""
+
+        class Relay(socketserver.BaseRequestHandler):
+            def handle(self) -> None:
+                with suppress(OSError), socket.create_connection(("127.0.0.1", port)) as target:
+                    other = {self.request: target, target: self.request}
+                    while data := (ready := select.select(other, [], [])[0][0]).recv(1 << 16):
+                        other[ready].sendall(data)
+
+        with self._at_bridge():
+            server = socketserver.ThreadingTCPServer((GATEWAY, 0), Relay)
+        server.daemon_threads = True
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield f"{GATEWAY}:{server.server_address[1]}"
+        finally:
+            server.shutdown()
+            server.server_close()
+
+    @contextmanager
+    def _at_bridge(self) -> Iterator[None]:
+        """Create the block's sockets in the bridge's namespace, which is outside all pods."""
         with open("/proc/thread-self/ns/net") as own, open(f"/run/netns/{self._bridge}") as bridge:
             enter(bridge.fileno())
             try:
-                return socket.create_connection((address, port), timeout_s)
+                yield
             finally:
                 enter(own.fileno())
 
@@ -86,7 +112,8 @@ class PodNetwork:
         """Return the status and the body of a GET request; the status is 0 without a response."""
         connection = http.client.HTTPConnection(address, port)
         with suppress(OSError, http.client.HTTPException):
-            connection.sock = self.connect(address, port, timeout_s)
+            with self._at_bridge():
+                connection.sock = socket.create_connection((address, port), timeout_s)
             with closing(connection):
                 connection.request("GET", path, headers={"User-Agent": "kube-probe/1"})
                 response = connection.getresponse()

@@ -111,6 +111,7 @@ def test_flag_types_and_defaults_are_stable() -> None:
         "raft.address": ("host:port", ""),
         "raft.listen-address": ("host:port", ""),
         "raft.initial-members": ("id=host:port,…", ""),
+        "raft.address-pattern": ("string", ""),
         "memberlist.cluster-name": ("string", "default"),
         "memberlist.node-name": ("string", ""),
         "raft.cluster-id": ("uint", "1"),
@@ -605,3 +606,43 @@ def test_drain_defaults_to_5_seconds_in_kubernetes_pod(
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.0.0.1")
     assert settings().api.drain_s == 5
     assert settings("--api.drain=0s").api.drain_s == 0
+
+
+REPLICA = "--raft.address-pattern=kv-{}.peers:5012", "--raft.address=kv-1.peers:5012"
+
+
+@pytest.mark.parametrize(
+    ("names", "node", "initial"),
+    [
+        ([], 1, [1]),
+        (["data-1-1/data.mdb"], 1, [1]),
+        (["data-1-12/data.mdb", "data-discarded/data.mdb", "data-x-1-22/data.mdb"], 12, []),
+        (["data-1-1/data.mdb", "data-1-11/regatta.lock"], 1, [1]),
+        (["data-7-2/data.mdb"], 2, []),
+    ],
+)
+def test_replica_takes_its_id_from_its_directories(
+    tmp_path: Path, names: list[str], node: int, initial: list[int]
+) -> None:
+    for name in names:
+        (tmp_path / name).parent.mkdir()
+        (tmp_path / name).touch()
+    raft = settings(*REPLICA, f"--raft.state-machine-dir={tmp_path}/data").raft
+    assert (raft.node_id, raft.data_dir.name) == (node, f"data-1-{node}")
+    assert (list(raft.initial_members), raft.takes_part) == (initial, True)
+
+
+@pytest.mark.parametrize(
+    ("flag", "problem"),
+    [
+        ("--raft.address-pattern=kv:5012", "is not a host and a port with one {}"),
+        ("--raft.address-pattern=kv-{}", "is not a host and a port with one {}"),
+        ("--raft.address-pattern=kv-{}:501{}", "is not a host and a port with one {}"),
+        ("--raft.address-pattern=:501{}", "is not a host and a port with one {}"),
+        ("--raft.address=kv-9.peers:5012", "--raft.address must match --raft.address-pattern"),
+        ("--raft.node-id=2", "--raft.node-id conflicts with --raft.address-pattern"),
+        ("--raft.initial-members=1=a:1", "--raft.initial-members conflicts with"),
+    ],
+)
+def test_invalid_replica_settings_are_rejected(flag: str, problem: str) -> None:
+    assert problem in str(refusal(*REPLICA, flag))
