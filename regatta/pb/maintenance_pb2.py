@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from regatta.pb import replication_pb2 as regatta_dot_pb_dot_replication__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cregatta/pb/maintenance.proto\x12\x0emaintenance.v1\x1a\x1cregatta/pb/replication.proto\"H\n\rBackupRequest\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x13\n\x0bsince_index\x18\x64 \x01(\x04\x12\x13\n\x0bincarnation\x18\x65 \x01(\x0c\"u\n\x0eRestoreMessage\x12+\n\x04info\x18\x01 \x01(\x0b\x32\x1b.maintenance.v1.RestoreInfoH\x00\x12.\n\x05\x63hunk\x18\x02 \x01(\x0b\x32\x1d.replication.v1.SnapshotChunkH\x00\x42\x06\n\x04\x64\x61ta\"\xc3\x01\n\x0bRestoreInfo\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\n\n\x02id\x18\x64 \x01(\x0c\x12\x10\n\x08position\x18\x65 \x01(\x04\x12\x0c\n\x04\x61sks\x18\x66 \x01(\x08\x12\x16\n\tkey_count\x18g \x01(\x04H\x00\x88\x01\x01\x12\x10\n\x08gives_up\x18h \x01(\x08\x12\x10\n\x08taken_ms\x18i \x01(\x03\x12\x10\n\x03\x65nd\x18j \x01(\x04H\x01\x88\x01\x01\x12\x15\n\rrevision_lead\x18k \x01(\x04\x42\x0c\n\n_key_countB\x06\n\x04_end\"E\n\x0fRestoreResponse\x12\x10\n\x08position\x18\x64 \x01(\x04\x12\r\n\x05index\x18\x65 \x01(\x04\x12\x11\n\tkey_count\x18\x66 \x01(\x04\"0\n\x0cResetRequest\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x11\n\treset_all\x18\x02 \x01(\x08\"\x0f\n\rResetResponse2\xeb\x01\n\x0bMaintenance\x12H\n\x06\x42\x61\x63kup\x12\x1d.maintenance.v1.BackupRequest\x1a\x1d.replication.v1.SnapshotChunk0\x01\x12L\n\x07Restore\x12\x1e.maintenance.v1.RestoreMessage\x1a\x1f.maintenance.v1.RestoreResponse(\x01\x12\x44\n\x05Reset\x12\x1c.maintenance.v1.ResetRequest\x1a\x1d.maintenance.v1.ResetResponseB\x1aP\x01Z\x16regatta/pb/maintenanceb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cregatta/pb/maintenance.proto\x12\x0emaintenance.v1\x1a\x1cregatta/pb/replication.proto\"H\n\rBackupRequest\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x13\n\x0bsince_index\x18\x64 \x01(\x04\x12\x13\n\x0bincarnation\x18\x65 \x01(\x0c\"\x15\n\x13RecordBackupRequest\"\x16\n\x14RecordBackupResponse\"u\n\x0eRestoreMessage\x12+\n\x04info\x18\x01 \x01(\x0b\x32\x1b.maintenance.v1.RestoreInfoH\x00\x12.\n\x05\x63hunk\x18\x02 \x01(\x0b\x32\x1d.replication.v1.SnapshotChunkH\x00\x42\x06\n\x04\x64\x61ta\"\xc3\x01\n\x0bRestoreInfo\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\n\n\x02id\x18\x64 \x01(\x0c\x12\x10\n\x08position\x18\x65 \x01(\x04\x12\x0c\n\x04\x61sks\x18\x66 \x01(\x08\x12\x16\n\tkey_count\x18g \x01(\x04H\x00\x88\x01\x01\x12\x10\n\x08gives_up\x18h \x01(\x08\x12\x10\n\x08taken_ms\x18i \x01(\x03\x12\x10\n\x03\x65nd\x18j \x01(\x04H\x01\x88\x01\x01\x12\x15\n\rrevision_lead\x18k \x01(\x04\x42\x0c\n\n_key_countB\x06\n\x04_end\"E\n\x0fRestoreResponse\x12\x10\n\x08position\x18\x64 \x01(\x04\x12\r\n\x05index\x18\x65 \x01(\x04\x12\x11\n\tkey_count\x18\x66 \x01(\x04\"0\n\x0cResetRequest\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x11\n\treset_all\x18\x02 \x01(\x08\"\x0f\n\rResetResponse2\xc6\x02\n\x0bMaintenance\x12H\n\x06\x42\x61\x63kup\x12\x1d.maintenance.v1.BackupRequest\x1a\x1d.replication.v1.SnapshotChunk0\x01\x12Y\n\x0cRecordBackup\x12#.maintenance.v1.RecordBackupRequest\x1a$.maintenance.v1.RecordBackupResponse\x12L\n\x07Restore\x12\x1e.maintenance.v1.RestoreMessage\x1a\x1f.maintenance.v1.RestoreResponse(\x01\x12\x44\n\x05Reset\x12\x1c.maintenance.v1.ResetRequest\x1a\x1d.maintenance.v1.ResetResponseB\x1aP\x01Z\x16regatta/pb/maintenanceb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -35,16 +35,20 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._serialized_options = b'P\001Z\026regatta/pb/maintenance'
   _globals['_BACKUPREQUEST']._serialized_start=78
   _globals['_BACKUPREQUEST']._serialized_end=150
-  _globals['_RESTOREMESSAGE']._serialized_start=152
-  _globals['_RESTOREMESSAGE']._serialized_end=269
-  _globals['_RESTOREINFO']._serialized_start=272
-  _globals['_RESTOREINFO']._serialized_end=467
-  _globals['_RESTORERESPONSE']._serialized_start=469
-  _globals['_RESTORERESPONSE']._serialized_end=538
-  _globals['_RESETREQUEST']._serialized_start=540
-  _globals['_RESETREQUEST']._serialized_end=588
-  _globals['_RESETRESPONSE']._serialized_start=590
-  _globals['_RESETRESPONSE']._serialized_end=605
-  _globals['_MAINTENANCE']._serialized_start=608
-  _globals['_MAINTENANCE']._serialized_end=843
+  _globals['_RECORDBACKUPREQUEST']._serialized_start=152
+  _globals['_RECORDBACKUPREQUEST']._serialized_end=173
+  _globals['_RECORDBACKUPRESPONSE']._serialized_start=175
+  _globals['_RECORDBACKUPRESPONSE']._serialized_end=197
+  _globals['_RESTOREMESSAGE']._serialized_start=199
+  _globals['_RESTOREMESSAGE']._serialized_end=316
+  _globals['_RESTOREINFO']._serialized_start=319
+  _globals['_RESTOREINFO']._serialized_end=514
+  _globals['_RESTORERESPONSE']._serialized_start=516
+  _globals['_RESTORERESPONSE']._serialized_end=585
+  _globals['_RESETREQUEST']._serialized_start=587
+  _globals['_RESETREQUEST']._serialized_end=635
+  _globals['_RESETRESPONSE']._serialized_start=637
+  _globals['_RESETRESPONSE']._serialized_end=652
+  _globals['_MAINTENANCE']._serialized_start=655
+  _globals['_MAINTENANCE']._serialized_end=981
 # @@protoc_insertion_point(module_scope)

@@ -24,6 +24,7 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     DECODED_TOPICS: _ClassVar[Feature]
     QUOTAS: _ClassVar[Feature]
     REPLACEMENTS: _ClassVar[Feature]
+    LAST_BACKUP: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -39,6 +40,7 @@ SWITCHOVERS: Feature
 DECODED_TOPICS: Feature
 QUOTAS: Feature
 REPLACEMENTS: Feature
+LAST_BACKUP: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained", "etcd_url", "etcd_table")

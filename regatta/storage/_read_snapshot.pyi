@@ -122,6 +122,8 @@ class ReadSnapshot:
         """Return the record of the cluster's members, empty if there is none."""
     def cluster_role(self) -> bytes:
         """Return the record of the cluster's role, empty if there is none."""
+    def last_backup(self) -> bytes:
+        """Return the record of the last complete backup, empty if there is none."""
     def marks(self, group_id: int, index: int) -> bytes:
         """Return the marks of an applied log entry, empty if all are MARK_DONE."""
     def restoring(self, group_id: int) -> RestoreState | None:

@@ -30,7 +30,7 @@ from regatta.storage.crash import CrashReport, check_after_crash
 # commands that add a TTL and the revision floors of restores, 9 the earlier versions of keys, and
 # 10 etcd key spaces.
 # Raise it whenever stored or logged bytes change; tests/unit/storage/test_format.py checks that.
-format_version = 12
+format_version = 13
 lock_name = "regatta.lock"
 # Parts of error messages: how to choose other directories, and what to do if one is lost.
 example = "--raft.node-host-dir=$HOME/regatta/raft --raft.state-machine-dir=$HOME/regatta/data"

@@ -16,7 +16,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, astuple, dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, BinaryIO, Literal, Protocol
 
 from regatta_client.arguments import listed_names
 
@@ -25,6 +25,20 @@ LOCK = "backup.lock"
 piece_bytes = 256 << 10
 name_bytes_max = 200  # in a file name; a longer table name is replaced by its hash
 SHOWN_BYTE = re.compile(rb"\\x([89a-f][0-9a-f])")
+
+
+class ReadableFile(Protocol):
+    """A Path, or an object in other storage that can be read like one."""
+
+    def open(self, mode: Literal["rb"], /) -> BinaryIO:
+        """Return a stream that can seek. Raises OSError."""
+
+
+class Folder(Protocol):
+    """The Path of a backup directory, or its equivalent in other storage."""
+
+    def __truediv__(self, file_name: str, /) -> ReadableFile:
+        """Return a file by its name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -208,7 +222,7 @@ def free_name(table: str, kind: str, taken: set[str]) -> str:
     return name
 
 
-def check_files(directory: Path, table: str, files: Iterable[File]) -> None:
+def check_files(directory: Folder, table: str, files: Iterable[File]) -> None:
     """Verify the checksums of a table's files. Raises ValueError on a mismatch, or OSError."""
     for file in files:
         if md5_of(directory / file.file_name) != file.md5:
@@ -217,7 +231,7 @@ def check_files(directory: Path, table: str, files: Iterable[File]) -> None:
             )
 
 
-def check_restorable(directory: Path, table: str, files: Iterable[File]) -> None:
+def check_restorable(directory: Folder, table: str, files: Iterable[File]) -> None:
     """Verify the checksums like check_files(), with advice for a restore in the error."""
     try:
         check_files(directory, table, files)
@@ -231,13 +245,21 @@ def md5(data: bytes = b"") -> Any:
     return hashlib.md5(data, usedforsecurity=False)
 
 
-def md5_of(path: Path) -> str:
+def md5_of(path: ReadableFile) -> str:
     """Return the MD5 of a file. Raises OSError."""
+    digest = md5()
+    for piece in pieces(path):
+        digest.update(piece)
+    return str(digest.hexdigest())
+
+
+def size_of(path: ReadableFile) -> int:
+    """Return the size of a file. Raises OSError."""
     with path.open("rb") as file:
-        return hashlib.file_digest(file, md5).hexdigest()
+        return file.seek(0, os.SEEK_END)
 
 
-def pieces(path: Path, begin: int = 0, end: int = sys.maxsize) -> Iterator[bytes]:
+def pieces(path: ReadableFile, begin: int = 0, end: int = sys.maxsize) -> Iterator[bytes]:
     """Yield a file's contents in chunks, from offset *begin* up to *end*. Raises OSError."""
     with path.open("rb") as file:
         file.seek(begin)

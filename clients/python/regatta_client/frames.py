@@ -1,14 +1,15 @@
 """Finds and writes the frames of backup files: Snappy's format, with up to 64 KiB per frame."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import cache
-from pathlib import Path
 from typing import BinaryIO
+
+from regatta_client.backup_files import ReadableFile
 
 COMPRESSED, UNCOMPRESSED = 0, 1  # the frame types that carry data, after a 4-byte checksum
 
 
-def place_of(files: list[Path], position: int) -> tuple[int, int, int]:
+def place_of(files: Sequence[ReadableFile], position: int) -> tuple[int, int, int]:
     """Find the frame that contains *position* of the uncompressed record stream.
 
     Return the file's index, the frame's offset in the file, and the frame's uncompressed position.
@@ -23,7 +24,7 @@ def place_of(files: list[Path], position: int) -> tuple[int, int, int]:
     return len(files), 0, reached
 
 
-def records_size(path: Path) -> int:
+def records_size(path: ReadableFile) -> int:
     """Return the uncompressed size of a file."""
     with path.open("rb") as file:
         return sum(size for _, size in frames_in(file))

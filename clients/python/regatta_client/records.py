@@ -1,13 +1,13 @@
 """Reads the records of a backup, to find its revisions, or keys that an old node cannot restore."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import chain
-from pathlib import Path
 from typing import NamedTuple
 
 from google.protobuf.message import DecodeError
 
+from regatta_client.backup_files import ReadableFile
 from regatta_client.frames import COMPRESSED, UNCOMPRESSED
 from regatta_client.pb.mvcc_pb2 import Command
 
@@ -24,7 +24,7 @@ class Marker(NamedTuple):
     written_ms: int  # 0 if an older node accepted the write
 
 
-def has_ttls(files: list[Path]) -> bool:
+def has_ttls(files: Sequence[ReadableFile]) -> bool:
     """Return whether the files of a table have a key with a TTL. Raises ValueError or OSError."""
     with damage_explained(files[0]):
         return any(
@@ -33,7 +33,7 @@ def has_ttls(files: list[Path]) -> bool:
         )
 
 
-def markers_in(path: Path) -> Iterator[Marker]:
+def markers_in(path: ReadableFile) -> Iterator[Marker]:
     """Yield the markers of an incremental file. Raises ValueError or OSError."""
     offset = 0
     with damage_explained(path):
@@ -46,7 +46,7 @@ def markers_in(path: Path) -> Iterator[Marker]:
 
 
 @contextmanager
-def damage_explained(path: Path) -> Iterator[None]:
+def damage_explained(path: ReadableFile) -> Iterator[None]:
     """Convert the errors of decoding a file to a ValueError that names it."""
     try:
         yield
@@ -54,7 +54,7 @@ def damage_explained(path: Path) -> Iterator[None]:
         raise ValueError(f"{path} is damaged: restore another copy of the backup") from None
 
 
-def records_in(files: list[Path]) -> Iterator[bytes]:
+def records_in(files: Sequence[ReadableFile]) -> Iterator[bytes]:
     """Yield the encoded commands in the files of a table."""
     pending = bytearray()
     for block in chain.from_iterable(map(blocks_in, files)):
@@ -67,7 +67,7 @@ def records_in(files: list[Path]) -> Iterator[bytes]:
             del pending[:end]
 
 
-def blocks_in(path: Path, begin: int = 0) -> Iterator[bytes]:
+def blocks_in(path: ReadableFile, begin: int = 0) -> Iterator[bytes]:
     """Yield the uncompressed content of each frame, from the one at offset *begin* on."""
     with path.open("rb") as file:
         file.seek(begin)

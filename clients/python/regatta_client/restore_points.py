@@ -9,9 +9,8 @@ chain into spans.
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 
-from regatta_client.backup_files import File, FileEnd, SavedTable, check_restorable
+from regatta_client.backup_files import File, FileEnd, Folder, SavedTable, check_restorable
 from regatta_client.records import Marker, markers_in
 
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -37,7 +36,7 @@ class RestorePoint:
 
 
 def points_for(
-    directory: Path, tables: list[SavedTable], to: int | datetime | None
+    directory: Folder, tables: list[SavedTable], to: int | datetime | None
 ) -> list[RestorePoint]:
     """Return the point of each table at *to*, or at the end of its backup.
 
@@ -63,7 +62,7 @@ def points_for(
 class Chain:
     """The files of one table."""
 
-    def __init__(self, directory: Path, table: SavedTable) -> None:
+    def __init__(self, directory: Folder, table: SavedTable) -> None:
         self._directory, self._table = directory, table
         self._files = table.files
         ends = {end.file_name: end for end in table.ends}

@@ -5,9 +5,8 @@ The client ends the stream at that point, so a node of any version restores exac
 
 from collections.abc import Iterator
 from itertools import chain
-from pathlib import Path
 
-from regatta_client.backup_files import md5, name_of, pieces
+from regatta_client.backup_files import Folder, ReadableFile, md5, name_of, pieces, size_of
 from regatta_client.frames import frame_of, place_of, records_size
 from regatta_client.listener import BackupListener
 from regatta_client.pb.maintenance_pb2 import RestoreInfo, RestoreMessage
@@ -26,7 +25,7 @@ def id_of(point: RestorePoint) -> bytes:
 
 
 def messages(
-    directory: Path, name: str, point: RestorePoint, position: int, listener: BackupListener
+    directory: Folder, name: str, point: RestorePoint, position: int, listener: BackupListener
 ) -> Iterator[RestoreMessage]:
     """Yield the messages that resume the restore of table *name* at *position* in the records."""
     files = [directory / file.file_name for file in point.files]
@@ -39,7 +38,7 @@ def messages(
         taken_ms=point.time_ms,
         revision_lead=point.revision_lead,
     )
-    sizes = [path.stat().st_size for path in files]
+    sizes = list(map(size_of, files))
     last_frames: list[bytes] = []
     if point.cut is not None:
         info.end = sum(map(records_size, files[:-1])) + point.cut
@@ -56,7 +55,7 @@ def messages(
         listener.progress(name, sent, total)
 
 
-def cut_file(path: Path, cut: int) -> tuple[int, list[bytes]]:
+def cut_file(path: ReadableFile, cut: int) -> tuple[int, list[bytes]]:
     """Return the size of the whole frames before the offset *cut*, and frames with the rest."""
     _, begin, reached = place_of([path], cut)
     rest = next(blocks_in(path, begin))[: cut - reached]

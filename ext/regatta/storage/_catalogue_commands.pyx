@@ -17,6 +17,7 @@ from regatta.storage._era_commands cimport era_begin, era_end
 from regatta.storage._eras cimport END_DELETED, END_EMPTIED, END_UNRECORDED
 from regatta.storage._groups cimport CachedGroup, group_add, group_changed, group_delete, group_find
 from regatta.storage._lanes cimport item_data
+from regatta.storage._last_backup cimport LAST_BACKUP_RECORD, last_backup_key
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
 from regatta.storage._positions cimport positions_drop
 from regatta.storage._record cimport number_read, number_write
@@ -377,7 +378,7 @@ cdef int add_tables(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size
 
 
 cdef int add_records(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size) noexcept nogil:
-    """Store the records of the members and of the role, which follow the tables of a catalogue."""
+    """Store the records that follow the tables of a catalogue: members, role and last backup."""
     cdef TableHead head
     cdef CachedGroup *slot = NULL
     cdef MDB_val key
@@ -385,12 +386,14 @@ cdef int add_records(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t siz
     while code == 0 and size > sizeof(head):
         memcpy(&head, at, sizeof(head))
         at, size = at + sizeof(head), size - sizeof(head)
-        if head.name_size > size or head.group not in (MEMBERS_RECORD, ROLE_RECORD):
+        if head.name_size > size or head.group not in (MEMBERS_RECORD, ROLE_RECORD, LAST_BACKUP_RECORD):
             break
         if head.group == MEMBERS_RECORD:
             members_key(&key)
-        else:
+        elif head.group == ROLE_RECORD:
             role_key(&key)
+        else:
+            last_backup_key(&key)
         code = (record_store(tables, txn, &key, at, head.name_size)
                 or group_find(&tables.groups, txn, tables.meta, META_GROUP, &slot))
         if code == 0:

@@ -40,6 +40,7 @@ from regatta.storage._increments cimport (
     DEADLINE_SIZE, NOT_A_NUMBER, NUMBER_SIZE_MAX, number_format, number_load, sum_fits,
 )
 from regatta.storage._key_space_commands cimport key_space_run
+from regatta.storage._last_backup cimport LAST_BACKUP_KEY, last_backup_key
 from regatta.storage._leases cimport lease_find, lease_of, lease_release
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
 from regatta.storage._meta_commands cimport (
@@ -178,6 +179,9 @@ cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Comman
         return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
     if first == MEMBERS_KEY:
         members_key(&key)
+        return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
+    if first == LAST_BACKUP_KEY:
+        last_backup_key(&key)
         return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
     if first == CLUSTER_ID_KEY:     # the value is the old id and the new one
         if (command.kv.value.size == 2 * INCARNATION_SIZE

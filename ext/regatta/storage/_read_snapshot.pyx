@@ -14,6 +14,7 @@ from regatta.storage._catalogue cimport (
 )
 from regatta.storage._damage cimport damage_covers
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, error_text, get
+from regatta.storage._last_backup cimport last_backup_key
 from regatta.storage._lmdb_h cimport (
     MDB_BAD_TXN, MDB_CORRUPTED, MDB_CURSOR_FULL, MDB_GET_CURRENT, MDB_INCOMPATIBLE, MDB_INVALID,
     MDB_LAST, MDB_NEXT, MDB_NOTFOUND, MDB_PAGE_NOTFOUND, MDB_PREV, MDB_READERS_FULL, MDB_SET_RANGE,
@@ -240,6 +241,11 @@ cdef class ReadSnapshot:
     def cluster_role(self):
         cdef MDB_val key
         role_key(&key)
+        return _record(self, &key)
+
+    def last_backup(self):
+        cdef MDB_val key
+        last_backup_key(&key)
         return _record(self, &key)
 
     def marks(self, uint64_t group_id, uint64_t index):

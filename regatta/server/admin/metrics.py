@@ -33,6 +33,7 @@ from regatta.server.api.rest import Rest
 from regatta.server.api.service import Method
 from regatta.server.net import Listener
 from regatta.server.net.certificate_expiry import Expiry
+from regatta.tables.backups import last_backup
 from regatta.tables.engine import META_GROUP, Engine
 
 if TYPE_CHECKING:
@@ -97,6 +98,7 @@ class NodeCollector(Collector):
         yield from expiry_metrics(self._node.engine)
         yield from replication_metrics(self._node.replication)
         yield from history_metrics(self._node.engine)
+        yield backup_metric(self._node.engine)
         yield from scrub_metrics(self._node.engine)
         yield from comparison_metrics(self._node.engine)
         yield from table_metrics(self._node.engine)
@@ -348,6 +350,15 @@ def history_metrics(engine: Engine) -> Iterator[Metric]:
         "regatta_history_evicted_bytes",
         "History dropped before the end of its retention, to stay within the limit.",
         value=history.evicted_bytes,
+    )
+
+
+def backup_metric(engine: Engine) -> Metric:
+    """Return the time of the cluster's last backup."""
+    return GaugeMetricFamily(
+        "regatta_backup_last_success_timestamp_seconds",
+        "Time of the cluster's last complete backup, as a Unix timestamp; 0 if there was none.",
+        value=last_backup.time_ms(engine) / 1000,
     )
 
 

@@ -16,6 +16,8 @@ from regatta.base.errors import (
 from regatta.pb.maintenance_pb2 import (
     DESCRIPTOR,
     BackupRequest,
+    RecordBackupRequest,
+    RecordBackupResponse,
     ResetRequest,
     ResetResponse,
     RestoreMessage,
@@ -24,6 +26,7 @@ from regatta.pb.maintenance_pb2 import (
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.server.api.call_context import Context
 from regatta.server.api.service import Policy
+from regatta.tables.backups import last_backup
 from regatta.tables.backups.restoring import restore
 from regatta.tables.backups.taking import take
 from regatta.tables.engine import Engine
@@ -42,6 +45,9 @@ class Backups:
             None,
             lambda request: limits.backup_chunk_bytes,
             request_bytes_max=limits.short_request_bytes_max,
+        ),
+        "RecordBackup": Policy(
+            limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max
         ),
         "Restore": Policy(None, decode=RestoreMessage.FromString),
         "Reset": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
@@ -64,6 +70,14 @@ class Backups:
         with self._slot():
             async for chunk in take(self._engine, request):
                 yield chunk
+
+    async def record_backup(
+        self, request: RecordBackupRequest, context: Context
+    ) -> RecordBackupResponse:
+        """Record that the caller has stored a backup of all tables."""
+        context.proposed = True
+        await last_backup.record(self._engine)
+        return RecordBackupResponse()
 
     async def restore(
         self, requests: AsyncIterator[RestoreMessage], context: Context

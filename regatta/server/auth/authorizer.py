@@ -157,6 +157,7 @@ READS = Rule(may_read, "read these keys")
 SELECTED_READS = Rule(may_watch, "read these keys")
 INCREMENTS = Rule(may_increment, "read and write this key")
 WHOLE_TABLE = Rule(may_back_up, "read the whole table")
+ALL_TABLES = Rule(lambda rights, _: rights.allows_all(READ), "read all tables")
 WHOLE_AT_POSITION = Rule(
     lambda rights, request: may_back_up(rights, request.position), "read the whole table"
 )
@@ -203,9 +204,8 @@ RULES = {
     "/regatta.v1.Replication/Status": KNOWN,
     "/regatta.v1.Cluster/MemberList": KNOWN,
     "/regatta.v1.Members/List": NODE._replace(is_act=False),
-    "/regatta.v1.Maintenance/Hash": Rule(
-        lambda rights, _: rights.allows_all(READ), "read all tables"
-    ),
+    "/regatta.v1.Maintenance/Hash": ALL_TABLES,
+    "/maintenance.v1.Maintenance/RecordBackup": ALL_TABLES,
     "/maintenance.v1.Maintenance/Backup": WHOLE_TABLE,
     "/replication.v1.Log/Replicate": WHOLE_TABLE,
     "/replication.v1.Snapshot/Stream": WHOLE_TABLE,

@@ -49,6 +49,7 @@ damaged_named_max = 20  # damaged tables logged at once; each line takes 0.1 ms
 reopen_s = 0.02  # delay before retrying to open a new table
 incarnation_bytes = 16
 cluster_id_key = b"\x02id"  # used in the catalogue's log instead of a table name
+last_backup_key = b"\x03backup"  # likewise
 Deletion = struct.Struct(">QQ")  # a deleted table in the catalogue's log: group and last revision
 
 
@@ -224,7 +225,7 @@ class Tables:
                 elif command.kv.key == cluster_id_key:
                     self._note_cluster_id(command.kv.value[incarnation_bytes:])
                     is_role_new = True
-                elif command.type != Command.COMPACT_HISTORY:
+                elif command.type != Command.COMPACT_HISTORY and command.kv.key != last_backup_key:
                     self._unopened[command.kv.key] = None
         if not entries:
             self._match_catalogue()

@@ -31,6 +31,7 @@ TABLE_HEAD = struct.Struct(
 )  # group, first index, incarnation, size of the name, is awaited
 MEMBERS_FOLLOW = 1  # in place of a group: the membership record follows
 ROLE_FOLLOWS = 2  # likewise for the record of the cluster's role
+LAST_BACKUP_FOLLOWS = 3  # likewise for the record of the last backup
 # A snapshot would lack the staged keys of an unfinished restore, which later entries need.
 IS_RESTORED = "the table is being restored"
 
@@ -115,7 +116,11 @@ def make_catalogue(snapshot: ReadSnapshot, request: PieceRequest) -> PieceAnswer
             for one in tables
         ]
     )
-    for kind, record in (MEMBERS_FOLLOW, members), (ROLE_FOLLOWS, snapshot.cluster_role()):
+    for kind, record in (
+        (MEMBERS_FOLLOW, members),
+        (ROLE_FOLLOWS, snapshot.cluster_role()),
+        (LAST_BACKUP_FOLLOWS, snapshot.last_backup()),
+    ):
         if record:
             content += TABLE_HEAD.pack(kind, 0, catalogue.incarnation, len(record), 0) + record
     return PieceAnswer(
@@ -136,7 +141,7 @@ def is_catalogue(content: bytes) -> bool:
     while at + TABLE_HEAD.size <= len(content):
         group, first_index, _, size, _ = TABLE_HEAD.unpack_from(content, at)
         at += TABLE_HEAD.size + size
-        if group in (MEMBERS_FOLLOW, ROLE_FOLLOWS) and not first_index:
+        if group in (MEMBERS_FOLLOW, ROLE_FOLLOWS, LAST_BACKUP_FOLLOWS) and not first_index:
             last_group = 1 << 64  # no table may follow
             continue
         if group <= last_group or not first_index or not 1 <= size <= limits.table_name_bytes_max:

@@ -6,6 +6,8 @@ from typing import Any
 
 from testing.daemon import Daemon
 
+LAST_BACKUP = "regatta_backup_last_success_timestamp_seconds"
+
 
 def command(word: str, node: Daemon, directory: Path, *flags: str) -> list[str]:
     return node.asking(word, f"--dir={directory}", *flags)

@@ -40,7 +40,7 @@ from regatta.storage import (
 )
 from regatta.storage.opening import format_version
 from regatta.storage.table_meta import Upstream
-from regatta.tables.backups import snappy_frames
+from regatta.tables.backups import last_backup, snappy_frames
 from regatta.tables.backups.backup_stream import RecordReader, Support
 from regatta.tables.engine.local_tables import Deletion, cluster_id_key, table_creation
 from regatta.tables.expiry import heartbeat_file
@@ -221,7 +221,10 @@ def role_log() -> Log:
     role.successor, role.is_settled = ID, True
     role.addresses.append("https://eu.example.com:8443")
     role.local_tables.append(b"local")
-    return {"set the role": role_record.replace_command(role_record.RoleRecord(), role)}
+    return {
+        "set the role": role_record.replace_command(role_record.RoleRecord(), role),
+        "record a backup": last_backup.replace_command(b"", NOW_MS),
+    }
 
 
 def staged_log() -> Log:

@@ -37,6 +37,7 @@ from regatta_client.settings import Settings, parse_addresses
 if TYPE_CHECKING:
     from datetime import datetime
 
+    from regatta_client.backup_storage import BackupSource, BackupTarget
     from regatta_client.listener import BackupListener, CopiedTable
 
 hash_timeout_s = 60.0
@@ -267,7 +268,7 @@ class AsyncClient:
 
     async def backup(
         self,
-        directory: str | Path,
+        directory: str | Path | BackupTarget,
         *,
         tables: Iterable[str] | None = None,
         incremental: bool = False,
@@ -285,15 +286,17 @@ class AsyncClient:
         Raises ValueError if there is no backup to add to, and OSError if a file cannot be written.
         """
         from regatta_client.aio.backup import AsyncBackup  # few programs need it
+        from regatta_client.backup_directory import target_at
         from regatta_client.listener import BackupListener
 
-        backup = AsyncBackup(self._nodes, Path(directory), listener or watcher or BackupListener())
-        backup.is_incremental, backup.rewrite = incremental, rewrite
+        target = target_at(directory, rewrite)
+        backup = AsyncBackup(self._nodes, target, listener or watcher or BackupListener())
+        backup.is_incremental = incremental
         return await backup.run(tables)
 
     async def restore(
         self,
-        directory: str | Path,
+        directory: str | Path | BackupSource,
         *,
         tables: Iterable[str] | None = None,
         to: int | datetime | None = None,
@@ -314,18 +317,17 @@ class AsyncClient:
         table is changed.
         """
         from regatta_client.aio.restore import AsyncRestore
-        from regatta_client.backup_files import chosen_tables
+        from regatta_client.backup_directory import source_at
         from regatta_client.listener import BackupListener
 
-        chosen = chosen_tables(Path(directory), tables)
         restore = AsyncRestore(
-            self._nodes, Path(directory), listener or watcher or BackupListener()
+            self._nodes, source_at(directory), listener or watcher or BackupListener()
         )
-        return await restore.run(chosen, to, as_name)
+        return await restore.run(tables, to, as_name)
 
     async def give_up_restore(
         self,
-        directory: str | Path,
+        directory: str | Path | BackupSource,
         *,
         tables: Iterable[str] | None = None,
         as_name: str | None = None,
@@ -335,9 +337,9 @@ class AsyncClient:
         Raises the same errors as restore().
         """
         from regatta_client.aio.restore import give_up, restored_names
-        from regatta_client.backup_files import chosen_tables
+        from regatta_client.backup_directory import source_at
 
-        names = restored_names(chosen_tables(Path(directory), tables), as_name)
+        names = restored_names(source_at(directory).names(tables, None), as_name)
         for name in names:
             await give_up(self._nodes, name)
         return names

@@ -2,19 +2,20 @@
 
 import asyncio
 import math
+from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from functools import partial
-from pathlib import Path
 
 from regatta_client import clock
 from regatta_client.aio.nodes import AsyncNodes
-from regatta_client.backup_files import SavedTable, check_restorable, name_of
+from regatta_client.backup_files import check_restorable, name_of
+from regatta_client.backup_storage import BackupSource
 from regatta_client.errors import DeadlineExceeded, Unavailable, Unimplemented, about
 from regatta_client.features import RESTORED_TTLS
 from regatta_client.listener import BackupListener, CopiedTable
 from regatta_client.pb.maintenance_pb2 import RestoreInfo, RestoreMessage, RestoreResponse
 from regatta_client.records import has_ttls
-from regatta_client.restore_points import RestorePoint, points_for
+from regatta_client.restore_points import RestorePoint
 from regatta_client.restore_stream import id_of, messages
 from regatta_client.settings import endless_s
 
@@ -27,20 +28,20 @@ raised_revision_min = 10**15  # a restore raises revisions to the Unix time in m
 class AsyncRestore:
     """Uploads tables, and resumes where it stopped if the connection breaks."""
 
-    def __init__(self, nodes: AsyncNodes, directory: Path, listener: BackupListener) -> None:
+    def __init__(self, nodes: AsyncNodes, source: BackupSource, listener: BackupListener) -> None:
         self._nodes = nodes
-        self._directory = directory
+        self._source = source
         self._listener = listener
 
     async def run(
-        self, tables: list[SavedTable], to: int | datetime | None, as_name: str | None
+        self, tables: Iterable[str] | None, to: int | datetime | None, as_name: str | None
     ) -> list[CopiedTable]:
         """Restore *tables*, as they were at *to* if it is given. Raises ValueError or OSError.
 
         No table is changed unless the backup has that point for all of them.
         """
-        names = restored_names(tables, as_name)
-        points = await asyncio.to_thread(points_for, self._directory, tables, to)
+        points = await asyncio.to_thread(self._source.points, tables, to)
+        names = restored_names([point.table for point in points], as_name)
         done = []
         for name, point in zip(names, points, strict=True):
             if to is not None:
@@ -57,7 +58,7 @@ class AsyncRestore:
             )
 
     async def _restore(self, name: str, point: RestorePoint) -> CopiedTable:
-        await asyncio.to_thread(check_restorable, self._directory, point.table, point.files)
+        await asyncio.to_thread(check_restorable, self._source, point.table, point.files)
         with about(name):
             answer = await self._insist(name, point)
         if answer.index < raised_revision_min:
@@ -91,22 +92,40 @@ class AsyncRestore:
                 await asyncio.sleep(retry_s)
 
     async def _send(self, name: str, point: RestorePoint, position: int) -> RestoreResponse:
-        requests = partial(messages, self._directory, name, point, position, self._listener)
+        failures: list[OSError] = []
+
+        def requests() -> Iterator[RestoreMessage]:
+            try:
+                yield from messages(self._source, name, point, position, self._listener)
+            except OSError as error:
+                failures.append(error)  # gRPC cancels the call, but does not tell why
+                raise
+
+        try:
+            return await self._upload(point, requests)
+        except BaseException:
+            if failures:
+                raise failures[0] from None
+            raise
+
+    async def _upload(
+        self, point: RestorePoint, requests: Callable[[], Iterator[RestoreMessage]]
+    ) -> RestoreResponse:
         upload = partial(self._nodes.upload, METHOD, requests, RestoreResponse, timeout_s=endless_s)
         try:
             return await upload(feature=RESTORED_TTLS)
         except Unimplemented:
             # Old nodes would drop TTLs. Reading the backup is slow, so it is done only for them.
-            files = [self._directory / file.file_name for file in point.files]
+            files = [self._source / file.file_name for file in point.files]
             if await asyncio.to_thread(has_ttls, files):
                 raise
         return await upload()
 
 
-def restored_names(tables: list[SavedTable], as_name: str | None) -> list[str]:
+def restored_names(tables: list[str], as_name: str | None) -> list[str]:
     """Return the names under which *tables* are restored. Raises ValueError."""
     if as_name is None:
-        return [table.name for table in tables]
+        return tables
     if not as_name:
         raise ValueError("as_name must not be empty")
     if len(tables) != 1:

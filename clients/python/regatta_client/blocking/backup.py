@@ -1,74 +1,81 @@
 # Generated from aio/backup.py by `make python-client`. Do not edit.
-"""Backs up tables to a directory, each as a consistent snapshot."""
+"""Backs up tables, each as a consistent snapshot."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from dataclasses import replace
-from pathlib import Path
 
 from regatta_client import backup_files, clock
 from regatta_client.arguments import listed_names
-from regatta_client.backup_files import File, FileEnd, SavedTable, check_files, files_of
+from regatta_client.backup_files import FileEnd, SavedTable
+from regatta_client.backup_storage import BackupTarget, NewFile
 from regatta_client.blocking.nodes import Nodes
 from regatta_client.errors import (
     Aborted,
     FailedPrecondition,
     NotFound,
+    PermissionDenied,
+    RegattaError,
     Unavailable,
     Unimplemented,
     about,
 )
 from regatta_client.listener import BackupListener, CopiedTable
-from regatta_client.pb.maintenance_pb2 import BackupRequest
+from regatta_client.pb.maintenance_pb2 import (
+    BackupRequest,
+    RecordBackupRequest,
+    RecordBackupResponse,
+)
 from regatta_client.pb.regatta_pb2 import StatusRequest, StatusResponse
 from regatta_client.pb.replication_pb2 import SnapshotChunk
 from regatta_client.settings import endless_s
 
 tries_max = 5  # attempts per table, if the node stops or the table is reset during the backup
 retry_s = 1.0
+record_timeout_s = 5.0  # a cluster without a majority can still be backed up
 
 
 class Backup:
-    """Downloads tables into new files, and finally lists them in the directory's manifest."""
+    """Downloads tables into new files, and finally lists them in the backup's manifest."""
 
     is_incremental = False
-    rewrite: Callable[[Path], None] | None = None  # called with each new file, and may modify it
 
-    def __init__(self, nodes: Nodes, directory: Path, listener: BackupListener) -> None:
+    def __init__(self, nodes: Nodes, target: BackupTarget, listener: BackupListener) -> None:
         self._nodes = nodes
-        self._directory = directory
+        self._target = target
         self._listener = listener
         self._before: dict[str, SavedTable] = {}  # the tables of the existing backup
-        self._new: set[str] = set()  # names of the files that this backup has created
 
     def run(self, names: Iterable[str] | None) -> list[CopiedTable]:
         """Back up the named tables and keep the backup's other tables, or back up all tables.
 
-        On failure the directory is left unchanged.
+        On failure the existing backup is left unchanged.
         """
-        with backup_files.locked(self._directory):
-            return self._run(None if names is None else listed_names(names))
-
-    def _run(self, names: list[str] | None) -> list[CopiedTable]:
-        started = backup_files.now()
-        if self.is_incremental or (self._directory / backup_files.MANIFEST).exists():
-            self._before = backup_files.read_manifest(self._directory)
-        try:
-            taken = self._take_all(names)
-            tables = taken if names is None else self._before | taken
-            kept = [tables[name] for name in sorted(tables)]
+        chosen, started = None if names is None else listed_names(names), backup_files.now()
+        with self._target.writing(chosen, is_incremental=self.is_incremental) as self._before:
+            taken = self._take_all(chosen)
+            tables = taken if chosen is None else self._before | taken
             # Not in a thread, which would keep running if this task is cancelled.
-            backup_files.write_manifest(self._directory, started, kept)
-        except BaseException:
-            self._remove(self._new)
-            raise
-        backup_files.sync(self._directory)
-        self._remove((files_of(self._before.values()) | self._new) - files_of(kept))
+            self._target.commit(started, [tables[name] for name in sorted(tables)])
+        if chosen is None:
+            self._record()
         return [to_copied(table) for table in taken.values()]
 
-    def _remove(self, names: set[str]) -> None:
-        """Remove files that the manifest does not list."""
-        for name in names:
-            (self._directory / name).unlink(missing_ok=True)
+    def _record(self) -> None:
+        """Tell the cluster that it has a complete backup. The backup is valid regardless."""
+        try:
+            self._nodes.call(
+                "/maintenance.v1.Maintenance/RecordBackup",
+                RecordBackupRequest(),
+                RecordBackupResponse,
+                is_read=True,  # it is safe to repeat
+                timeout_s=record_timeout_s,
+            )
+        except (Unimplemented, PermissionDenied):
+            pass  # an older node, or a caller that sees only some tables
+        except RegattaError as error:
+            self._listener.note(
+                f"the backup is complete, but not recorded in the metrics: {error.text}"
+            )
 
     def _take_all(self, names: Iterable[str] | None) -> dict[str, SavedTable]:
         there = self._names() if names is None else []
@@ -117,7 +124,7 @@ class Backup:
     def _is_whole(self, table: SavedTable) -> bool:
         """Return whether all files of a table exist and are intact."""
         try:
-            check_files(self._directory, table.name, table.files)
+            self._target.check(table)
         except (ValueError, OSError) as error:
             self._listener.note(f"{error}: taking a full backup")
             return False
@@ -125,47 +132,37 @@ class Backup:
 
     def _download(self, name: str, before: SavedTable | None) -> SavedTable:
         """Write a table to a file, or only its changes since *before*."""
-        taken = files_of(self._before.values()) | self._new
-        file_name = backup_files.free_name(name, "changes" if before else "bak", taken)
-        part = self._directory / f"{file_name}.part"
-        self._new.add(part.name)
-        last, md5 = self._write(request_for(name, before), name, part)
-        taken_ms = last.taken_ms or backup_files.now_ms()
-        is_followed = last.is_followed or bool(before and before.is_followed)
-        ends = ends_before(before, last) if before else []
-        if before and before.index == last.index:
-            return replace(before, taken_ms=taken_ms, ends=ends, is_followed=is_followed)
-        if self.rewrite is not None:
-            self.rewrite(part)
-            md5 = backup_files.md5_of(part)
-        backup_files.sync(part)
-        self._new.add(file_name)
-        part.replace(self._directory / file_name)
-        first = before or File(file_name, md5)
-        has_markers = bool(before and last.revision) and self.rewrite is None
+        with self._target.new_file(name, "changes" if before else "bak") as new:
+            last = self._write(request_for(name, before), name, new)
+            taken_ms = last.taken_ms or backup_files.now_ms()
+            is_followed = last.is_followed or bool(before and before.is_followed)
+            ends = ends_before(before, last) if before else []
+            if before and before.index == last.index:
+                return replace(before, taken_ms=taken_ms, ends=ends, is_followed=is_followed)
+            file = new.keep()
+        first = before or file
+        has_markers = bool(before and last.revision) and not self._target.rewrites
+        end = FileEnd(file.file_name, last.revision, taken_ms, last.key_count, has_markers)
         return SavedTable(
             *(name, first.file_name, first.md5, last.index, last.incarnation.hex()),
             key_count=last.key_count,
             taken_ms=taken_ms,
-            changes=[*before.changes, File(file_name, md5)] if before else [],
-            ends=[*ends, FileEnd(file_name, last.revision, taken_ms, last.key_count, has_markers)],
+            changes=[*before.changes, file] if before else [],
+            ends=[*ends, end],
             is_followed=is_followed,
         )
 
-    def _write(self, request: BackupRequest, name: str, path: Path) -> tuple[SnapshotChunk, str]:
-        """Write a node's stream to a file; return the last message and the file's MD5."""
-        md5, size, last = backup_files.md5(), 0, SnapshotChunk()
+    def _write(self, request: BackupRequest, name: str, file: NewFile) -> SnapshotChunk:
+        """Write a node's stream to a file, and return the last message."""
+        size, last = 0, SnapshotChunk()
         method = "/maintenance.v1.Maintenance/Backup"
-        answers = self._nodes.stream(method, request, SnapshotChunk, timeout_s=endless_s)
-        with path.open("wb") as file:
-            for last in answers:
-                file.write(last.data)
-                md5.update(last.data)
-                size += len(last.data)
-                self._listener.progress(name, size, 0)
+        for last in self._nodes.stream(method, request, SnapshotChunk, timeout_s=endless_s):
+            file.write(last.data)
+            size += len(last.data)
+            self._listener.progress(name, size, 0)
         if not last.index:
             raise Unimplemented("the backup stream has no end marker: incompatible node version")
-        return last, md5.hexdigest()
+        return last
 
 
 def to_copied(table: SavedTable) -> CopiedTable:

@@ -38,6 +38,7 @@ from regatta_client.settings import Settings, parse_addresses
 if TYPE_CHECKING:
     from datetime import datetime
 
+    from regatta_client.backup_storage import BackupSource, BackupTarget
     from regatta_client.listener import BackupListener, CopiedTable
 
 hash_timeout_s = 60.0
@@ -268,7 +269,7 @@ class Client:
 
     def backup(
         self,
-        directory: str | Path,
+        directory: str | Path | BackupTarget,
         *,
         tables: Iterable[str] | None = None,
         incremental: bool = False,
@@ -285,16 +286,18 @@ class Client:
 
         Raises ValueError if there is no backup to add to, and OSError if a file cannot be written.
         """
+        from regatta_client.backup_directory import target_at
         from regatta_client.blocking.backup import Backup  # few programs need it
         from regatta_client.listener import BackupListener
 
-        backup = Backup(self._nodes, Path(directory), listener or watcher or BackupListener())
-        backup.is_incremental, backup.rewrite = incremental, rewrite
+        target = target_at(directory, rewrite)
+        backup = Backup(self._nodes, target, listener or watcher or BackupListener())
+        backup.is_incremental = incremental
         return backup.run(tables)
 
     def restore(
         self,
-        directory: str | Path,
+        directory: str | Path | BackupSource,
         *,
         tables: Iterable[str] | None = None,
         to: int | datetime | None = None,
@@ -314,17 +317,18 @@ class Client:
         ValueError if a file is damaged or the backup does not cover *to*, in each case before the
         table is changed.
         """
-        from regatta_client.backup_files import chosen_tables
+        from regatta_client.backup_directory import source_at
         from regatta_client.blocking.restore import Restore
         from regatta_client.listener import BackupListener
 
-        chosen = chosen_tables(Path(directory), tables)
-        restore = Restore(self._nodes, Path(directory), listener or watcher or BackupListener())
-        return restore.run(chosen, to, as_name)
+        restore = Restore(
+            self._nodes, source_at(directory), listener or watcher or BackupListener()
+        )
+        return restore.run(tables, to, as_name)
 
     def give_up_restore(
         self,
-        directory: str | Path,
+        directory: str | Path | BackupSource,
         *,
         tables: Iterable[str] | None = None,
         as_name: str | None = None,
@@ -333,10 +337,10 @@ class Client:
 
         Raises the same errors as restore().
         """
-        from regatta_client.backup_files import chosen_tables
+        from regatta_client.backup_directory import source_at
         from regatta_client.blocking.restore import give_up, restored_names
 
-        names = restored_names(chosen_tables(Path(directory), tables), as_name)
+        names = restored_names(source_at(directory).names(tables, None), as_name)
         for name in names:
             give_up(self._nodes, name)
         return names

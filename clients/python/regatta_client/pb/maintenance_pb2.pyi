@@ -16,6 +16,14 @@ class BackupRequest(_message.Message):
     incarnation: bytes
     def __init__(self, table: _Optional[bytes] = ..., since_index: _Optional[int] = ..., incarnation: _Optional[bytes] = ...) -> None: ...
 
+class RecordBackupRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class RecordBackupResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class RestoreMessage(_message.Message):
     __slots__ = ("info", "chunk")
     INFO_FIELD_NUMBER: _ClassVar[int]
