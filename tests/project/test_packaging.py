@@ -54,12 +54,12 @@ def test_every_import_is_a_dependency_and_every_dependency_is_imported() -> None
     assert found == {*NEEDED, *OPTIONAL}
 
 
-@pytest.mark.parametrize("name", ["tools/requirements/runtime.txt", "tools/requirements/dev.txt"])
+@pytest.mark.parametrize("name", ["runtime.txt", "dev.txt", "image.txt"])
 def test_pins_have_hashes_and_satisfy_requirements(name: str) -> None:
-    pins = PIN.findall((ROOT / name).read_text())
+    pins = PIN.findall((ROOT / "tools/requirements" / name).read_text())
     assert all("--hash=sha256:" in rest for _, _, rest in pins)
     versions = {canonicalize_name(name): version for name, version, _ in pins}
-    for needed, requirement in (NEEDED | OPTIONAL if "dev" in name else NEEDED).items():
+    for needed, requirement in (NEEDED if "runtime" in name else NEEDED | OPTIONAL).items():
         assert requirement.specifier.contains(versions[needed]), requirement
 
 

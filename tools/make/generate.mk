@@ -53,4 +53,5 @@ lock: ## pin the newest versions of all packages; UPGRADE= keeps the pinned vers
 	$(PIN) $(UPGRADE) -o tools/requirements/build.txt tools/requirements/build.in
 	$(PIN) $(UPGRADE) -o tools/requirements/dev.txt -c tools/requirements/runtime.txt -c tools/requirements/build.txt \
 	  tools/requirements/build.in tools/requirements/dev.in tools/requirements/runtime.in
+	$(PIN) $(UPGRADE) -o tools/requirements/image.txt -c tools/requirements/dev.txt --all-extras pyproject.toml
 	$(PIN) $(UPGRADE) -o tools/requirements/schemathesis.txt tools/requirements/schemathesis.in
