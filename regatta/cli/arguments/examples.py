@@ -136,7 +136,10 @@ EXAMPLES = {
     "backup": (
         ("back up all tables to a directory", "regatta backup --dir=backups"),
         ("add the changes since the last backup", "regatta backup --dir=backups --incremental"),
-        ("back up one table", "regatta backup --dir=backups --table=users"),
+        (
+            "add to a daily full backup in S3, and keep those of a week",
+            "regatta backup s3://backups/prod --incremental --full-every=24h --keep=7",
+        ),
     ),
     "restore": (
         ("restore all tables", "regatta restore --dir=backups"),
@@ -144,7 +147,7 @@ EXAMPLES = {
             "restore one table as it was at 14:02, beside the original",
             "regatta restore --dir=backups --table=users --to=14:02 --as=old-users",
         ),
-        ("cancel an unfinished restore", "regatta restore --dir=backups --give-up"),
+        ("list the backups in S3", "regatta restore s3://backups/prod --list"),
     ),
     "migrate-etcd": (
         ("check that etcd can be copied", "regatta migrate-etcd http://127.0.0.1:2379 --dry-run"),

@@ -1,1 +1,1 @@
-"""Code shared by `regatta backup` and `regatta restore`, and the Go Regatta backup format."""
+"""Code shared by `regatta backup` and `regatta restore`, storage in S3, and Go Regatta's format."""

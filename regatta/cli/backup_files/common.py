@@ -4,9 +4,11 @@ import argparse
 import json
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from itertools import pairwise
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from regatta.base import clock
 from regatta.base.errors import StartError
@@ -17,14 +19,25 @@ from regatta.cli.formats.encoding import as_utf8
 from regatta.cli.output.text import counted, print_notice, print_text, replace_notice
 from regatta_client import BackupListener, CopiedTable
 
+if TYPE_CHECKING:
+    from regatta.cli.backup_files.s3_bucket import Bucket
+
 MIB = 1 << 20
+BOOLEANS = {"true", "t", "1", "yes", "on", "false", "f", "0", "no", "off"}
 line_s, redraw_s = 10.0, 0.2  # intervals between progress lines, and between terminal redraws
 
 
 def add_flags(parser: argparse.ArgumentParser) -> None:
     """Add the flags common to both commands."""
     parser.add_argument(
-        "--dir", type=Path, default=Path(), help="backup directory (default: current directory)"
+        "location",
+        nargs="?",
+        metavar="DIRECTORY|s3://BUCKET/PATH",
+        help="where the backup is (default: current directory)",
+    )
+    parser.add_argument("--dir", help="the same location, as a flag")
+    parser.add_argument(
+        "--list", action="store_true", help="only list the backups, and the times that they cover"
     )
     parser.add_argument(
         "--table",
@@ -45,23 +58,67 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
     target.add_flags(parser)
 
 
-def check_directory(directory: Path) -> Path:
-    """Return *directory*. Raises StartError if it does not exist."""
-    if not os.path.isdir(directory):  # Path.is_dir() raises for a name that is too long
-        raise StartError(f"--dir: no such directory: {directory}", "Create it first.", usage=True)
-    return directory
+def parse(parser: argparse.ArgumentParser, arguments: Sequence[str]) -> argparse.Namespace:
+    """Parse the arguments. A location after --json is not taken for the value of that flag."""
+    words = [
+        "--json=true" if word == "--json" and following.lower() not in BOOLEANS else word
+        for word, following in pairwise([*arguments, ""])
+    ]
+    return parser.parse_args(words)
+
+
+def location_of(options: argparse.Namespace) -> "Path | Bucket":
+    """Return the directory or the bucket that the arguments name. Raises StartError."""
+    if options.location is not None and options.dir is not None:
+        problem = f"two locations were given: {options.location} and --dir={options.dir}"
+        raise StartError(problem, "Give only one. To select a table, use --table.", usage=True)
+    text = options.location or options.dir or "."
+    if text.lower().startswith("s3://"):
+        from regatta.cli.backup_files.s3_bucket import Bucket  # needs the extra
+
+        return Bucket(text)
+    if os.path.isdir(text):  # Path.is_dir() raises for a name that is too long
+        return Path(text)
+    flag = "" if options.dir is None else "--dir: "
+    remedy = "Use a directory or s3://bucket/path." if "://" in text else "Create it first."
+    raise StartError(f"{flag}no such directory: {text}", remedy, usage=True)
+
+
+def list_backups(location: "Path | Bucket", *, as_json: bool) -> None:
+    """Print the backups at a location, oldest first. Raises StartError."""
+    from regatta.cli.backup_files.listing import describe, print_backups
+    from regatta_client.backup_files import files_of, read_manifest
+
+    with files_explained("read", location):
+        if isinstance(location, Path):
+            tables = list(read_manifest(location).values())
+            size = sum((location / name).stat().st_size for name in files_of(tables))
+            found = [describe(str(location), tables, size)]
+        else:
+            from regatta.cli.backup_files.s3_source import BucketSource
+
+            source = BucketSource(location, ResultPrinter("listing", as_json=as_json))
+            found = [
+                describe(
+                    f"{location}/{one.folder}".rstrip("/"), one.chains, sum(one.sizes.values())
+                )
+                for one in source.backups(skips_invalid=True)
+            ]
+    print_backups(reversed(found), as_json=as_json)
 
 
 @contextmanager
-def files_explained(action: str, directory: Path) -> Iterator[None]:
+def files_explained(action: str, location: "Path | Bucket") -> Iterator[None]:
     """Convert errors about missing, damaged or unwritable backup files to StartError."""
     try:
         yield
     except LookupError as error:
         raise CommandError(str(error), exit_code=NOT_FOUND) from None
     except OSError as error:
+        if not isinstance(location, Path):
+            raise StartError(f"cannot {action} {error}", getattr(error, "remedy", "")) from None
         remedy = "Free disk space, or use another --dir." if action == "write" else ""
-        where = error.filename or directory
+        where = error.filename or location
         raise StartError(f"cannot {action} {where}: {error.strerror}", remedy) from None
     except ValueError as error:
         raise StartError(str(error)) from None

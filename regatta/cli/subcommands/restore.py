@@ -2,6 +2,7 @@
 
 import argparse
 from collections.abc import Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from regatta.base import clock
@@ -10,8 +11,10 @@ from regatta.cli.arguments.parser import Parser
 from regatta.cli.backup_files.common import (
     ResultPrinter,
     add_flags,
-    check_directory,
     files_explained,
+    list_backups,
+    location_of,
+    parse,
 )
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS, WRONG_USAGE, CommandError
@@ -20,7 +23,9 @@ from regatta.cli.output.text import counted
 from regatta_client import CopiedTable
 
 if TYPE_CHECKING:
+    from regatta.cli.backup_files.s3_bucket import Bucket
     from regatta_client import Client
+    from regatta_client.backup_storage import BackupSource
 
 hash_timeout_s = 600.0  # long enough for a large table
 
@@ -30,33 +35,49 @@ the same name, which stays readable and writable until then. After an interrupti
 command again to resume.
 
 With --to, the restore stops inside an incremental backup: at any revision or time from the end of
-the full backup to the last incremental one."""
+the full backup to the last incremental one.
+
+From s3://bucket/path, the newest backup is restored, or the one that --to falls into."""
 
 
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
-    options = parser().parse_args(arguments)
-    directory = check_directory(options.dir)
-    with files_explained("read", directory):
-        check_selection(options)
-    with files_explained("read", directory), connected(options) as client:
+    options = parse(parser(), arguments)
+    location = location_of(options)
+    if options.list:
+        list_backups(location, as_json=options.json)
+        return SUCCESS
+    with files_explained("read", location):
+        source = open_source(location, as_json=options.json)
+        check_selection(options, source)
+    with files_explained("read", location), connected(options) as client:
         report = RestoreReport(client, as_json=options.json)
         if options.give_up:
-            names = client.give_up_restore(directory, tables=options.table, as_name=options.as_name)
+            chosen = source.names(options.table, options.to)
+            names = client.give_up_restore(source, tables=chosen, as_name=options.as_name)
             for name in names:
                 report.result("given up", f"{name}: no restore is in progress", table=name)
             return SUCCESS
         tables = client.restore(
-            directory, tables=options.table, to=options.to, as_name=options.as_name, listener=report
+            source, tables=options.table, to=options.to, as_name=options.as_name, listener=report
         )
     report.result("finished", f"restored {counted(len(tables), 'table')}", tables=len(tables))
     return SUCCESS
 
 
-def check_selection(options: argparse.Namespace) -> None:
-    """Raise CommandError unless the flags that apply to one table have exactly one."""
-    from regatta_client.backup_files import chosen_tables
+def open_source(location: "Path | Bucket", *, as_json: bool) -> "BackupSource":
+    """Return the reader of a location. Raises OSError."""
+    if isinstance(location, Path):
+        from regatta_client.backup_directory import DirectorySource
 
+        return DirectorySource(location)
+    from regatta.cli.backup_files.s3_source import BucketSource
+
+    return BucketSource(location, ResultPrinter("restoring", as_json=as_json))
+
+
+def check_selection(options: argparse.Namespace, source: "BackupSource") -> None:
+    """Raise CommandError unless the flags that apply to one table have exactly one."""
     if options.as_name == "":
         raise CommandError("--as: the name is empty", "Name a table.", exit_code=WRONG_USAGE)
     if options.as_name is not None:
@@ -66,10 +87,10 @@ def check_selection(options: argparse.Namespace) -> None:
         remedy = "Select one with --table, or restore to a time."
     else:
         return
-    count = len(chosen_tables(options.dir, options.table))
+    count = len(source.names(options.table, options.to))
     if count != 1:
-        source = "--table selects" if options.table else "the backup has"
-        raise CommandError(f"{problem}, but {source} {count}", remedy, exit_code=WRONG_USAGE)
+        origin = "--table selects" if options.table else "the backup has"
+        raise CommandError(f"{problem}, but {origin} {count}", remedy, exit_code=WRONG_USAGE)
 
 
 def parser() -> Parser:
