@@ -86,7 +86,9 @@ class ControlPlane:
 
     def create_namespace(self, name: str) -> None:
         """Create a namespace that enforces the restricted Pod Security level."""
-        labels = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}
+        labels = {
+            f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")
+        }
         self.call("POST", "/api/v1/namespaces", {"metadata": {"name": name, "labels": labels}})
         wait_until(lambda: self.get(name, "serviceaccounts/default"), "a service account")
 

@@ -171,7 +171,10 @@ EXAMPLES = {
             "remove all members but the first, before you stop them",
             "regatta replicas scale 1 --raft.address-pattern=127.0.0.1:501{} --timeout=1",
         ),
-        ("use a node's configuration file", "regatta replicas scale 3 --config=/etc/regatta/config.yaml"),
+        (
+            "use a node's configuration file",
+            "regatta replicas scale 3 --config=/etc/regatta/config.yaml",
+        ),
     ),
     "recover": (
         ("show what a stopped node's data contains", "regatta recover --dry-run"),

@@ -37,4 +37,6 @@ def raft_values(given: Source) -> Values:
     """Return the values of the flags that describe the node's cluster."""
     sources, _, _ = find_sources(given, os.environ)
     groups = ("raft.", "memberlist.")
-    return Values([flag for name, flag in FLAGS.by_name.items() if name.startswith(groups)], sources)
+    return Values(
+        [flag for name, flag in FLAGS.by_name.items() if name.startswith(groups)], sources
+    )

@@ -69,7 +69,7 @@ async def scale(
 
 
 def unfinished(client: ReplicaSetClient, responses: Responses, count: int) -> str:
-    """Return why the cluster may still have members from ordinal *count* on, or "" if it has none."""
+    """Return why the cluster may still have members from ordinal *count* on, or ""."""
     latest = newest(responses)
     if not latest.members_as_of:
         problem = f" ({client.problem_at(0, responses[0])})" if responses[0].problem else ""

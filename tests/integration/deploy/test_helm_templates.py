@@ -36,7 +36,12 @@ EVERYTHING = {
         "leaderAddresses": ["a.example.com:8443", "b.example.com:8443"],
         **{"caSecret": "hub-ca", "certSecret": "hub-cert", "tokenSecret": "hub-token"},
     },
-    "kafka": {"brokers": ["k:9093"], "topics": ["a", "b"], "tlsSecret": "k", "propertiesSecret": "p"},
+    "kafka": {
+        "brokers": ["k:9093"],
+        "topics": ["a", "b"],
+        "tlsSecret": "k",
+        "propertiesSecret": "p",
+    },
     "serviceMonitor": {"enabled": True, "labels": {"release": "prometheus"}},
     "prometheusRule": {"enabled": True},
     "backup": {"enabled": True, "url": "s3://b/p", "caSecret": "s3", "clientCertSecret": "backup"},
@@ -124,7 +129,7 @@ def test_node_accepts_plaintext(tmp_path: Path) -> None:
 
 @needs_helm
 def test_commands_of_jobs_parse() -> None:
-    jobs = rendered(EVERYTHING, "Job") + [rendered(EVERYTHING, "CronJob")[0]["spec"]["jobTemplate"]]
+    jobs = [*rendered(EVERYTHING, "Job"), rendered(EVERYTHING, "CronJob")[0]["spec"]["jobTemplate"]]
     assert len(jobs) == 4
     for job in jobs:
         command, *arguments = job["spec"]["template"]["spec"]["containers"][0]["args"]

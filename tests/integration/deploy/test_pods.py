@@ -170,7 +170,9 @@ def test_defaults_require_tls_and_token_and_upgrade_keeps_both(hub: Release) -> 
     token_hash = hashlib.sha256(b"secret").hexdigest()
     subject = {"token-sha256": token_hash, "grants": [{"rights": ["write"], "table": "t"}]}
     hub.apply(acl={"subjects": {"app": subject}}, tls={"extraNames": ["kv.example.com", "::1"]})
-    wait_until(lambda: not pod.execute("regatta", "put", "t", "k", "v", "--token=secret").returncode)
+    wait_until(
+        lambda: not pod.execute("regatta", "put", "t", "k", "v", "--token=secret").returncode
+    )
     assert secret("tls")["ca.crt"] == before["tls"]["ca.crt"]
     assert secret("tls")["tls.crt"] != before["tls"]["tls.crt"]
     assert not pod.is_deleted
@@ -202,7 +204,9 @@ def test_scheduled_backup_is_restored_into_new_release(hub: Release, tmp_path: P
 
         def last_backup_s() -> float:
             _, text = hub.kubelet.network.get(hub.pod(0).address, 8079, "/metrics", 5)
-            return float(text.split("\nregatta_backup_last_success_timestamp_seconds ")[1].split()[0])
+            return float(
+                text.split("\nregatta_backup_last_success_timestamp_seconds ")[1].split()[0]
+            )
 
         wait_until(last_backup_s, hub.logs)
         new = Release(hub.plane, hub.kubelet, hub.namespace, "new")
