@@ -438,7 +438,7 @@ groups:
 
       # The metric is 0 in a cluster that has had no backup.
       - alert: RegattaBackupTooOld
-        expr: time() - (max by (namespace, job) (regatta_backup_last_success_timestamp_seconds{job=~".*"}) > 0) > 26 * 3600
+        expr: time() - (max by (namespace, job) (regatta_backup_last_success_timestamp_seconds{job=~".*"}) != 0) > 26 * 3600
         for: 5m
         labels: {severity: warning}
         annotations:

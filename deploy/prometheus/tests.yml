@@ -622,19 +622,20 @@ tests:
       - expr: *firing
         eval_time: 17m
         exp_samples: [{labels: '{alertname="RegattaFollowerDisconnected"}', value: 1}]
+  # A test starts at Unix time 0, so -93000 is 25 hours and 50 minutes before it.
   - name: backups stop in one cluster, go on in another, and were never made in a third
-    interval: 5m
+    interval: 1m
     input_series:
-      - {series: 'regatta_backup_last_success_timestamp_seconds{job="regatta", instance="a", namespace="hub"}', values: 0 300x330}
-      - {series: 'regatta_backup_last_success_timestamp_seconds{job="regatta", instance="b", namespace="hub"}', values: '0x330'}
-      - {series: 'regatta_backup_last_success_timestamp_seconds{job="regatta", instance="a", namespace="region"}', values: 300x330}
-      - {series: 'regatta_backup_last_success_timestamp_seconds{job="regatta", instance="b", namespace="region"}', values: 0x280 84300x50}
-      - {series: 'regatta_backup_last_success_timestamp_seconds{job="regatta", instance="a", namespace="edge"}', values: '0x330'}
+      - {series: 'regatta_backup_last_success_timestamp_seconds{job="regatta", instance="a", namespace="hub"}', values: -93000x20}
+      - {series: 'regatta_backup_last_success_timestamp_seconds{job="regatta", instance="b", namespace="hub"}', values: -179400x20}
+      - {series: 'regatta_backup_last_success_timestamp_seconds{job="regatta", instance="a", namespace="region"}', values: -93000x20}
+      - {series: 'regatta_backup_last_success_timestamp_seconds{job="regatta", instance="b", namespace="region"}', values: 0x4 300x15}
+      - {series: 'regatta_backup_last_success_timestamp_seconds{job="regatta", instance="a", namespace="edge"}', values: '0x20'}
     promql_expr_test:
       - expr: *firing
-        eval_time: 26h
+        eval_time: 14m
       - expr: *firing
-        eval_time: 26h15m
+        eval_time: 18m
         exp_samples: [{labels: '{alertname="RegattaBackupTooOld"}', value: 1}]
   - name: two clusters have the same job in different namespaces, and one has no leader
     interval: 1m

@@ -29,6 +29,7 @@ from tools.openapi import messages_in, tables as tables_of
 ROOT = Path(__file__).parents[2]
 PAGES = [
     ROOT / "README.md",
+    ROOT / "CONTRIBUTING.md",
     *(
         page
         for folder in ("docs", "tests", "bench")

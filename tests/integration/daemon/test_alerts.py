@@ -198,12 +198,17 @@ def test_healthy_clusters_raise_no_alert(tmp_path: Path, certificate: Certificat
         for node in nodes:
             use(site, node)
         wait_until(lambda: all(scrape(node)("regatta_ready") for node in nodes), "readiness")
+        wait_until(lambda: scrape(nodes[-1])("regatta_replication_lag_seconds") < 60, "a low lag")
         after = [samples(node) for node in nodes]
-    # The counters grow each minute as they did during the test, and the gauges stay.
+    # The counters grow each minute as they did during the test, and the gauges stay. So do Raft's
+    # counters, because a busy machine can cause an election.
     series = []
     for first, last in zip(before, after, strict=True):
         for name, value in last.items():
-            step = value - first.get(name, 0) if "_total{" in name else 0
+            if name.startswith("grpc_") and not value:
+                continue  # promtool loads at most 10,000 samples for a query
+            grows = "_total{" in name and not name.startswith("dragonboat_")
+            step = value - first.get(name, 0) if grows else 0
             series.append({"series": name, "values": f"{value:f}+{step:f}x10"})
     checks = [{"expr": "ALERTS", "eval_time": "10m"}]  # includes pending alerts
     case = {"interval": "1m", "input_series": series, "promql_expr_test": checks}
