@@ -20,7 +20,11 @@ from testing.waiting import TIMEOUT_S
 ROOT = Path(__file__).parents[2]
 # The directories of this machine that stand in for the image.
 IMAGE = {"/usr", "/bin", "/lib", "/lib64", sys.base_prefix, sys.prefix, str(ROOT)}
-IMAGE_VARIABLES = {"PATH": f"{sys.prefix}/bin:/usr/bin:/bin", "HOME": "/data"}
+VARIABLES = {
+    "PATH": f"{sys.prefix}/bin:/usr/bin:/bin",
+    "HOME": "/data",
+    "KUBERNETES_SERVICE_HOST": "10.96.0.1",
+}
 ENTRYPOINT = ["regatta"]
 POLL_S, RESTART_S, REFRESH_S = 0.1, 1.0, 5.0
 
@@ -132,7 +136,7 @@ class Pod(threading.Thread):
     def _start(self, namespace: str) -> "subprocess.Popen[bytes]":
         container, user = self._container, self.object["spec"]["securityContext"]
         directories = self._volumes.refresh()
-        self._environment = IMAGE_VARIABLES | self._volumes.environment(container)
+        self._environment = VARIABLES | self._volumes.environment(container)
         mounts = {path: (path, True) for path in IMAGE if os.path.exists(path)}
         mounts["/run/dns"] = str(self._network.directory), True
         for one in container.get("volumeMounts", []):

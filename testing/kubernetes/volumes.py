@@ -5,6 +5,7 @@ import os
 import re
 import secrets
 import shutil
+from contextlib import nullcontext, suppress
 from pathlib import Path
 
 from testing.kubernetes.control_plane import ControlPlane, Object
@@ -53,7 +54,8 @@ class Volumes:
             os.chown(directory, 0, self._group)
             directory.chmod(0o2775 if claim else 0o3777 if "secret" in volume else 0o2777)
         if source := volume.get("secret"):
-            self._write(directory, self._files("secrets", source["secretName"]), source)
+            with suppress(NotYet) if source.get("optional") else nullcontext():
+                self._write(directory, self._files("secrets", source["secretName"]), source)
         elif source := volume.get("configMap"):
             self._write(directory, self._files("configmaps", source["name"]), source)
         return directory

@@ -22,7 +22,8 @@ extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# Runs `sleep` instead of the nodes, for `regatta check` and `regatta recover`.
+# Runs `sleep` instead of the nodes, for `regatta check` and `regatta recover`. Delete all pods
+# after each change: a rolling update would wait for a majority.
 maintenance: false
 
 # Kubernetes does not allow changing these two after the installation.
@@ -114,6 +115,7 @@ backup:
   clientCertSecret: ""  # with tls.crt and tls.key; needed with tls.clientCASecret
   extraEnv: []
   serviceAccountAnnotations: {}  # for workload identity
+  podLabels: {}
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 512Mi}

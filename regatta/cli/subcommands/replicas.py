@@ -2,7 +2,9 @@
 
 import argparse
 import asyncio
+import os
 from collections.abc import Sequence
+from dataclasses import astuple
 from functools import partial
 
 from regatta.base import limits
@@ -15,9 +17,9 @@ from regatta.cli.output.text import counted, print_notice, print_text
 from regatta.cluster.replica_set.calls import ReplicaSetClient
 from regatta.cluster.replica_set.scaling import create_cluster, scale
 from regatta.config import FLAGS
-from regatta.config.flags import Values
 from regatta.config.raft import peer_tls_settings
 from regatta.config.replica_set import replica_set
+from regatta.config.settings import PeerTlsSettings, ReplicaSet
 from regatta.server.net.tls import mutual_tls
 
 DESCRIPTION = """\
@@ -34,7 +36,12 @@ def run(arguments: Sequence[str]) -> int:
     given, words = FLAGS.read(others)
     if words:
         raise StartError(f'unexpected argument: "{words[0]}"', usage=True)
-    print_text(asyncio.run(perform(client_of(raft_values(given)), options)))
+    values = raft_values(given)
+    files = peer_tls_settings(values)
+    if options.if_running and options.action == "scale" and files and is_unissued(files):
+        print_text(f"{files.cert_filename} does not exist yet: nothing was changed")
+        return SUCCESS
+    print_text(asyncio.run(perform(client_of(replica_set(values), files), options)))
     return SUCCESS
 
 
@@ -50,14 +57,19 @@ def parser() -> Parser:
     root.add_argument(
         "--if-running",
         action="store_true",
-        help="with scale: succeed without a change if no member responds for 10 s",
+        help="with scale: succeed without a change if no member responds for 10 s, or if the "
+        "--raft.tls.* files do not exist yet",
     )
     return root
 
 
-def client_of(values: Values) -> ReplicaSetClient:
+def is_unissued(files: PeerTlsSettings) -> bool:
+    """Return whether none of the files exists, as before the installation that creates them."""
+    return not any(map(os.path.lexists, astuple(files)))
+
+
+def client_of(replicas: ReplicaSet | None, files: PeerTlsSettings | None) -> ReplicaSetClient:
     """Return a client for the replica set in the node flags. Raises StartError."""
-    replicas, files = replica_set(values), peer_tls_settings(values)
     if replicas is None:
         remedy = "Give the value that the nodes have, such as kv-{}.kv-peers:5012."
         raise StartError("--raft.address-pattern must be set", remedy, usage=True)

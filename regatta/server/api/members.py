@@ -122,6 +122,7 @@ class Members:
         reconciler, engine = self._engine.peers.reconciler, self._engine
         members = reconciler.members if reconciler is not None else [self._own]
         leaders = engine.status.leader_counts()
+        ids = {member.id for member in members}
         answer = MembersResponse()
         for member in members:
             groups = reconciler.unfinished(member.id) if reconciler is not None else []
@@ -134,7 +135,7 @@ class Members:
                 name=member.name,
                 version=member.version,
                 role=members_pb2.Member.Role.Name(member.role).lower(),
-                replaces=member.replaces,
+                replaces=member.replaces if member.replaces in ids else 0,
                 is_there=is_there,
                 table_count=len(engine.tables),
                 unfinished_count=len(groups),

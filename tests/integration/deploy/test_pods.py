@@ -185,10 +185,14 @@ def test_namespace_rejects_privileged_pods(hub: Release) -> None:
     wait_until(lambda: "violates PodSecurity" in str(hub.plane.get(hub.namespace, "events")))
 
 
-def test_peer_tls_cannot_be_switched_in_rolling_update(hub: Release) -> None:
-    hub.apply()
+def test_peer_tls_is_enabled_only_with_all_nodes_stopped(hub: Release) -> None:
+    hub.apply(peerTLS={"enabled": False})
     with pytest.raises(ProgramError, match="cannot change in a rolling update"):
-        hub.apply(peerTLS={"enabled": False})
+        hub.apply(peerTLS={"enabled": True})
+    hub.apply(maintenance=True, wait=False)  # its hook runs before the Secret exists
+    hub.apply(maintenance=False, wait=False)
+    hub.delete_pods(0, 1, 2)
+    assert hub.settled(3) == [1, 2, 3]
 
 
 @pytest.mark.skipif(not shutil.which("weed"), reason="needs weed: conda-forge has seaweedfs")

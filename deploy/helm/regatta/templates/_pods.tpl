@@ -74,6 +74,7 @@ peer-tls: {secretName: {{ include "regatta.peerTLSSecret" . }}}
 {{/* The pod of a Job that runs `regatta replicas`. Takes a list of the root context and the arguments. */}}
 {{- define "regatta.replicasPod" -}}
 {{- $root := first . -}}
+{{- $arguments := rest . -}}
 metadata:
   labels:
     {{- include "regatta.labels" (list $root "replicas") | nindent 4 }}
@@ -84,7 +85,7 @@ spec:
   containers:
     - name: replicas
       {{- include "regatta.container" $root | nindent 6 }}
-      args: {{ prepend (rest .) "replicas" | toStrings | toJson }}
+      args: {{ prepend $arguments "replicas" | toStrings | toJson }}
       env:
         {{- include "regatta.env" (include "regatta.peerSettings" $root) | nindent 8 }}
       resources:
@@ -93,7 +94,11 @@ spec:
       {{- with include "regatta.peerSecrets" $root }}
       volumeMounts:
         {{- include "regatta.secretMounts" . | trim | nindent 8 }}
-  volumes:
-    {{- include "regatta.secretVolumes" . | trim | nindent 4 }}
       {{- end }}
+  {{- with include "regatta.peerSecrets" $root | fromYaml }}
+  {{- /* A hook may run before the Secret exists: Argo CD runs it at the installation, too. */}}
+  {{- $_ := has "--if-running" $arguments | set (get . "peer-tls") "optional" }}
+  volumes:
+    {{- include "regatta.secretVolumes" (toYaml .) | trim | nindent 4 }}
+  {{- end }}
 {{- end -}}

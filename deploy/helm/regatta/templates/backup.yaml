@@ -58,7 +58,7 @@ spec:
       template:
         metadata:
           labels:
-            {{- include "regatta.labels" (list . "backup") | nindent 12 }}
+            {{- merge (include "regatta.labels" (list . "backup") | fromYaml) $backup.podLabels | toYaml | nindent 12 }}
         spec:
           {{- include "regatta.pod" . | nindent 10 }}
           serviceAccountName: {{ include "regatta.fullname" . }}-backup

@@ -28,6 +28,6 @@
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "regatta.fullname" .) }}
 {{- $had := contains "REGATTA_RAFT_TLS_CA_FILENAME" (toJson .spec.template.spec.containers) }}
 {{- if and (ne $had $.Values.peerTLS.enabled) (gt (int .spec.replicas) 1) (not $.Values.maintenance) }}
-{{- fail "peerTLS.enabled cannot change in a rolling update: change it together with maintenance=true, and then set maintenance=false" }}
+{{- fail "peerTLS.enabled cannot change in a rolling update: change it together with maintenance=true, then set maintenance=false, and delete all pods" }}
 {{- end }}
 {{- end }}
