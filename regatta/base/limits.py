@@ -266,6 +266,9 @@ metrics_slice_tables = 20  # between pauses for the event loop, a fifth of a mil
 
 # Connections between nodes. A frame has messages of all groups. It is larger than the first limit
 # only if a single message is, since entries are never split.
+replica_set_max = 9  # nodes that --raft.address-pattern names
+join_block_s = 300.0  # after a scale-down, until the removed ordinals may join again
+member_change_s_max = 15.0  # for a change that a replica set requests
 peer_frame_bytes = MIB
 peer_frame_bytes_max = 16 * MIB
 peer_handshake_bytes_max = 4 * KIB
@@ -351,6 +354,12 @@ backup_pieces_together = 8  # from one read snapshot, about 0.25 s; a new one wa
 backup_bytes_per_second = 32 * MIB  # of one table, so that other calls have most of the time
 backup_chunk_bytes = 256 * KIB
 backup_timeout_s = 10.0  # for the next chunk, while it cannot be read
+s3_part_bytes = 8 * MIB  # of a multipart upload, at first; two parts are in memory
+s3_equal_parts = 2_000  # after which the size of a part doubles
+s3_parts_max = 10_000  # S3's limit, which makes 484 GiB
+s3_lease_s = 3600.0  # without progress, until a run's files count as leftovers
+s3_added_files_max = 100_000  # that incremental runs add to a backup; each takes 300 bytes
+s3_manifest_bytes_max = 256 * MIB
 restore_command_bytes = 256 * KIB  # of records in one entry: about 3 ms of the data thread
 restore_commands_max = 8  # in the log at once
 restore_timeout_s = 30.0  # without progress

@@ -20,6 +20,7 @@ from regatta.pb.members_pb2 import (
     FOLLOWING,
     HISTORY,
     KEY_SPACES,
+    LAST_BACKUP,
     MEMBERS,
     QUOTAS,
     REPLACEMENTS,
@@ -35,7 +36,7 @@ protocol_version = 1
 # The features that this version supports.
 features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING | TABLE_META
 features |= ADDED_TTLS | REVISION_FLOORS | HISTORY | KEY_SPACES | SWITCHOVERS
-features |= DECODED_TOPICS | QUOTAS | REPLACEMENTS
+features |= DECODED_TOPICS | QUOTAS | REPLACEMENTS | LAST_BACKUP
 id_bytes = 16  # length of directory ids and run ids
 # Version 0.6 sends no rejection kind, so its rejections are recognized by these phrases.
 old_refusals = {
@@ -152,6 +153,8 @@ def read_handshake(data: bytes) -> Handshake:
         handshake = Handshake.FromString(data)
     except DecodeError:
         raise RefusedError("invalid handshake: the peer is not a Regatta node") from None
+    if handshake.HasField("request"):
+        return handshake  # its sender may have no directories
     if not len(handshake.directory_id) == len(handshake.boot_id) == id_bytes:
         raise RefusedError("invalid handshake: missing directory id or run id")
     return handshake
@@ -159,6 +162,8 @@ def read_handshake(data: bytes) -> Handshake:
 
 def check(own: Identity, handshake: Handshake, members: KnownMembers) -> None:
     """Raise RefusedError unless *handshake* comes from a member and is addressed to this node."""
+    if handshake.HasField("request"):
+        raise RefusedError("invalid handshake: unexpected request")
     if (
         handshake.is_removed
         and handshake.cluster_id == own.cluster_id
