@@ -1,5 +1,8 @@
 """The metric of a cluster's last complete backup."""
 
+import hashlib
+import json
+import subprocess
 import time
 from pathlib import Path
 
@@ -54,3 +57,22 @@ def test_time_survives_restart_of_all_nodes_and_reaches_replacement(tmp_path: Pa
             call_members(nodes[0], "Replace", request)
             with running([new]):
                 assert last_backup_s(new) == recorded_s
+
+
+def test_only_reader_of_all_tables_records_a_backup(tmp_path: Path) -> None:
+    grants = {
+        "writer": {"rights": "write"},
+        "partial": {"rights": "read", "table": "one"},
+        "reader": {"rights": "read"},
+    }
+    subjects = {
+        name: {"token-sha256": hashlib.sha256(name.encode()).hexdigest(), "grants": [grant]}
+        for name, grant in grants.items()
+    }
+    (acl := tmp_path / "acl.yaml").write_text(json.dumps(subjects))
+    with cluster(tmp_path, 1, f"--api.access-filename={acl}") as (node,):
+        subprocess.run(node.asking("put", "one", "key", "1", "--token=writer"), check=True)
+        for subject in "partial", "reader":
+            code, output = run("backup", node, tmp_path / "b", f"--token={subject}")
+            assert (code, output.splitlines()[1:]) == (0, ["backed up 1 table"])
+            assert bool(last_backup_s(node)) == (subject == "reader")

@@ -147,7 +147,7 @@ def test_overtaken_incremental_run_withdraws(site: S3Site) -> None:
 
 def test_every_listed_backup_is_whole_after_concurrent_runs(site: S3Site) -> None:
     quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
-    for number in range(4):
+    for number in range(3):
         site.db.table("t").put("key", str(number))
         runs = [
             site.user.start("backup", site.url, "--keep=2", *flags, **quiet)

@@ -306,6 +306,7 @@ def backups() -> list[Case]:
         backup("a table", TABLE),
         backup("no table", b"", NO_TABLE),
         backup("unknown table", b"none", NO_TABLE),
+        case("RecordBackup", "a backup", FINE, maintenance_pb2.RecordBackupRequest()),
         case("Restore", "a table", FINE, info, sound),
         case("Restore", "a damaged backup", damaged, info, broken),
         case("Restore", "no info", (BAD, "first message should contain info"), sound),

@@ -8,6 +8,8 @@ import pytest
 from regatta_client import BackupListener
 from regatta_client.records import markers_in
 from regatta_client.restore_points import EPOCH, MILLISECOND
+from tests.integration.daemon.backup_commands import LAST_BACKUP
+from tests.integration.daemon.node_calls import metrics
 from tests.integration.replication.clusters import Site, wait_until_equal, write_anything
 
 pytestmark = pytest.mark.long
@@ -56,3 +58,19 @@ def test_backup_at_follower_has_the_leaders_revisions_and_times(site: Site) -> N
     there.restore(followed, to=end, as_name="copy", listener=Notes())
     assert "last" in there.table("copy")
     assert ["taken at a follower cluster" in note for note in notes] == [True]
+
+
+def test_backup_at_follower_is_recorded_by_that_cluster_alone(site: Site) -> None:
+    core = site.node("core")
+    site.start(core, region := site.node("region", leaders=(core,)))
+    there, here = site.client(core), site.client(region)
+    there.table("table").put("key", "")
+    wait_until_equal(there, here, "table")
+    (directory := site.directory / "backup").mkdir()
+    here.backup(directory)
+    recorded_s = metrics(region)[LAST_BACKUP]
+    assert (recorded_s > 0, metrics(core)[LAST_BACKUP]) == (True, 0)
+    there.backup(directory)
+    there.table("later").put("key", "")
+    wait_until_equal(there, here, "later")
+    assert metrics(region)[LAST_BACKUP] == recorded_s

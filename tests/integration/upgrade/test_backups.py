@@ -7,8 +7,10 @@ import pytest
 
 from testing.daemon import Daemon
 from testing.waiting import TIMEOUT_S
+from tests.integration.daemon.backup_commands import LAST_BACKUP
+from tests.integration.daemon.node_calls import metrics
 from tests.integration.replication.clusters import Site
-from tests.integration.upgrade.nodes import start_node, upgrade
+from tests.integration.upgrade.nodes import start_cluster, start_node, upgrade
 from tests.integration.upgrade.releases import NEW, executable
 
 pytestmark = pytest.mark.long
@@ -65,3 +67,15 @@ def test_backup_from_older_node_has_no_points(site: Site, release: str) -> None:
         db.restore(directory, to=early)
     db.restore(directory, to=right)
     assert db.table("table")["key"] == b"4"
+
+
+def test_backup_is_recorded_only_once_all_nodes_are_upgraded(site: Site, release: str) -> None:
+    old, *new = start_cluster(site, [release, NEW, NEW])
+    site.client(old).table("table").put("key", "1")
+    (directory := site.directory / "backup").mkdir()
+    for node in old, new[0]:
+        run(NEW, "backup", node, directory)
+    assert [metrics(node)[LAST_BACKUP] for node in new] == [0, 0]
+    upgrade(old)
+    run(NEW, "backup", old, directory)
+    assert metrics(old)[LAST_BACKUP] > 0
