@@ -18,7 +18,7 @@ from testing.daemon import Certificate, Daemon
 from testing.processes import peak_bytes
 from testing.s3 import S3Server
 
-VALUE_BYTES = 1 << 16
+VALUE_BYTES = 1 << 18
 
 
 def measure(command: list[str], variables: dict[str, str]) -> str:
@@ -53,8 +53,9 @@ def main() -> None:
         ):
             count = 0
             for size in sizes:
-                keys = range(count, count := (size << 20) // VALUE_BYTES)
-                db.table("large").put_many((f"{key:08}", os.urandom(VALUE_BYTES)) for key in keys)
+                while count * VALUE_BYTES < size << 20:
+                    db.table("large").put(f"{count:08}", os.urandom(VALUE_BYTES))
+                    count += 1
                 for words in ["backup", "--table=large"], ["restore", "--as=copy"]:
                     for name, location in ("directory", backup), ("S3", "s3://backups/bench"):
                         found = measure(node.asking(*words, location), server.variables)

@@ -22,9 +22,18 @@ class ListedBackup(NamedTuple):
 
 def describe(location: str, chains: list[SavedTable], size: int) -> ListedBackup:
     """Return the summary of a backup that consists of *chains*."""
-    from_ms = min(map(first_ms, chains), default=0)
-    to_ms = max((table.taken_ms for table in chains), default=0)
-    return ListedBackup(location, from_ms, to_ms, len({table.name for table in chains}), size)
+    from_ms, names = min(map(first_ms, chains), default=0), {table.name for table in chains}
+    return ListedBackup(location, rounded_up(from_ms), end_ms(chains), len(names), size)
+
+
+def end_ms(chains: list[SavedTable]) -> int:
+    """Return the listed end of a backup."""
+    return rounded_up(max((table.taken_ms for table in chains), default=0))
+
+
+def rounded_up(time_ms: int) -> int:
+    """Round a time up to a second, so that --to with the printed time does not miss the backup."""
+    return time_ms + -time_ms % 1000
 
 
 def first_ms(table: SavedTable) -> int:

@@ -4,6 +4,7 @@ boto3 finds the endpoint, the region and the credentials in the standard AWS var
 """
 
 import base64
+import os
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -30,7 +31,7 @@ except ImportError:
 URL = re.compile(r"s3://([\w.-]{1,255})(?:/(.*))?", re.ASCII | re.DOTALL | re.IGNORECASE)
 ENDPOINT = "Check AWS_ENDPOINT_URL, and that the server is running."
 CREDENTIALS = "Check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY."
-REGION = "Set AWS_DEFAULT_REGION to the region of the bucket."
+REGION = "Set AWS_REGION to the region of the bucket."
 # The problem and the remedy for each error code of S3.
 CODES = {
     "NoSuchBucket": ("the bucket does not exist", "Create it first."),
@@ -147,7 +148,7 @@ class Bucket:
             ) from None
         except BucketError:
             raise
-        except (exceptions.BotoCoreError, ResponseParserError, ValueError, OSError) as error:
+        except Exception as error:  # boto3 also passes on the errors of its libraries
             problem, remedy = explain(error)
             raise BucketError(f"{self}: {problem}", remedy) from None
 
@@ -191,4 +192,5 @@ def client_for(read_timeout_s: float, attempts: int) -> Any:
         request_checksum_calculation="when_required",
         response_checksum_validation="when_required",
     )
-    return boto3.client("s3", config=config)
+    region = os.environ.get("AWS_REGION") or None  # boto3 reads only AWS_DEFAULT_REGION
+    return boto3.client("s3", region_name=region, config=config)

@@ -6,7 +6,7 @@ from datetime import datetime
 from itertools import chain
 
 from regatta.cli.arguments.moments import unix_ms
-from regatta.cli.backup_files.listing import first_ms
+from regatta.cli.backup_files.listing import end_ms, first_ms
 from regatta.cli.backup_files.s3_bucket import Bucket, BucketError, StoredObject
 from regatta.cli.backup_files.s3_layout import StoredBackup, folders_among, in_folder, read_backup
 from regatta.cli.backup_files.s3_streams import ObjectPath
@@ -55,12 +55,16 @@ class BucketSource:
         """Return the names of the chosen tables."""
         if names is not None:
             return list(names)
-        return self._names_at(unix_ms(to)) if isinstance(to, datetime) else [*self._newest().tables]
+        if isinstance(to, datetime):
+            return sorted(self._names_at(unix_ms(to))[0])
+        return list(self._newest().tables)
 
     def points(self, names: Iterable[str] | None, to: int | datetime | None) -> list[RestorePoint]:
         """Return the points of the chosen tables."""
         newest, chosen = self._newest(), self.names(names, to)
         if isinstance(to, datetime):
+            for name in sorted(self._names_at(unix_ms(to))[1]) if names is None else ():
+                self._listener.note(f"{name} had not been backed up by that time, and is skipped")
             return [self._at_time(name, to) for name in chosen]
         if to is not None:
             return [self._at_revision(name, to) for name in chosen]
@@ -76,8 +80,8 @@ class BucketSource:
             f"no backup in {self._bucket}: use the path that `regatta backup` wrote to"
         )
 
-    def _names_at(self, time_ms: int) -> list[str]:
-        """Return the tables that existed at a time, and had been backed up by then."""
+    def _names_at(self, time_ms: int) -> tuple[set[str], set[str]]:
+        """Return the tables of the backup at a time: those that were saved by then, and others."""
         backups = self.backups()
         for backup in backups:
             if any(first_ms(table) <= time_ms for table in backup.chains):
@@ -91,7 +95,7 @@ class BucketSource:
         # The full backup may not have reached all tables by that time.
         if (later := {table.name for table in tables} - names) and (older := next(backups, None)):
             names |= later & older.tables.keys()
-        return sorted(names)
+        return names, later - names
 
     def _chains(self, name: str) -> Iterator[Choice]:
         """Yield each full backup of a table with its increments, newest first; at least one."""
@@ -108,10 +112,11 @@ class BucketSource:
     def _at_time(self, name: str, time: datetime) -> RestorePoint:
         """Return the point at a time, or the last one before it if no backup covers the time."""
         time_ms = unix_ms(time)
+        is_past = time_ms <= end_ms(self._newest().chains)  # no later run can cover it
         for backup, table in self._chains(name):
             if first_ms(table) > time_ms:
                 continue
-            if table.taken_ms < time_ms and table is not self._newest().tables.get(name):
+            if table.taken_ms < time_ms and is_past:
                 self._listener.note(
                     f"{name}: no backup covers {time_text(time_ms)}: "
                     f"using the last one before, of {time_text(table.taken_ms)}"

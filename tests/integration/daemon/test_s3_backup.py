@@ -145,10 +145,22 @@ def test_time_or_revision_selects_the_backup(site: S3Site) -> None:
         assert site.restored("t", f"--to={revisions[value]}") == {b"key": value.encode()}
     assert "no backup covers" in site.succeed("restore", site.url, times["after b"]).err
     assert table["key"] == b"b"
-    assert "covers only" in failure(site.run("restore", site.url, times["after d"]))[1]
+    assert "covers only" in failure(site.run("restore", site.url, "--to=2999-01-01"))[1]
     assert "is as old as" in failure(site.run("restore", site.url, too_early))[1]
     assert "covers only" in failure(site.run("restore", site.url, "--to=999999"))[1]
     assert "has no table x" in failure(site.run("restore", site.url, "--table=x"))[1]
+
+
+def test_listed_time_restores_its_backup(site: S3Site) -> None:
+    for name in "one", "two":
+        site.db.table(name).put("key", "saved")
+    location = site.back_up()
+    site.db.table("two").put("key", "later")
+    header, line = site.succeed("restore", site.url, "--list").out.decode().splitlines()
+    row = dict(zip(header.split(), line.split("  "), strict=False))
+    assert row["BACKUP"] == location
+    site.succeed("restore", site.url, f"--to={row['TO']}")
+    assert site.db.table("two")["key"] == b"saved"
 
 
 def test_deleted_and_recreated_tables_keep_their_earlier_points(site: S3Site) -> None:
