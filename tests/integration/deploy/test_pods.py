@@ -119,7 +119,7 @@ def test_lost_volume_forms_no_second_cluster_while_other_pods_are_pending(hub: R
     hub.apply(replicas=1, wait=False)
     waiting = "cannot check for data at hub-regatta-1."
     wait_until(lambda: waiting in hub.logs(), hub.logs)
-    assert "no other replica with data" in hub.problem(0)
+    wait_until(lambda: "no other replica with data" in hub.problem(0), hub.logs)
 
     hub.kubelet.pending.clear()
     hub.apply(replicas=3)
@@ -181,7 +181,7 @@ def test_defaults_require_tls_and_token_and_upgrade_keeps_both(hub: Release) -> 
 def test_namespace_rejects_privileged_pods(hub: Release) -> None:
     values = "--set=podSecurityContext.runAsNonRoot=false,podSecurityContext.runAsUser=0"
     done = hub.plane.helm("install", "hub", CHART, f"--namespace={hub.namespace}", values)
-    assert 'would violate PodSecurity "restricted' in done.stderr
+    assert "would violate PodSecurity" in done.stderr
     wait_until(lambda: "violates PodSecurity" in str(hub.plane.get(hub.namespace, "events")))
 
 

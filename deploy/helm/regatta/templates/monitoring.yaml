@@ -34,7 +34,7 @@ metadata:
   {{- merge $metadata (dict "labels" .Values.prometheusRule.labels) | toYaml | nindent 2 }}
 spec:
   groups:
-    {{- (fromYaml $rules).groups | toYaml | nindent 4 }}
+    {{- (fromYaml $rules).groups | required "files/rules.yml must be a link to deploy/prometheus/rules.yml" | toYaml | nindent 4 }}
     - name: regatta-release
       rules:
         - alert: RegattaAbsent
