@@ -86,6 +86,11 @@ TIME_OF_DAY = re.compile(
 )
 GO_BY_IT = {
     "regatta/cli/arguments/moments.py",
+    "regatta/cli/backup_files/s3_bucket.py",
+    "regatta/cli/backup_files/s3_cleanup.py",
+    "regatta/cli/backup_files/s3_layout.py",
+    "regatta/cli/backup_files/s3_source.py",
+    "regatta/cli/backup_files/s3_target.py",
     "regatta/cli/subcommands/dump.py",
     "regatta/cli/subcommands/report.py",
     "regatta/kafka/descriptions.py",
@@ -93,6 +98,7 @@ GO_BY_IT = {
     "regatta/kafka/decoding/protobuf_format.py",
     "regatta/kafka/decoding/scalars.py",
     "regatta/kafka/decoding/times.py",
+    "regatta/server/api/backups.py",
     "regatta/server/node/certificate_authority.py",
     "regatta/server/net/certificate_expiry.py",
     "regatta/storage/revision_floors.py",

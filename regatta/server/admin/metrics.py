@@ -33,7 +33,6 @@ from regatta.server.api.rest import Rest
 from regatta.server.api.service import Method
 from regatta.server.net import Listener
 from regatta.server.net.certificate_expiry import Expiry
-from regatta.tables.backups import last_backup
 from regatta.tables.engine import META_GROUP, Engine
 
 if TYPE_CHECKING:
@@ -358,7 +357,7 @@ def backup_metric(engine: Engine) -> Metric:
     return GaugeMetricFamily(
         "regatta_backup_last_success_timestamp_seconds",
         "Time of the cluster's last complete backup, as a Unix timestamp; 0 if there was none.",
-        value=last_backup.time_ms(engine) / 1000,
+        value=engine.status.last_backup_ms / 1000,
     )
 
 

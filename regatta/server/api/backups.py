@@ -4,7 +4,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, ClassVar
 
-from regatta.base import limits
+from regatta.base import clock, limits
 from regatta.base.errors import (
     TABLE_NOT_FOUND,
     TABLE_READ_ONLY,
@@ -23,10 +23,10 @@ from regatta.pb.maintenance_pb2 import (
     RestoreMessage,
     RestoreResponse,
 )
+from regatta.pb.members_pb2 import LAST_BACKUP
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.server.api.call_context import Context
 from regatta.server.api.service import Policy
-from regatta.tables.backups import last_backup
 from regatta.tables.backups.restoring import restore
 from regatta.tables.backups.taking import take
 from regatta.tables.engine import Engine
@@ -75,8 +75,10 @@ class Backups:
         self, request: RecordBackupRequest, context: Context
     ) -> RecordBackupResponse:
         """Record that the caller has stored a backup of all tables."""
+        if not self._engine.peers.all_have(LAST_BACKUP):
+            raise FailedPrecondition("backups are only recorded once all nodes are upgraded")
         context.proposed = True
-        await last_backup.record(self._engine)
+        await self._engine.tables.record_backup(int(clock.unix_time() * 1000))
         return RecordBackupResponse()
 
     async def restore(

@@ -25,7 +25,7 @@ from regatta.base.errors import (
 )
 from regatta.base.paced_log import PacedLog
 from regatta.base.printable import client_name, table_name
-from regatta.cluster.members import role_record
+from regatta.cluster.members import backup_record, role_record
 from regatta.cluster.members.members_record import key as members_key
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.replica import Applied, Replica, Result
@@ -49,7 +49,6 @@ damaged_named_max = 20  # damaged tables logged at once; each line takes 0.1 ms
 reopen_s = 0.02  # delay before retrying to open a new table
 incarnation_bytes = 16
 cluster_id_key = b"\x02id"  # used in the catalogue's log instead of a table name
-last_backup_key = b"\x03backup"  # likewise
 Deletion = struct.Struct(">QQ")  # a deleted table in the catalogue's log: group and last revision
 
 
@@ -225,7 +224,9 @@ class Tables:
                 elif command.kv.key == cluster_id_key:
                     self._note_cluster_id(command.kv.value[incarnation_bytes:])
                     is_role_new = True
-                elif command.type != Command.COMPACT_HISTORY and command.kv.key != last_backup_key:
+                elif (
+                    command.type != Command.COMPACT_HISTORY and command.kv.key != backup_record.key
+                ):
                     self._unopened[command.kv.key] = None
         if not entries:
             self._match_catalogue()
@@ -382,6 +383,14 @@ class Tables:
         change = KeyValue(key=cluster_id_key, value=old + new)
         await self._propose(self.catalogue, Command(type=Command.PUT, kv=change))
         await self.refresh()
+
+    async def record_backup(self, time_ms: int) -> None:
+        """Store the time of the last complete backup. All members must support that."""
+        await self.refresh()
+        with ReadSnapshot(self._stores.data) as snapshot:
+            command = backup_record.replace_command(snapshot.last_backup(), time_ms)
+        with suppress(Aborted):  # another backup has been recorded at the same moment
+            await self._propose(self.catalogue, command)
 
     async def change_role(self, before: role_record.RoleRecord, role: ClusterRole) -> None:
         """Store the cluster's role. Raises Aborted unless *before* is the stored record."""

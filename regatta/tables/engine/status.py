@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.printable import table_name
+from regatta.cluster.members import backup_record
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.replica import Replica
 from regatta.storage import META_GROUP, BatchWriter, ReadSnapshot
@@ -50,6 +51,12 @@ class EngineStatus:
     def stall(self) -> str:
         """Why writes are waiting for the disk; empty if they are not."""
         return self._driver.stall
+
+    @property
+    def last_backup_ms(self) -> int:
+        """The Unix time of the cluster's last complete backup, or 0."""
+        with ReadSnapshot(self._stores.data) as snapshot:
+            return backup_record.read(snapshot.last_backup())
 
     @property
     def has_silent_nodes(self) -> bool:

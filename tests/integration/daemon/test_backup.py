@@ -40,27 +40,13 @@ from regatta.tables.backups.snappy_frames import Unpacker
 from testing.daemon import KV, Daemon, unary
 from testing.nodes import cluster, hash_of, make_nodes, running
 from testing.waiting import TIMEOUT_S, wait_until
-from tests.integration.daemon.backup_commands import command, run
+from tests.integration.daemon.backup_commands import command, fill, run
 from tests.integration.daemon.filling import FLAGS as SHORT_LOGS
 
 pytestmark = pytest.mark.long
 MIB = 1 << 20
 SERVICE = "maintenance.v1.Maintenance"
 Pairs = dict[bytes, bytes]
-
-
-def fill(node: Daemon, table: bytes, count: int, size: int) -> None:
-    with node.channel() as channel:
-        stub = KV(channel)
-        calls = [
-            stub.put.future(
-                PutRequest(table=table, key=b"%06d" % key, value=random.randbytes(size)),
-                timeout=TIMEOUT_S,
-            )
-            for key in range(count)
-        ]
-        for call in calls:
-            call.result()
 
 
 def pairs_of(node: Daemon, table: bytes) -> Pairs:

@@ -12,9 +12,8 @@ from regatta.pb.regatta_pb2 import ReplaceMemberRequest
 from testing.daemon import Daemon
 from testing.nodes import call_members, cluster, make_joining_node, running
 from testing.waiting import wait_until
-from tests.integration.daemon.backup_commands import LAST_BACKUP, run
+from tests.integration.daemon.backup_commands import LAST_BACKUP, fill, run
 from tests.integration.daemon.node_calls import metrics
-from tests.integration.daemon.test_backup import fill
 
 pytestmark = pytest.mark.long
 

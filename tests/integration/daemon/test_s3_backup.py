@@ -16,7 +16,7 @@ from regatta.cli.backup_files.s3_streams import ObjectPath, ObjectWriter, part_b
 from testing.daemon import free_port
 from testing.s3 import READER
 from tests.integration.cli.user import failure
-from tests.integration.daemon.backup_commands import LAST_BACKUP
+from tests.integration.daemon.backup_commands import LAST_BACKUP, fill
 from tests.integration.daemon.node_calls import metrics
 from tests.integration.daemon.s3_site import (
     BUCKET,
@@ -26,7 +26,6 @@ from tests.integration.daemon.s3_site import (
     s3_server as s3_server,
     site as site,
 )
-from tests.integration.daemon.test_backup import fill
 
 pytestmark = [pytest.mark.long, needs_weed]
 MIB = 1 << 20

@@ -11,7 +11,7 @@ from regatta.cli.backup_files.s3_cleanup import RunLease, clean_up
 from regatta.cli.backup_files.s3_source import BucketSource
 from regatta_client import BackupListener
 from testing.network import Network
-from tests.integration.daemon.backup_commands import LAST_BACKUP
+from tests.integration.daemon.backup_commands import LAST_BACKUP, fill
 from tests.integration.daemon.node_calls import metrics
 from tests.integration.daemon.s3_site import (
     BUCKET,
@@ -20,7 +20,6 @@ from tests.integration.daemon.s3_site import (
     s3_server as s3_server,
     site as site,
 )
-from tests.integration.daemon.test_backup import fill
 
 pytestmark = [pytest.mark.long, needs_weed]
 MIB = 1 << 20

@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 
 from google.protobuf.descriptor import Descriptor
 
-from regatta.cluster.members import members_record as members, role_record
+from regatta.cluster.members import backup_record, members_record as members, role_record
 from regatta.cluster.peer import state_file
 from regatta.cluster.replica.table_commands import quota_command, sources_of, upstream_command
 from regatta.config.topic_settings import TopicSettings
@@ -40,7 +40,7 @@ from regatta.storage import (
 )
 from regatta.storage.opening import format_version
 from regatta.storage.table_meta import Upstream
-from regatta.tables.backups import last_backup, snappy_frames
+from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.backup_stream import RecordReader, Support
 from regatta.tables.engine.local_tables import Deletion, cluster_id_key, table_creation
 from regatta.tables.expiry import heartbeat_file
@@ -223,7 +223,7 @@ def role_log() -> Log:
     role.local_tables.append(b"local")
     return {
         "set the role": role_record.replace_command(role_record.RoleRecord(), role),
-        "record a backup": last_backup.replace_command(b"", NOW_MS),
+        "record a backup": backup_record.replace_command(b"", NOW_MS),
     }
 
 
