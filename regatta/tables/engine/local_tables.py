@@ -217,6 +217,8 @@ class Tables:
                 command = Command.FromString(entry.data)
                 if command.kv.key == members_key:
                     are_members_new = True
+                elif command.kv.key == backup_record.key:
+                    continue
                 elif command.type == Command.SET_ROLE:
                     self.role_record, is_role_new = role_record.applied(command, entry.index), True
                 elif command.type == Command.DELETE:
@@ -225,7 +227,7 @@ class Tables:
                     self._note_cluster_id(command.kv.value[incarnation_bytes:])
                     is_role_new = True
                 elif (
-                    command.type != Command.COMPACT_HISTORY and command.kv.key != backup_record.key
+                    command.type != Command.COMPACT_HISTORY
                 ):
                     self._unopened[command.kv.key] = None
         if not entries:
