@@ -32,6 +32,7 @@ class ReadableFile(Protocol):
 
     def open(self, mode: Literal["rb"], /) -> BinaryIO:
         """Return a stream that can seek. Raises OSError."""
+        ...
 
 
 class Folder(Protocol):
@@ -39,6 +40,7 @@ class Folder(Protocol):
 
     def __truediv__(self, file_name: str, /) -> ReadableFile:
         """Return a file by its name."""
+        ...
 
 
 @dataclass(frozen=True, slots=True)

@@ -226,9 +226,7 @@ class Tables:
                 elif command.kv.key == cluster_id_key:
                     self._note_cluster_id(command.kv.value[incarnation_bytes:])
                     is_role_new = True
-                elif (
-                    command.type != Command.COMPACT_HISTORY
-                ):
+                elif command.type != Command.COMPACT_HISTORY:
                     self._unopened[command.kv.key] = None
         if not entries:
             self._match_catalogue()
