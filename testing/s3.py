@@ -76,7 +76,9 @@ class S3Server(Program):
             flags["s3.cert.file"] = self._certificate.certificate_path
             flags["s3.key.file"] = self._certificate.key_path
         words = (f"-{name}={value}" for name, value in flags.items())
-        self.run(["weed", "server", *words], self.directory, HOME=str(self.directory))
+        # By default it creates seven volumes at once, which delays writes for 15 s after a start.
+        variables = {"HOME": str(self.directory), "WEED_MASTER_VOLUME_GROWTH_COPY_1": "1"}
+        self.run(["weed", "server", *words], self.directory, **variables)
         wait_until(self._is_serving, lambda: f"SeaweedFS to start:\n{self.stderr[-2000:]}")
 
     def _is_serving(self) -> bool:
@@ -102,3 +104,6 @@ class S3Server(Program):
 
     def __exit__(self, *_: object) -> None:
         self.kill_9()
+        for service in SERVICES:  # no flag moves these sockets
+            port = self._ports[f"{service}.port.grpc"]
+            Path(f"/tmp/seaweedfs-{service}-grpc-{port}.sock").unlink(missing_ok=True)
