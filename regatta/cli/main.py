@@ -16,6 +16,8 @@ from regatta.cli.registry import COMMANDS, module_of
 
 def entry() -> NoReturn:
     """Run the command in sys.argv, then exit the process."""
+    if os.getpid() == 1:
+        exit_on_sigterm()
     code = main()
     if logging := sys.modules.get("logging"):  # most commands never import it, to start faster
         logging.shutdown()
@@ -25,6 +27,13 @@ def entry() -> NoReturn:
     # exit() would unload OpenSSL, which can crash a librdkafka thread that is connecting to a
     # broker, and gRPC, which takes 20 ms.
     os._exit(code)
+
+
+def exit_on_sigterm() -> None:
+    """Let SIGTERM end a container's first process, which ignores signals without a handler."""
+    import signal  # slow to import
+
+    signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

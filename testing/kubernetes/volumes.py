@@ -5,7 +5,7 @@ import os
 import re
 import secrets
 import shutil
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from pathlib import Path
 
 from testing.kubernetes.control_plane import ControlPlane, Object
@@ -32,18 +32,27 @@ class Volumes:
         """Return a container's variables. Raises NotYet."""
         found: dict[str, str] = {}
         for source in container.get("envFrom", []):
-            files = self._files("secrets", source["secretRef"]["name"])
-            found |= {name: value.decode() for name, value in files.items()}
+            found |= self._variables(source, "Ref")
         for variable in container.get("env", []):
-            source = variable.get("valueFrom", {})
-            if field := source.get("fieldRef"):
-                value = self._pod["metadata"][field["fieldPath"].removeprefix("metadata.")]
-            elif key := source.get("secretKeyRef"):
-                value = self._files("secrets", key["name"])[key["key"]].decode()
+            name, source = variable["name"], variable.get("valueFrom")
+            if source is None:
+                found[name] = expanded(variable.get("value", ""), found)
+            elif field := source.get("fieldRef"):
+                found[name] = self._pod["metadata"][field["fieldPath"].removeprefix("metadata.")]
             else:
-                value = expanded(variable.get("value", ""), found)
-            found[variable["name"]] = value
+                (reference,) = source.values()
+                values = self._variables(source, "KeyRef")
+                if reference["key"] in values or not reference.get("optional"):
+                    found[name] = values[reference["key"]]
         return found
+
+    def _variables(self, source: Object, suffix: str) -> dict[str, str]:
+        """Return the data of the Secret or the ConfigMap that a field such as secretRef names."""
+        ((field, reference),) = source.items()
+        with if_optional(reference):
+            files = self._files(field.removesuffix(suffix).lower() + "s", reference["name"])
+            return {name: value.decode() for name, value in files.items()}
+        return {}
 
     def _refresh(self, volume: Object) -> Path:
         directory = self._directory / volume["name"]
@@ -54,7 +63,7 @@ class Volumes:
             os.chown(directory, 0, self._group)
             directory.chmod(0o2775 if claim else 0o3777 if "secret" in volume else 0o2777)
         if source := volume.get("secret"):
-            with suppress(NotYet) if source.get("optional") else nullcontext():
+            with if_optional(source):
                 self._write(directory, self._files("secrets", source["secretName"]), source)
         elif source := volume.get("configMap"):
             self._write(directory, self._files("configmaps", source["name"]), source)
@@ -98,6 +107,11 @@ class Volumes:
         for path in earlier:
             shutil.rmtree(path)
         self._written[directory.name] = files
+
+
+def if_optional(reference: Object) -> suppress:
+    """Ignore in the block that an object is missing, if the *reference* to it is optional."""
+    return suppress(NotYet) if reference.get("optional") else suppress()
 
 
 def expanded(text: str, variables: dict[str, str]) -> str:

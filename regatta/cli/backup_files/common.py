@@ -80,7 +80,7 @@ def location_of(options: argparse.Namespace) -> "Path | Bucket":
     if os.path.isdir(text):  # Path.is_dir() raises for a name that is too long
         return Path(text)
     flag = "" if options.dir is None else "--dir: "
-    remedy = "Use a directory or s3://bucket/path." if "://" in text else "Create it first."
+    remedy = "Use a directory or s3://bucket/path." if ":/" in text else "Create it first."
     raise StartError(f"{flag}no such directory: {text}", remedy, usage=True)
 
 

@@ -30,14 +30,17 @@ except ImportError:
 
 URL = re.compile(r"s3://([\w.-]{1,255})(?:/(.*))?", re.ASCII | re.DOTALL | re.IGNORECASE)
 ENDPOINT = "Check AWS_ENDPOINT_URL, and that the server is running."
-CREDENTIALS = "Check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY."
 REGION = "Set AWS_REGION to the region of the bucket."
 # The problem and the remedy for each error code of S3.
 CODES = {
     "NoSuchBucket": ("the bucket does not exist", "Create it first."),
     "AccessDenied": ("access denied", "Check the credentials, and their permissions on the path."),
-    "InvalidAccessKeyId": ("the access key is unknown", CREDENTIALS),
-    "SignatureDoesNotMatch": ("the secret key is wrong", CREDENTIALS),
+    "InvalidAccessKeyId": ("the access key is unknown", "Check AWS_ACCESS_KEY_ID."),
+    "SignatureDoesNotMatch": (
+        "the signature was rejected",
+        "Check AWS_SECRET_ACCESS_KEY, and that no proxy changes the Host header.",
+    ),
+    "413": ("the request is too large", "Let the proxy accept request bodies of 64 MiB."),
     "RequestTimeTooSkewed": ("the clock differs from the server's", "Correct the clock."),
     "AuthorizationHeaderMalformed": ("the region is wrong", REGION),
     "PermanentRedirect": ("the region is wrong", REGION),
@@ -140,7 +143,9 @@ class Bucket:
             details = error.response.get("Error", {})
             code = details.get("Code") or error.response["ResponseMetadata"]["HTTPStatusCode"]
             unknown = f"{code} {details.get('Message') or ''}".strip()[:200]
-            problem, remedy = CODES.get(code, (unknown, ENDPOINT if str(code).isdigit() else ""))
+            problem, remedy = CODES.get(
+                str(code), (unknown, ENDPOINT if str(code).isdigit() else "")
+            )
             raise BucketError(
                 f"{self}: {problem} ({error.operation_name})",
                 remedy,

@@ -33,7 +33,7 @@ REMEDIES = {
     "DEADLINE_EXCEEDED": "Increase --timeout to wait longer.",
     "UNAUTHENTICATED": IDENTITY,
     "PERMISSION_DENIED": "Ask an administrator for permission, or use another --token or --cert.",
-    "UNIMPLEMENTED": "The node runs an older version, or was started without this service.",
+    "UNIMPLEMENTED": "The node runs an older version, or does not offer this service on this port.",
 }
 # Fields and client arguments in error messages, and the flags that set them.
 FLAGS_OF = {

@@ -90,7 +90,7 @@ def run(arguments: Sequence[str]) -> int:
 def interrupted_by(*signals: signal.Signals) -> Iterator[None]:
     """Make signals interrupt the block like Ctrl-C, then re-raise them to end the process."""
     received: list[int] = []
-    handled = [one for one in signals if signal.getsignal(one) == signal.SIG_DFL]  # not if ignored
+    handled = [one for one in signals if signal.getsignal(one) != signal.SIG_IGN]
 
     def interrupt(number: int, _: object) -> None:
         # `timeout` sends its signal twice, and the second must not cut off the message.

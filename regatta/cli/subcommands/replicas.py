@@ -22,6 +22,7 @@ from regatta.config.replica_set import replica_set
 from regatta.config.settings import PeerTlsSettings, ReplicaSet
 from regatta.server.net.tls import mutual_tls
 
+CURRENT_COUNT = "REGATTA_CURRENT_REPLICAS"
 DESCRIPTION = """\
 Create or scale a cluster whose nodes have --raft.address-pattern, such as the pods of a
 StatefulSet. `init` creates the cluster once all COUNT nodes have reported that they have no data,
@@ -38,7 +39,8 @@ def run(arguments: Sequence[str]) -> int:
         raise StartError(f'unexpected argument: "{words[0]}"', usage=True)
     values = raft_values(given)
     files = peer_tls_settings(values)
-    if options.if_running and options.action == "scale" and files and is_unissued(files):
+    options.if_running &= options.action == "scale" and options.count >= current_count()
+    if options.if_running and files and is_unissued(files):
         print_text(f"{files.cert_filename} does not exist yet: nothing was changed")
         return SUCCESS
     print_text(asyncio.run(perform(client_of(replica_set(values), files), options)))
@@ -58,9 +60,17 @@ def parser() -> Parser:
         "--if-running",
         action="store_true",
         help="with scale: succeed without a change if no member responds for 10 s, or if the "
-        "--raft.tls.* files do not exist yet",
+        f"--raft.tls.* files do not exist yet; ignored if ${CURRENT_COUNT} exceeds COUNT",
     )
     return root
+
+
+def current_count() -> int:
+    """Return the number of replicas before this change, or 0 if it is unknown."""
+    try:
+        return int(os.environ.get(CURRENT_COUNT) or 0)
+    except ValueError:
+        raise StartError(f"{CURRENT_COUNT} must be a number", usage=True) from None
 
 
 def is_unissued(files: PeerTlsSettings) -> bool:

@@ -9,7 +9,7 @@ from regatta.base.errors import StartError
 from regatta.cluster.members import Reconciler
 from regatta.cluster.members.members_record import Record, find
 from regatta.cluster.peer import Identity, KnownPeers, PeerTls
-from regatta.cluster.replica_set.calls import ReplicaSetClient, newest
+from regatta.cluster.replica_set.calls import ReplicaSetClient, Responses, newest
 from regatta.cluster.replica_set.enrolment import obtain_id, responding
 from regatta.cluster.replica_set.responder import Responder
 from regatta.config import RaftSettings
@@ -26,6 +26,7 @@ log = logging.getLogger("regatta.members")
 
 first_round_s = 1.0  # for which a node with data waits for the other replicas' member lists
 refresh_s = 2.0  # between requests for the members while the catalogue has no leader
+rival_check_s = 10.0  # between the founder's searches for an earlier cluster
 
 
 class ReplicaSetNode:
@@ -39,6 +40,7 @@ class ReplicaSetNode:
         self._ordinal = replicas.addresses.index(raft.address)
         self._tls = tls
         self._record = Record()  # the newest that another replica has sent
+        self._rival = ""  # why this node's cluster should not exist
 
     async def choose_id(self, report: Callable[[str], None]) -> None:
         """Set the node's id in `raft`, waiting for a new one if it has no data or was removed.
@@ -68,8 +70,21 @@ class ReplicaSetNode:
         if member is not None and member.directory_id in (b"", own.directory_id):
             known.update_members(own, self._record.index, self._record.members)
 
-    async def follow_members(self, engine: Engine, own: Identity, known: KnownPeers) -> None:
-        """Ask for the members whenever the catalogue has no leader; never returns.
+    async def follow(self, engine: Engine, own: Identity, known: KnownPeers) -> None:
+        """Keep asking the other replicas for their members, where needed; never returns."""
+        await asyncio.gather(self._follow_members(engine, own, known), self._look_for_rival(own))
+
+    async def _look_for_rival(self, own: Identity) -> None:
+        """Notice if this node has created its cluster while another one was down.
+
+        That takes an `init` with too few replicas, as after shrinking without `scale`.
+        """
+        while own.node_id == FOUNDER_ID:
+            self._rival = rival_of(own, self._client.replicas, await self._client.ask_all())
+            await asyncio.sleep(rival_check_s)
+
+    async def _follow_members(self, engine: Engine, own: Identity, known: KnownPeers) -> None:
+        """Ask for the members whenever the catalogue has no leader.
 
         The members that this node knows may all have been replaced, at the same addresses.
         """
@@ -84,13 +99,13 @@ class ReplicaSetNode:
             engine.peers.reconciler.connect_members()
 
     def problem(self) -> str:
-        """Return why this node cannot stand in for another voter yet, or "".
+        """Return why this node is not ready although it serves, or "".
 
-        A rolling update must not stop the next node before then.
+        A rolling update must not stop the next node before this one votes.
         """
         reconciler = self.responder.reconciler
         count = tables_without_vote(reconciler) if reconciler else 0
-        return f"tables in which this node does not vote yet: {count}" if count else ""
+        return f"tables in which this node does not vote yet: {count}" if count else self._rival
 
     @property
     def _is_removed(self) -> bool:
@@ -131,6 +146,18 @@ def with_node_id(raft: RaftSettings, node: int) -> RaftSettings:
         data_dir=raft.data_dir.with_name(f"{stem}-{node}"),
         initial_members={node: raft.address} if node == FOUNDER_ID else {},
     )
+
+
+def rival_of(own: Identity, replicas: ReplicaSet, responses: Responses) -> str:
+    """Return a problem if a replica knows other directories under this node's id, or ""."""
+    for ordinal, response in responses.items():
+        member = find(response.members, own.node_id)
+        if member is not None and member.directory_id not in (b"", own.directory_id):
+            return (
+                f"{replicas.addresses[ordinal]} belongs to an earlier cluster: save what was "
+                "written to this node, then delete its directories, so that it joins that cluster"
+            )
+    return ""
 
 
 def tables_without_vote(reconciler: Reconciler) -> int:

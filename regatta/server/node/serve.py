@@ -158,7 +158,7 @@ class Node:
             renewing = asyncio.create_task(renew(self._joining.own, self._joining.runs, peers))
             self._exit_stack.callback(renewing.cancel)
             if self._replica is not None:
-                members = self._replica.follow_members(engine, peers.own, self._joining.known)
+                members = self._replica.follow(engine, peers.own, self._joining.known)
                 self._exit_stack.callback(asyncio.create_task(members).cancel)
         if not await self._stop.finishes(self._catch_up(engine, peers)):
             return

@@ -3,6 +3,7 @@
 import itertools
 import os
 import random
+import signal
 import subprocess
 import sys
 import threading
@@ -16,8 +17,10 @@ import pytest
 from regatta.cli.exits import NO_ANSWER
 from regatta_client import RegattaError
 from testing.daemon import Certificate
+from testing.kubernetes.pod_network import missing_permission
 from testing.nodes import make_nodes, running
-from testing.waiting import wait_until
+from testing.processes import tree
+from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.daemon.replica_sets import Replicas
 
 pytestmark = pytest.mark.long
@@ -74,6 +77,20 @@ def test_empty_node_forms_no_cluster_while_others_are_down(replicas: Replicas) -
     assert_kept(replicas, 3)
 
 
+def test_cluster_that_was_forced_next_to_another_is_not_ready(replicas: Replicas) -> None:
+    replicas.create(3)
+    put(replicas)
+    replicas.kill(1, 2)
+    replicas.wipe(0)
+    replicas.create(1)
+    replicas.launch(1, 2)
+    replicas.wait_for_problem(0, "belongs to an earlier cluster")
+    replicas.wipe(0)
+    replicas.launch(0)
+    assert replicas.settled(3) == [2, 3, 11]
+    assert_kept(replicas, 3)
+
+
 def test_empty_majority_waits_until_survivor_is_recovered(replicas: Replicas) -> None:
     replicas.create(3)
     put(replicas, 2)
@@ -124,6 +141,23 @@ def test_scale_fails_without_quorum_unless_nothing_is_to_be_removed(replicas: Re
     replicas.kill(2)
     assert replicas.command("scale", 1, "--timeout=1").returncode == NO_ANSWER
     assert "nothing was changed" in replicas.command("scale", 3, "--if-running").stdout
+
+
+def test_shrinking_insists_on_response(replicas: Replicas, monkeypatch: pytest.MonkeyPatch) -> None:
+    missing = [f"--raft.tls.{name}-filename=missing" for name in ("cert", "key", "ca")]
+    monkeypatch.setenv("REGATTA_CURRENT_REPLICAS", "3")
+    assert "does not exist yet" in replicas.command("scale", 3, "--if-running", *missing).stdout
+    assert "cannot read missing" in replicas.command("scale", 1, "--if-running", *missing).stderr
+
+
+@pytest.mark.skipif(bool(missing_permission()), reason=missing_permission())
+def test_first_process_of_container_stops_on_sigterm(replicas: Replicas) -> None:
+    command = [sys.executable, "-m", "regatta", "replicas", "init", "1", replicas.flag]
+    line = ["unshare", "--pid", "--kill-child", *command]
+    with subprocess.Popen(line, stderr=subprocess.PIPE) as process:
+        assert process.stderr.readline().startswith(b"waiting: ")
+        os.kill(tree(process.pid)[1], signal.SIGTERM)
+        assert process.wait(TIMEOUT_S) == 128 + signal.SIGTERM
 
 
 def test_node_finds_members_that_replaced_all_it_knew(replicas: Replicas) -> None:

@@ -215,7 +215,7 @@ def test_errors_name_their_cause(site: S3Site) -> None:
         ("s3://missing/path", {}, "the bucket does not exist"),
         (site.url, dict(zip(no_keys, READER, strict=True)), "access denied (PutObject)"),
         (site.url, {"AWS_ACCESS_KEY_ID": "unknown"}, "the access key is unknown"),
-        (site.url, {"AWS_SECRET_ACCESS_KEY": "wrong"}, "the secret key is wrong"),
+        (site.url, {"AWS_SECRET_ACCESS_KEY": "wrong"}, "the signature was rejected"),
         (site.url, no_keys, "no credentials were found"),
         (site.url, {"AWS_PROFILE": "missing"}, "(missing) could not be found"),
         (site.url, {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{free_port()}"}, "cannot connect to"),

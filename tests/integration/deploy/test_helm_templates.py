@@ -68,7 +68,8 @@ def rendered(values: Object, kind: str) -> list[Object]:
 
 def settings_of(values: Object, root: Path) -> Settings:
     """Return the settings of pod 1, with each mount as a directory below *root*."""
-    (stateful_set,), (config,) = rendered(values, "StatefulSet"), rendered(values, "ConfigMap")
+    (stateful_set,) = rendered(values, "StatefulSet")
+    (config,) = (one for one in rendered(values, "ConfigMap") if "config.yaml" in one["data"])
     (container,) = stateful_set["spec"]["template"]["spec"]["containers"]
     mounts = [mount["mountPath"] for mount in container["volumeMounts"]]
     variables = {"POD_NAME": "hub-regatta-1", "REGATTA_KAFKA_PROPERTY": "sasl.username=kv"}
@@ -133,6 +134,7 @@ def test_commands_of_jobs_parse() -> None:
     assert len(jobs) == 4
     for job in jobs:
         command, *arguments = job["spec"]["template"]["spec"]["containers"][0]["args"]
+        arguments = [expanded(word, {"VOLUMES": "3"}) for word in arguments]
         assert module_of(command).parser().parse_known_args(arguments)[1] == []
 
 

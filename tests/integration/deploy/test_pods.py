@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from regatta.cluster.replica_set.scaling import absent_s
 from testing.kubernetes.control_plane import ControlPlane, control_plane, missing_programs
 from testing.kubernetes.kubelet import Kubelet, kubelet
 from testing.kubernetes.pod_network import missing_permission
@@ -121,6 +122,29 @@ def test_lost_volume_forms_no_second_cluster_while_other_pods_are_pending(hub: R
     wait_until(lambda: waiting in hub.logs(), hub.logs)
     wait_until(lambda: "no other replica with data" in hub.problem(0), hub.logs)
 
+    hub.kubelet.pending.clear()
+    hub.apply(replicas=3)
+    assert hub.settled(3) == [2, 3, 11]
+    assert hub.regatta("get", "t", "key") == "value"
+
+
+def test_rollback_to_one_replica_forms_no_second_cluster(hub: Release) -> None:
+    hub.apply(replicas=1)
+    hub.regatta("put", "t", "key", "value")
+    hub.apply(replicas=3)
+    hub.kubelet.pending |= {"hub-regatta-1", "hub-regatta-2"}
+    hub.delete_pods(1, 2)
+    hub.delete_pods(0, volumes=True)
+
+    rollback = "rollback", hub.name, 1, f"--namespace={hub.namespace}"
+    hook_wait = f"--timeout={2 * absent_s}s"
+    assert hub.plane.helm(*rollback, hook_wait, check=False).returncode
+    wait_until(lambda: "waiting: no member of the cluster responds" in hub.logs(), hub.logs)
+    assert "nothing was changed" not in hub.logs()
+
+    hub.plane.helm(*rollback, "--no-hooks")
+    wait_until(lambda: "cannot check for data at hub-regatta-1." in hub.logs(), hub.logs)
+    wait_until(lambda: "no other replica with data" in hub.problem(0), hub.logs)
     hub.kubelet.pending.clear()
     hub.apply(replicas=3)
     assert hub.settled(3) == [2, 3, 11]

@@ -109,7 +109,8 @@ class AsyncBackup:
                 if before is None:
                     raise
                 before = None
-                self._listener.note(f"{name}: {error.text}: taking a full backup")
+                reason = error.text.removesuffix(": take a full backup")
+                self._listener.note(f"{name}: {reason}: taking a full backup")
             except (NotFound, Unavailable, Aborted) as error:
                 is_gone = isinstance(error, NotFound) and "deleted" not in error.text
                 if is_gone and was_there:

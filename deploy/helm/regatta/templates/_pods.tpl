@@ -71,10 +71,10 @@ peer-tls: {secretName: {{ include "regatta.peerTLSSecret" . }}}
 {{- end }}
 {{- end -}}
 
-{{/* The pod of a Job that runs `regatta replicas`. Takes a list of the root context and the arguments. */}}
+{{/* The pod of a Job that runs `regatta replicas`. Takes a list of the root context, a variable or "", and the arguments. */}}
 {{- define "regatta.replicasPod" -}}
 {{- $root := first . -}}
-{{- $arguments := rest . -}}
+{{- $arguments := slice . 2 -}}
 metadata:
   labels:
     {{- include "regatta.labels" (list $root "replicas") | nindent 4 }}
@@ -86,8 +86,13 @@ spec:
     - name: replicas
       {{- include "regatta.container" $root | nindent 6 }}
       args: {{ prepend $arguments "replicas" | toStrings | toJson }}
+      envFrom:
+        - configMapRef: {name: {{ include "regatta.fullname" $root }}-replicas, optional: true}
       env:
         {{- include "regatta.env" (include "regatta.peerSettings" $root) | nindent 8 }}
+        {{- with index . 1 }}
+        - {{ toJson . }}
+        {{- end }}
       resources:
         requests: {cpu: 50m, memory: 96Mi}
         limits: {memory: 256Mi}

@@ -2,10 +2,23 @@
 {{- $replicas := int .Values.replicas }}
 {{- $before := int (dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
 
+{{- /* A hook runs before Helm updates this object, so it sees the previous number of replicas. */}}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "regatta.metadata" (list . "-replicas" "replicas") | nindent 2 }}
+data:
+  REGATTA_CURRENT_REPLICAS: {{ quote $replicas }}
+  VOLUMES: "9"
+
 {{- /*
 Creates the cluster if no volume has data, including the volumes that no pod uses now. It is not a
 hook, because `helm install --wait` runs hooks only once the pods are ready. Every upgrade runs it
 again, in case the installation has failed.
+
+A rollback repeats an old Job, whose number of volumes may be too low by then. So the number is in a
+hook that a rollback does not repeat, under a key of this revision. Without it, VOLUMES stays at its
+maximum.
 */}}
 {{- $volumes := $replicas }}
 {{- range untilStep $replicas 9 1 }}
@@ -14,12 +27,26 @@ again, in case the installation has failed.
 {{- end }}
 {{- end }}
 {{- if not .Values.maintenance }}
-{{- $pod := include "regatta.replicasPod" (list . "init" $volumes) }}
+{{- $key := printf "revision-%d" (int .Release.Revision) }}
+{{- $source := dict "name" (print $name "-volumes") "key" $key "optional" true }}
+{{- $variable := dict "name" "VOLUMES" "valueFrom" (dict "configMapKeyRef" $source) }}
+{{- $pod := include "regatta.replicasPod" (list . $variable "init" "$(VOLUMES)") }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "regatta.metadata" (list . "-volumes" "replicas") | nindent 2 }}
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation
+data:
+  {{ $key }}: {{ quote $volumes }}
+---
 apiVersion: batch/v1
 kind: Job
 metadata:
   {{- /* A Job cannot be changed, so a new pod needs a new name. */}}
-  {{- $suffix := print $pod .Release.Revision | sha256sum | trunc 8 | printf "-init-%s" }}
+  {{- $suffix := print $pod $volumes | sha256sum | trunc 8 | printf "-init-%s" }}
   {{- include "regatta.metadata" (list . $suffix "replicas") | nindent 2 }}
 spec:
   template:
@@ -27,11 +54,11 @@ spec:
 {{- end }}
 
 {{- /*
-Remove members before their pods go. Only an upgrade that is known to shrink the cluster insists on
-a response: any other must be able to repair a cluster that is down.
+Remove members before their pods go. Only a change that shrinks the cluster insists on a response:
+any other must be able to repair a cluster that is down. The lookup notices `kubectl scale`.
 */}}
 {{- range $event := list "upgrade" "rollback" }}
-{{- $arguments := list $ "scale" $replicas "--timeout=240" }}
+{{- $arguments := list $ "" "scale" $replicas "--timeout=240" }}
 {{- if or (eq $event "rollback") (le $before $replicas) }}
 {{- $arguments = append $arguments "--if-running" }}
 {{- end }}
