@@ -111,7 +111,7 @@ class Volumes:
 
 def if_optional(reference: Object) -> suppress:
     """Ignore in the block that an object is missing, if the *reference* to it is optional."""
-    return suppress(NotYet) if reference.get("optional") else suppress()
+    return suppress(*([NotYet] if reference.get("optional") else []))
 
 
 def expanded(text: str, variables: dict[str, str]) -> str:

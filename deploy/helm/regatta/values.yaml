@@ -56,10 +56,10 @@ certManager:
 acl:
   enabled: true
   subjects: {}  # further subjects, as in the ACL file
-  followerRights: [read]  # add write to accept the writes that followers forward
+  followerRights: [read]  # write accepts the writes that followers forward; failover allows switchovers
   existingSecret: ""  # with access.yaml, and for scheduled backups backup-token
 
-# Makes this release a follower cluster.
+# With leaderAddresses, this release is a follower cluster. A hub needs the Secrets for a switchover.
 follower:
   leaderAddresses: []  # such as hub-regatta.hub.svc.cluster.local:8443
   caSecret: ""  # with ca.crt; default: the system's CAs

@@ -13,7 +13,7 @@ from regatta.cluster.members.members_record import Record
 from regatta.cluster.peer.frames import BadFrameError, Frames, frame
 from regatta.cluster.peer.identity import RefusedError, read_handshake
 from regatta.cluster.replica_set.calls import ReplicaSetClient, Responses, in_state, newest
-from regatta.cluster.replica_set.responder import Responder, scaled_down
+from regatta.cluster.replica_set.responder import ReplicaSetResponder, scaled_down
 from regatta.config.replica_set import FOUNDER_ID
 from regatta.pb.members_pb2 import Members
 from regatta.pb.peer_pb2 import ReplicaSetRequest, ReplicaSetResponse
@@ -23,7 +23,10 @@ id_step = 10  # so that the last digit of an id is the ordinal plus one
 
 
 async def obtain_id(
-    client: ReplicaSetClient, responder: Responder, ordinal: int, report: Callable[[str], None]
+    client: ReplicaSetClient,
+    responder: ReplicaSetResponder,
+    ordinal: int,
+    report: Callable[[str], None],
 ) -> tuple[int, Record]:
     """Wait until this node has been added to the cluster, or may create it.
 
@@ -83,7 +86,7 @@ def unused_id(members: Members, ordinal: int) -> int:
 
 @asynccontextmanager
 async def responding(
-    responder: Responder, sockets: Sequence[socket.socket], tls: ssl.SSLContext | None
+    responder: ReplicaSetResponder, sockets: Sequence[socket.socket], tls: ssl.SSLContext | None
 ) -> AsyncIterator[None]:
     """Respond on the Raft port during the block, and close *sockets* afterwards.
 

@@ -18,7 +18,7 @@ from regatta.pb.peer_pb2 import Handshake, ReplicaSetRequest, ReplicaSetResponse
 logger = logging.getLogger("regatta.members")
 
 
-class Responder:
+class ReplicaSetResponder:
     """One node's side of the requests, from its start until it stops."""
 
     def __init__(self, replicas: ReplicaSet) -> None:

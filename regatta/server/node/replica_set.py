@@ -11,7 +11,7 @@ from regatta.cluster.members.members_record import Record, find
 from regatta.cluster.peer import Identity, KnownPeers, PeerTls
 from regatta.cluster.replica_set.calls import ReplicaSetClient, Responses, newest
 from regatta.cluster.replica_set.enrolment import obtain_id, responding
-from regatta.cluster.replica_set.responder import Responder
+from regatta.cluster.replica_set.responder import ReplicaSetResponder
 from regatta.config import RaftSettings
 from regatta.config.replica_set import FOUNDER_ID
 from regatta.config.settings import ReplicaSet
@@ -35,7 +35,7 @@ class ReplicaSetNode:
     def __init__(self, raft: RaftSettings, replicas: ReplicaSet, tls: PeerTls | None) -> None:
         """*raft* has the id that the node's directories name, if there are any."""
         self.raft = raft
-        self.responder = Responder(replicas)
+        self.responder = ReplicaSetResponder(replicas)
         self._client = ReplicaSetClient(replicas, tls[0] if tls else None)
         self._ordinal = replicas.addresses.index(raft.address)
         self._tls = tls

@@ -37,7 +37,7 @@ class Release:
         """Install or upgrade the release, with *changes* to its values."""
         self.values |= changes
         values = [f"--set-json={name}={json.dumps(value)}" for name, value in self.values.items()]
-        self.helm("upgrade", "--install", self.name, CHART, *values, wait=wait)
+        self.helm("upgrade", "--install", self.name, CHART, "--force-conflicts", *values, wait=wait)
 
     def pod(self, suffix: object) -> Pod:
         name = f"{self.prefix}-{suffix}"

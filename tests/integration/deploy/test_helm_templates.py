@@ -131,7 +131,7 @@ def test_node_accepts_plaintext(tmp_path: Path) -> None:
 @needs_helm
 def test_commands_of_jobs_parse() -> None:
     jobs = [*rendered(EVERYTHING, "Job"), rendered(EVERYTHING, "CronJob")[0]["spec"]["jobTemplate"]]
-    assert len(jobs) == 4
+    assert len(jobs) == 3
     for job in jobs:
         command, *arguments = job["spec"]["template"]["spec"]["containers"][0]["args"]
         arguments = [expanded(word, {"VOLUMES": "3"}) for word in arguments]

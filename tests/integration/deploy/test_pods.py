@@ -107,24 +107,42 @@ def test_release_is_scaled_upgraded_and_repaired_under_load(hub: Release) -> Non
     print(f"{len(acknowledged)} writes were acknowledged and kept; {failed} failed")
 
 
-def test_lost_volume_forms_no_second_cluster_while_other_pods_are_pending(hub: Release) -> None:
-    hub.apply()
-    hub.regatta("put", "t", "key", "value")
+def lose_first_volume_during_outage(hub: Release) -> None:
     hub.kubelet.pending |= {"hub-regatta-1", "hub-regatta-2"}
     hub.delete_pods(1, 2)
     hub.delete_pods(0, volumes=True)
-    wait_until(lambda: "no other replica with data" in hub.problem(0), hub.logs)
 
-    # Even a new installation with one replica waits for the volumes that it does not use.
-    hub.helm("uninstall", hub.name)
-    hub.apply(replicas=1, wait=False)
-    waiting = "cannot check for data at hub-regatta-1."
-    wait_until(lambda: waiting in hub.logs(), hub.logs)
-    wait_until(lambda: "no other replica with data" in hub.problem(0), hub.logs)
 
+def assert_only_first_cluster_returns(hub: Release) -> None:
+    """Check that the empty pod waits, and joins the others once they are back."""
+    wait_until(lambda: "cannot check for data at hub-regatta-1." in hub.logs(), hub.logs)
+    wait_until(lambda: "no other replica with data" in hub.problem(0), hub.logs)
+    hub.apply(replicas=3, wait=False)
     hub.kubelet.pending.clear()
-    hub.apply(replicas=3)
     assert hub.settled(3) == [2, 3, 11]
+    assert hub.regatta("get", "t", "key") == "value"
+
+
+def test_upgrade_after_kubectl_scale_forms_no_second_cluster(hub: Release) -> None:
+    hub.apply(replicas=1)
+    hub.regatta("put", "t", "key", "value")
+    path = f"/apis/apps/v1/namespaces/{hub.namespace}/statefulsets/hub-regatta/scale"
+    hub.plane.call("PATCH", path, {"spec": {"replicas": 3}})
+    assert hub.settled(3) == [1, 2, 3]
+    lose_first_volume_during_outage(hub)
+    hub.plane.call("PATCH", path, {"spec": {"replicas": 1}})
+    hub.apply(wait=False)
+    assert_only_first_cluster_returns(hub)
+
+
+def test_new_installation_continues_with_all_volumes_or_not_at_all(hub: Release) -> None:
+    hub.apply()
+    hub.regatta("put", "t", "key", "value")
+    hub.helm("uninstall", hub.name)
+    with pytest.raises(ProgramError, match="data-hub-regatta-2 is left from an earlier"):
+        hub.apply(replicas=1)
+    hub.apply(replicas=3)
+    assert hub.settled(3) == [1, 2, 3]
     assert hub.regatta("get", "t", "key") == "value"
 
 
@@ -132,9 +150,7 @@ def test_rollback_to_one_replica_forms_no_second_cluster(hub: Release) -> None:
     hub.apply(replicas=1)
     hub.regatta("put", "t", "key", "value")
     hub.apply(replicas=3)
-    hub.kubelet.pending |= {"hub-regatta-1", "hub-regatta-2"}
-    hub.delete_pods(1, 2)
-    hub.delete_pods(0, volumes=True)
+    lose_first_volume_during_outage(hub)
 
     rollback = "rollback", hub.name, 1, f"--namespace={hub.namespace}"
     hook_wait = f"--timeout={2 * absent_s}s"
@@ -143,12 +159,7 @@ def test_rollback_to_one_replica_forms_no_second_cluster(hub: Release) -> None:
     assert "nothing was changed" not in hub.logs()
 
     hub.plane.helm(*rollback, "--no-hooks")
-    wait_until(lambda: "cannot check for data at hub-regatta-1." in hub.logs(), hub.logs)
-    wait_until(lambda: "no other replica with data" in hub.problem(0), hub.logs)
-    hub.kubelet.pending.clear()
-    hub.apply(replicas=3)
-    assert hub.settled(3) == [2, 3, 11]
-    assert hub.regatta("get", "t", "key") == "value"
+    assert_only_first_cluster_returns(hub)
 
 
 def test_upgrade_repairs_failed_installation(hub: Release) -> None:

@@ -1,6 +1,5 @@
 {{- $name := include "regatta.fullname" . }}
 {{- $replicas := int .Values.replicas }}
-{{- $before := int (dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
 
 {{- /* A hook runs before Helm updates this object, so it sees the previous number of replicas. */}}
 apiVersion: v1
@@ -25,6 +24,9 @@ maximum.
 {{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name .) }}
 {{- $volumes = add1 . }}
 {{- end }}
+{{- end }}
+{{- if and .Release.IsInstall (gt (int $volumes) $replicas) }}
+{{- fail (printf "the claim data-%s-%d is left from an earlier installation: install with as many replicas as that had, and delete any claims beyond them" $name (sub $volumes 1)) }}
 {{- end }}
 {{- if not .Values.maintenance }}
 {{- $key := printf "revision-%d" (int .Release.Revision) }}
@@ -54,25 +56,20 @@ spec:
 {{- end }}
 
 {{- /*
-Remove members before their pods go. Only a change that shrinks the cluster insists on a response:
-any other must be able to repair a cluster that is down. The lookup notices `kubectl scale`.
+Removes members before their pods go. Only a change that shrinks the cluster insists on a response:
+any other must be able to repair a cluster that is down. Both events have one Job, so that each
+change deletes the hook of an abandoned one.
 */}}
-{{- range $event := list "upgrade" "rollback" }}
-{{- $arguments := list $ "" "scale" $replicas "--timeout=240" }}
-{{- if or (eq $event "rollback") (le $before $replicas) }}
-{{- $arguments = append $arguments "--if-running" }}
-{{- end }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "regatta.metadata" (list $ (print "-" $event) "replicas") | nindent 2 }}
+  {{- include "regatta.metadata" (list . "-scale" "replicas") | nindent 2 }}
   annotations:
-    helm.sh/hook: pre-{{ $event }}
+    helm.sh/hook: pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 0
-  ttlSecondsAfterFinished: 86400
+  ttlSecondsAfterFinished: 3600
   template:
-    {{- include "regatta.replicasPod" $arguments | nindent 4 }}
-{{- end }}
+    {{- include "regatta.replicasPod" (list . "" "scale" $replicas "--timeout=240" "--if-running") | nindent 4 }}

@@ -8,7 +8,7 @@ import pytest
 from regatta.base import limits
 from regatta.cluster.members.members_record import Record
 from regatta.cluster.replica_set.enrolment import unused_id
-from regatta.cluster.replica_set.responder import Responder
+from regatta.cluster.replica_set.responder import ReplicaSetResponder
 from regatta.config.flags import Address
 from regatta.config.settings import ReplicaSet
 from regatta.pb.members_pb2 import Member, Members
@@ -37,13 +37,15 @@ class Catalogue:
         return {one.id: one.replaces for one in members if one.role == Member.VOTER}
 
 
-def member_of(count: int) -> tuple[Responder, Catalogue]:
-    responder = Responder(REPLICAS)
+def member_of(count: int) -> tuple[ReplicaSetResponder, Catalogue]:
+    responder = ReplicaSetResponder(REPLICAS)
     responder.reconciler = catalogue = Catalogue(count)
     return responder, catalogue
 
 
-async def ask(responder: Responder, kind: int = 0, **fields: object) -> ReplicaSetResponse:
+async def ask(
+    responder: ReplicaSetResponder, kind: int = 0, **fields: object
+) -> ReplicaSetResponse:
     request = ReplicaSetRequest(kind=kind, **{"cluster_name": "hub", **fields})
     return await responder.answer(Handshake(cluster_id=1, request=request))
 
@@ -58,7 +60,7 @@ def test_request_of_another_cluster_is_rejected() -> None:
 
 def test_only_checked_process_without_data_creates_cluster() -> None:
     async def main() -> None:
-        responder = Responder(REPLICAS)
+        responder = ReplicaSetResponder(REPLICAS)
         process_id = (await ask(responder)).process_id
         assert (await ask(responder, INIT, process_id=process_id)).problem
         responder.has_data = False
