@@ -53,13 +53,14 @@ def clean_up(
     keep: int | None,
     on_deleted: Callable[[str], None],
     on_failure: Callable[[Exception], None],
+    spared: str = "",
 ) -> None:
     """Delete leftovers, and all but the newest *keep* backups. Raises BucketError.
 
     *on_deleted* is called with the folder of each deleted backup, and *on_failure* if one folder
-    cannot be swept.
+    cannot be swept. The backup in the folder *spared* is kept in any case.
     """
-    expired = expired_folders(bucket, keep) if keep else []
+    expired = set(expired_folders(bucket, keep) if keep else []) - {spared}
     live, abandoned = leases(bucket)
     for folder in sorted({*expired, *abandoned.values()} - live):
         if folder in expired and MANIFEST in bucket.objects(folder):

@@ -86,7 +86,7 @@ def to_bucket(bucket: "Bucket", options: argparse.Namespace, report: ResultPrint
         report.note(f"the backup is complete, but the cleanup is not: {error}")
 
     try:
-        clean_up(bucket.patient(), options.keep, on_deleted, on_failure)
+        clean_up(bucket.patient(), options.keep, on_deleted, on_failure, spared=target.folder)
     except OSError as error:
         on_failure(error)
     url, count = f"{bucket}/{target.folder}", len(tables)

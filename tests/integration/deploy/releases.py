@@ -37,7 +37,9 @@ class Release:
         """Install or upgrade the release, with *changes* to its values."""
         self.values |= changes
         values = [f"--set-json={name}={json.dumps(value)}" for name, value in self.values.items()]
-        self.helm("upgrade", "--install", self.name, CHART, "--force-conflicts", *values, wait=wait)
+        if not self.plane.helm("version", "--short").stdout.startswith("v3."):
+            values.append("--force-conflicts")  # with `kubectl scale`
+        self.helm("upgrade", "--install", self.name, CHART, *values, wait=wait)
 
     def pod(self, suffix: object) -> Pod:
         name = f"{self.prefix}-{suffix}"
