@@ -31,7 +31,10 @@ async def create_cluster(
         processes = [responses[ordinal].process_id for ordinal in range(count)]
         if not all(processes):
             silent = processes.index(b"")
-            report(f"cannot check for data at {client.problem_at(silent, responses[silent])}")
+            report(
+                f"cannot check for data at {client.problem_at(silent, responses[silent])}. Start "
+                "that replica; if it is unused, delete its volume and repeat the installation"
+            )
         elif processes == earlier:
             init = ReplicaSetRequest(kind=ReplicaSetRequest.INIT, process_id=processes[0])
             await client.ask(0, init)
@@ -50,7 +53,7 @@ async def scale(
     """
     request = ReplicaSetRequest(kind=ReplicaSetRequest.SCALE, replicas=count)
     responses = await client.ask_all()
-    begun_s, was_done = clock.monotonic(), False
+    begun_s, was_done, has_seen_member = clock.monotonic(), False, False
     while True:
         excess = members_from(newest(responses).members, client.replicas, count)
         running = in_state(responses, ReplicaSetResponse.EMPTY, *HAVING_DATA)
@@ -60,8 +63,8 @@ async def scale(
         if was_done and not reason:  # twice, since a node may have been joining
             return True
         was_done = not reason
-        is_absent = not (newest(responses).members_as_of or request.blocks_joins)
-        if if_running and is_absent and clock.monotonic() - begun_s > absent_s:
+        has_seen_member |= bool(newest(responses).members_as_of)
+        if if_running and not has_seen_member and clock.monotonic() - begun_s > absent_s:
             return False
         if reason:
             report(reason)

@@ -16,6 +16,7 @@ from tests.integration.daemon.node_calls import metrics
 from tests.integration.daemon.s3_site import (
     BUCKET,
     S3Site,
+    folder_of,
     needs_weed,
     s3_server as s3_server,
     site as site,
@@ -199,3 +200,11 @@ def test_restore_resumes_broken_download_and_reports_lost_object(
         assert site.db.table("large")["key"] == b"kept"
     finally:
         network.close()
+
+
+def test_retention_spares_backup_that_slower_run_has_added_to(site: S3Site) -> None:
+    site.db.table("t").put("key", "value")
+    oldest, *kept = (site.back_up() for _ in range(3))
+    deleted = []
+    clean_up(Bucket(site.url), 1, deleted.append, deleted.append, spared=folder_of(kept[0]))
+    assert (deleted, site.listed()) == ([folder_of(oldest)], kept)
