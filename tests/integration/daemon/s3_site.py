@@ -106,3 +106,7 @@ def site(
     with Client(f"https://localhost:{daemon.port}", ca=daemon.certificate.certificate_path) as db:
         yield S3Site(s3_server, daemon, db, home)
     assert list(home.iterdir()) == []
+
+
+def folder_of(location: str) -> str:
+    return location.rpartition("/")[2]

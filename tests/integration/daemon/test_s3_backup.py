@@ -21,6 +21,7 @@ from tests.integration.daemon.node_calls import metrics
 from tests.integration.daemon.s3_site import (
     BUCKET,
     S3Site,
+    folder_of,
     needs_weed,
     now_flag,
     s3_server as s3_server,
@@ -29,10 +30,6 @@ from tests.integration.daemon.s3_site import (
 
 pytestmark = [pytest.mark.long, needs_weed]
 MIB = 1 << 20
-
-
-def folder_of(location: str) -> str:
-    return location.rpartition("/")[2]
 
 
 @pytest.mark.smoke
