@@ -7,11 +7,12 @@ file with the fields that `main` reads.
 import ctypes
 import json
 import os
+import signal
 import sys
 from pathlib import Path
 
 MS_RDONLY, MS_REMOUNT, MS_BIND, MS_REC = 1, 32, 4096, 16384
-PR_SET_NO_NEW_PRIVS = 38
+PR_SET_PDEATHSIG, PR_SET_NO_NEW_PRIVS = 1, 38
 libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -48,6 +49,7 @@ def main(path: str) -> None:
     os.setgroups(spec["groups"])
     os.setgid(spec["group"])
     os.setuid(spec["user"])
+    libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)  # changing the user has cleared it
     os.execvpe(spec["command"][0], spec["command"], spec["environment"])
 
 

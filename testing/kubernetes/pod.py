@@ -14,6 +14,7 @@ from pathlib import Path
 from testing.kubernetes.control_plane import ControlPlane, Object
 from testing.kubernetes.pod_network import PodNetwork
 from testing.kubernetes.volumes import NotYet, Volumes, expanded
+from testing.namespaces import contained
 from testing.program import ProgramError
 from testing.waiting import TIMEOUT_S
 
@@ -154,11 +155,8 @@ class Pod(threading.Thread):
         }
         self._directory.mkdir(parents=True, exist_ok=True)
         (self._directory / "container.json").write_text(json.dumps(spec))
-        command = [
-            *("nsenter", f"--net=/run/netns/{namespace}"),
-            *("unshare", "--mount", "--pid", "--kill-child", sys.executable, "-I", "-S"),
-            *(Path(__file__).with_name("container.py"), self._directory / "container.json"),
-        ]
+        script = sys.executable, "-I", "-S", Path(__file__).with_name("container.py")
+        command = contained(namespace, *script, self._directory / "container.json")
         with self.log_path.open("ab") as log:
             self._process = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True

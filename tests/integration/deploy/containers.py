@@ -22,6 +22,7 @@ from pathlib import Path
 
 import pytest
 
+from testing.namespaces import contained
 from testing.program import Program
 from testing.waiting import TIMEOUT_S, wait_until
 
@@ -113,13 +114,7 @@ class Container(Program):
             ["mount", "-t", "proc", "proc", "proc"],
             ["exec", "chroot", ".", *self._as_user(command)],
         ]
-        self.run(
-            [
-                *("nsenter", f"--net=/run/netns/{self.namespace}"),
-                *("unshare", "--mount", "--pid", "--kill-child"),
-                *("sh", "-c", " && ".join(map(shlex.join, steps))),
-            ]
-        )
+        self.run(contained(self.namespace, "sh", "-c", " && ".join(map(shlex.join, steps))))
         wait_until(self._has_started, lambda: self.stderr)
 
     def _has_started(self) -> bool:
