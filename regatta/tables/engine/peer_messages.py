@@ -3,6 +3,7 @@
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 
 from regatta.base import limits
 from regatta.base.errors import DataLoss, RegattaError, StartError, Unavailable
@@ -14,7 +15,7 @@ from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.opening import check_members
 from regatta.cluster.replica.replica import Replica
 from regatta.cluster.replica.table_commands import Encode
-from regatta.pb.members_pb2 import Member
+from regatta.pb.members_pb2 import DEADLINES, Member
 from regatta.pb.peer_pb2 import Handshake, PieceAnswer, PieceRequest
 from regatta.raft import Message
 from regatta.storage import META_GROUP, ReadSnapshot
@@ -26,6 +27,7 @@ from regatta.tables.snapshots import Fetcher, Sender
 log = logging.getLogger("regatta.engine")
 
 copies_poll_s = 0.1
+time_wait_s, time_poll_s = 5.0, 0.01
 FOR_REPORTS = PieceRequest(for_reports=True).SerializeToString()
 
 
@@ -204,7 +206,15 @@ class Peers:
             return False
         if self.reconciler is not None:
             await self.reconciler.wait_for_features()
+            await self._wait_for_time()
         return True
+
+    async def _wait_for_time(self) -> None:
+        """Wait, up to a time limit, for the cluster time, which writes with a TTL need."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(time_wait_s):
+                while self.all_have(DEADLINES) and not self._driver.clock.is_set:
+                    await asyncio.sleep(time_poll_s)
 
     async def copy_tables(self, client: str = "", only: bytes = b"") -> None:
         """Replace this node's replicas of all tables, or of *only* one, from other nodes.
