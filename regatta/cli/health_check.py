@@ -39,7 +39,12 @@ def runs_client() -> bool:
     return bool(following) and following[-1] in COMMANDS
 
 
-if __name__ == "__main__":
+def main() -> int:
+    """Print the result, and return the exit code."""
     reason = problem()
     print(reason or "healthy")
-    sys.exit(1 if reason else 0)
+    return 1 if reason else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -11,7 +11,7 @@ from regatta.pb.peer_pb2 import ReplicaSetRequest, ReplicaSetResponse
 
 poll_s = 0.5
 absent_s = 10.0  # without a response from a member, until the cluster counts as not running
-HAVING_DATA = ReplicaSetResponse.WAITING, ReplicaSetResponse.RUNNING
+HAVING_DATA: tuple[int, ...] = ReplicaSetResponse.WAITING, ReplicaSetResponse.RUNNING
 
 
 async def create_cluster(
