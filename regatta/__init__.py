@@ -1,3 +1,3 @@
 """Regatta: a read-optimised, distributed key-value store."""
 
-__version__ = "0.8.0"
+__version__ = "0.9.0"

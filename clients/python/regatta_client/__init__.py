@@ -89,7 +89,7 @@ if TYPE_CHECKING:
     from regatta_client.snapshot import Snapshot as Snapshot
     from regatta_client.values import Pair as Pair, Written as Written
 
-__version__ = "0.8.0"
+__version__ = "0.9.0"
 
 # The module of each public name. Type checkers use the imports above instead.
 _PLACES = {

@@ -2,7 +2,7 @@ apiVersion: v2
 name: regatta
 description: A read-optimised key-value store, as a hub or a follower cluster
 type: application
-version: 0.8.0
-appVersion: 0.8.0
+version: 0.9.0
+appVersion: 0.9.0
 kubeVersion: ">=1.27.0-0"
 keywords: [key-value store, database, raft, etcd, kafka]
