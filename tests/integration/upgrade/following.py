@@ -8,7 +8,6 @@ from testing.daemon import Daemon
 from testing.waiting import wait_until
 from tests.integration.replication.clusters import Site, problem_of
 from tests.integration.upgrade.nodes import Records, records, start_node
-from tests.integration.upgrade.releases import FORMAT_6 as OLD
 from tests.integration.upgrade.writes import TABLE, Workload
 
 
@@ -51,12 +50,12 @@ def promote(site: Site, node: Daemon) -> dict[str, int]:
 
 
 class Pair:
-    """Runs a leader and its follower, both old, after every kind of write."""
+    """Runs a leader and its follower, both of one release, after every kind of write."""
 
-    def __init__(self, site: Site) -> None:
-        self.leader = start_node(site, "leader", OLD)
+    def __init__(self, site: Site, release: str) -> None:
+        self.leader = start_node(site, "leader", release)
         self.workload = Workload([self.leader])
-        self.follower = start_node(site, "follower", OLD, *site.following(self.leader))
+        self.follower = start_node(site, "follower", release, *site.following(self.leader))
         caught_up(self.leader, [self.follower])
         self.workload.write_everything(self.leader)
         self.revision = put(site, self.leader, "filler")

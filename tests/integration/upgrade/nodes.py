@@ -1,8 +1,10 @@
 """Starts, upgrades and compares nodes of any version, with raw gRPC calls."""
 
 import itertools
+import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import grpc
@@ -16,7 +18,14 @@ from testing.nodes import set_members
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.daemon.tables import ZERO, Table
 from tests.integration.replication.clusters import Site
-from tests.integration.upgrade.releases import NEW, install, runs
+from tests.integration.upgrade.releases import (
+    NEW,
+    PROPERTIES,
+    executable,
+    has_current_format,
+    install,
+    version_of,
+)
 
 
 class Record(NamedTuple):
@@ -65,11 +74,15 @@ def upgrade(node: Daemon, shutdown: str = "stop") -> None:
 
 
 def downgrade(node: Daemon, release: str) -> bool:
-    """Start a stopped node with a release. Return False if the release rejects the directories."""
+    """Start a stopped node with a release, and return whether it runs.
+
+    Asserts that a release of the current format serves, and that any other rejects the directories.
+    """
     install(release, node)
     logged = len(node.stderr)
     node.launch()
     wait_until(lambda: not node.is_running() or node._is_serving(), "the node to serve or exit")
+    assert node.is_running() == has_current_format(release), node.stderr[logged:]
     if node.is_running():
         return True
     assert node.wait_for_end() != 0
@@ -212,6 +225,14 @@ def restore(node: Daemon, name: bytes, chunks: list[SnapshotChunk]) -> None:
         stub(iter(messages), timeout=TIMEOUT_S)
 
 
+def run_command(version: str, command: str, node: Daemon, directory: Path, *more: str) -> None:
+    """Run `backup` or `restore` of a version against a node."""
+    flags = f"--address=https://localhost:{node.port}", f"--ca={node.certificate.certificate_path}"
+    words = [*executable(version), command, *flags, f"--dir={directory}", *more]
+    done = subprocess.run(words, capture_output=True, text=True, timeout=TIMEOUT_S)
+    assert done.returncode == 0, done.stderr
+
+
 def compact(nodes: Sequence[Daemon], name: bytes, writer: Daemon) -> None:
     """Write until *nodes* have compacted the current entries of a table and of the catalogue."""
     for _ in range(20):
@@ -245,7 +266,7 @@ def has_copied_again(node: Daemon) -> bool:
 
 def start_from_snapshot(node: Daemon, group: int) -> None:
     """Start a node, and wait until it has installed snapshots of the catalogue and a table."""
-    line = "installed snapshot of group {} at" if runs(node, NEW) else "group {} is there as of"
+    line = PROPERTIES[version_of(node)].snapshot_line
     lines = [line.format(one) for one in (META_GROUP, group)]
     logged = len(node.stderr)
     node.start()

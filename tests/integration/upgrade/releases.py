@@ -4,19 +4,82 @@ import os
 import shutil
 import subprocess
 import sys
+from enum import Flag, auto
 from pathlib import Path
+from typing import NamedTuple
+
+import pytest
 
 from testing.daemon import Daemon
 
 ROOT = Path(__file__).parents[3]
 FORMAT_4 = "7d9434b"  # runs only as a single node
-V0_6 = "ae63d3c"  # has no TTLs, increments, comparisons by revision, watches or followers
-FORMAT_6 = "d661b55d"  # has all of these, and is the last commit that writes format 6
+V0_6 = "ae63d3c"
+FORMAT_6 = "d661b55d"  # the last commit of 0.7 that writes format 6
 RELEASES = (V0_6, FORMAT_6)
 NEW = "new"  # the version under test
 
 PREBUILT = os.environ.get("REGATTA_RELEASES")
 FOLDER = Path(PREBUILT or ROOT / "build/releases").absolute()
+
+
+class Feature(Flag):
+    """Names what some releases have and others lack."""
+
+    NONE = 0
+    TTLS = auto()  # also increments, comparisons by revision and watches
+    LOCKS = auto()
+    FOLLOWERS = auto()
+    ADDED_TTLS = auto()
+    REVISION_FLOORS = auto()
+    HISTORY = auto()
+    ETCD_API = auto()
+    SWITCHOVERS = auto()
+    DELAYS = auto()
+    END_TO_END_READS = auto()
+    REPLACEMENTS = auto()  # also quotas
+    RESTORE_POINTS = auto()
+    BACKUP_RECORD = auto()
+
+
+class Properties(NamedTuple):
+    """Describes a version."""
+
+    data_format: int
+    features: Feature
+    snapshot_line: str = "installed snapshot of group {} at"  # what it logs for a group's id
+
+
+FEATURES_0_7 = Feature.TTLS | Feature.LOCKS | Feature.FOLLOWERS
+PROPERTIES = {
+    FORMAT_4: Properties(4, Feature.NONE),
+    V0_6: Properties(6, Feature.NONE, "group {} is there as of"),
+    FORMAT_6: Properties(6, FEATURES_0_7, "group {} is there as of"),
+    # The format is not imported, so that the downgrade tests fail if it is raised by accident.
+    NEW: Properties(13, ~Feature.NONE),
+}
+
+
+def has(version: str, features: Feature) -> bool:
+    """Return whether a version has all of *features*."""
+    return features in PROPERTIES[version].features
+
+
+def has_current_format(version: str) -> bool:
+    """Return whether a version can open the directories of the version under test."""
+    return PROPERTIES[version].data_format == PROPERTIES[NEW].data_format
+
+
+def select(having: Feature = Feature.NONE, lacking: Feature = Feature.NONE) -> list[str]:
+    """Return the releases that have all features in *having*, and none in *lacking*."""
+    return [one for one in RELEASES if has(one, having) and not lacking & PROPERTIES[one].features]
+
+
+def for_releases(
+    having: Feature = Feature.NONE, lacking: Feature = Feature.NONE
+) -> pytest.MarkDecorator:
+    """Return a mark that limits the fixture `release` to the releases that `select` returns."""
+    return pytest.mark.parametrize("release", select(having, lacking))
 
 
 def executable(version: str) -> tuple[str, ...]:
@@ -40,6 +103,11 @@ def install(version: str, *nodes: Daemon) -> None:
 def runs(node: Daemon, version: str) -> bool:
     """Return whether this version is installed on a node."""
     return node.executable == executable(version)
+
+
+def version_of(node: Daemon) -> str:
+    """Return the version that is installed on a node."""
+    return next(version for version in PROPERTIES if runs(node, version))
 
 
 def is_built(commit: str) -> bool:

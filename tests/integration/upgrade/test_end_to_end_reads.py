@@ -1,4 +1,4 @@
-"""Checks that a node of an earlier release never serves a read with an end-to-end maximum age."""
+"""Checks that only the releases that know an end-to-end maximum age serve reads with one."""
 
 from collections.abc import Callable
 
@@ -8,7 +8,7 @@ from regatta_client import Unimplemented
 from tests.integration.replication.clusters import Site
 from tests.integration.upgrade.following import put
 from tests.integration.upgrade.nodes import start_node
-from tests.integration.upgrade.releases import NEW
+from tests.integration.upgrade.releases import NEW, Feature, for_releases
 from tests.integration.upgrade.writes import TABLE
 
 pytestmark = pytest.mark.long
@@ -21,6 +21,7 @@ READS: list[Callable[..., object]] = [
 ]
 
 
+@for_releases(lacking=Feature.END_TO_END_READS)
 def test_end_to_end_read_skips_old_node(site: Site, release: str) -> None:
     old, new = start_node(site, "old", release), start_node(site, "new", NEW)
     put(site, old, "old")

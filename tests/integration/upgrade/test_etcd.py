@@ -16,7 +16,7 @@ from tests.integration.upgrade.nodes import (
     table_at,
     upgrade,
 )
-from tests.integration.upgrade.releases import FORMAT_6 as OLD, NEW
+from tests.integration.upgrade.releases import NEW, Feature, for_releases
 
 pytestmark = pytest.mark.long
 TABLE = b"etcd"
@@ -33,6 +33,7 @@ def put(node: Daemon, key: bytes, name: bytes = TABLE) -> None:
         once_available(table.put, key, b"value")
 
 
+@for_releases(lacking=Feature.ETCD_API)
 def test_table_is_served_once_all_members_are_upgraded(site: Site, release: str) -> None:
     nodes = start_cluster(site, [release] * 3)
     for key in (b"once", b"twice", b"twice"):
@@ -60,10 +61,13 @@ def is_serving(client: Client) -> bool:
         return False
 
 
-def test_old_follower_follows_a_served_table_only_after_its_upgrade(site: Site) -> None:
+@for_releases(having=Feature.FOLLOWERS, lacking=Feature.ETCD_API)
+def test_old_follower_follows_a_served_table_only_after_its_upgrade(
+    site: Site, release: str
+) -> None:
     leader = start_node(site, "leader", NEW)
     put(leader, b"before")
-    follower = start_node(site, "follower", OLD, *site.following(leader))
+    follower = start_node(site, "follower", release, *site.following(leader))
     wait_until(lambda: records(follower, TABLE), "the copy")
     there = upgraded(site, leader)
     once_available(there.range, key=b"before")
@@ -77,8 +81,9 @@ def test_old_follower_follows_a_served_table_only_after_its_upgrade(site: Site) 
     assert once_available(state_of, here) == state_of(there)
 
 
-def test_follower_of_old_leader_asks_for_its_upgrade(site: Site) -> None:
-    leader = start_node(site, "leader", OLD)
+@for_releases(having=Feature.FOLLOWERS, lacking=Feature.ETCD_API)
+def test_follower_of_old_leader_asks_for_its_upgrade(site: Site, release: str) -> None:
+    leader = start_node(site, "leader", release)
     put(leader, b"key")
     here = upgraded(site, start_node(site, "follower", NEW, *site.following(leader)))
     wait_until(lambda: "upgrade it" in refusal(here.range, key=b"key")[1], "the refusal")

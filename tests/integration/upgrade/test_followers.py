@@ -39,10 +39,10 @@ from tests.integration.upgrade.nodes import (
     start_node,
     upgrade,
 )
-from tests.integration.upgrade.releases import FORMAT_6 as OLD, NEW, install, runs
+from tests.integration.upgrade.releases import NEW, Feature, for_releases, has, install, runs
 from tests.integration.upgrade.writes import TABLE, Workload
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, for_releases(having=Feature.FOLLOWERS)]
 SLOWLY = "--replication.max-send-bytes-per-second=1MiB"
 
 
@@ -69,8 +69,8 @@ def following(site: Site, leader: Daemon) -> tuple[str, ...]:
 
 
 @pytest.fixture
-def pair(site: Site) -> Pair:
-    return Pair(site)
+def pair(site: Site, release: str) -> Pair:
+    return Pair(site, release)
 
 
 # Upgrading the directories of an old node in each replication state.
@@ -173,13 +173,13 @@ def test_former_leader_stays_stepped_down(site: Site, pair: Pair, shutdown: str)
     assert put(site, former, "back") > last
 
 
-def test_unfinished_copies_resume(site: Site, shutdown: str) -> None:
+def test_unfinished_copies_resume(site: Site, release: str, shutdown: str) -> None:
     """Interrupt the copy of one table while another table awaits its first copy."""
-    leader, names = start_node(site, "leader", OLD, SLOWLY), (b"first", b"second")
+    leader, names = start_node(site, "leader", release, SLOWLY), (b"first", b"second")
     for name in names:
         fill(site, leader, name)
     one_at_a_time = "--replication.max-recovery-in-flight=1"
-    follower = start_node(site, "follower", OLD, one_at_a_time, *site.following(leader))
+    follower = start_node(site, "follower", release, one_at_a_time, *site.following(leader))
     wait_until(lambda: data_bytes(follower) > 3 << 20, "a partial copy")
     leader.kill_9()
     assert "copied table" not in follower.stderr
@@ -201,13 +201,15 @@ def test_unfinished_copies_resume(site: Site, shutdown: str) -> None:
     wait_until(lambda: fetch(follower, "/readyz").status == 200, "a ready follower")
 
 
-def test_table_serves_until_its_new_copy_is_complete(site: Site, shutdown: str) -> None:
-    leader = start_node(site, "leader", OLD, SLOWLY)
+def test_table_serves_until_its_new_copy_is_complete(
+    site: Site, release: str, shutdown: str
+) -> None:
+    leader = start_node(site, "leader", release, SLOWLY)
     fill(site, leader, b"large")
     chunks = backup(leader, b"large")
     site.client(leader).tables.delete("large")
     put(site, leader, "replaced")
-    follower = start_node(site, "follower", OLD, *site.following(leader))
+    follower = start_node(site, "follower", release, *site.following(leader))
     expected = caught_up(leader, [follower])
     restore(leader, TABLE, chunks)
     wait_until(lambda: data_bytes(follower) > 3 << 20, "a part of the new copy")
@@ -221,7 +223,7 @@ def test_table_serves_until_its_new_copy_is_complete(site: Site, shutdown: str) 
     assert b"replaced" not in caught_up(leader, [follower])
 
 
-def test_downgrade_of_a_held_follower(site: Site, pair: Pair, shutdown: str) -> None:
+def test_downgrade_of_a_held_follower(site: Site, release: str, pair: Pair, shutdown: str) -> None:
     leader, follower = pair.leader, pair.follower
     upgrade(follower)
     put(site, follower, "before")
@@ -229,7 +231,7 @@ def test_downgrade_of_a_held_follower(site: Site, pair: Pair, shutdown: str) -> 
     assert site.client(follower).hold() == 1
     shut_down(follower, shutdown)
     put(site, leader, "while held")
-    if downgrade(follower, OLD):
+    if downgrade(follower, release):
         assert_stopped(site, [follower], "is held", expected)
         shut_down(follower, shutdown)
     install(NEW, follower)
@@ -242,10 +244,10 @@ def test_downgrade_of_a_held_follower(site: Site, pair: Pair, shutdown: str) -> 
 # Follower clusters whose nodes run different versions.
 
 
-def test_hold_new_table_and_new_copy_in_a_mixed_cluster(site: Site) -> None:
-    leader = start_node(site, "leader", OLD)
+def test_hold_new_table_and_new_copy_in_a_mixed_cluster(site: Site, release: str) -> None:
+    leader = start_node(site, "leader", release)
     workload = Workload([leader])
-    nodes = start_cluster(site, [OLD] * 3, *site.following(leader))
+    nodes = start_cluster(site, [release] * 3, *site.following(leader))
 
     def hold(node: Daemon) -> Records:
         expected = caught_up(leader, nodes)
@@ -253,7 +255,7 @@ def test_hold_new_table_and_new_copy_in_a_mixed_cluster(site: Site) -> None:
         put(site, leader, "while held")
         return expected
 
-    def release(node: Daemon, expected: Records) -> None:
+    def resume(node: Daemon, expected: Records) -> None:
         assert_stopped(site, nodes, "is held", expected)
         assert site.client(node).release("table") == 1
         put(site, node, "after the release")
@@ -262,9 +264,9 @@ def test_hold_new_table_and_new_copy_in_a_mixed_cluster(site: Site) -> None:
     # from the end of each stage to the beginning of the next.
     held = hold(nodes[2])
     for stage, _ in enumerate(stages(nodes, TABLE)):
-        release(nodes[0], held)
+        resume(nodes[0], held)
         workload.write_everything(leader)
-        release(nodes[2], hold(nodes[0]))
+        resume(nodes[2], hold(nodes[0]))
         put(site, leader, "key", name := b"table %d" % stage)
         caught_up(leader, nodes, name)
         restore(leader, TABLE, backup(leader, name))  # the follower needs a new copy
@@ -273,14 +275,14 @@ def test_hold_new_table_and_new_copy_in_a_mixed_cluster(site: Site) -> None:
         site.client(leader).tables.delete(name.decode())
         site.client(nodes[1]).tables.delete(name.decode())
         held = hold(nodes[2])
-    release(nodes[0], held)
+    resume(nodes[0], held)
     caught_up(leader, nodes)
 
 
-def test_snapshots_carry_the_state_of_a_follower(site: Site) -> None:
-    leader = start_node(site, "leader", OLD)
+def test_snapshots_carry_the_state_of_a_follower(site: Site, release: str) -> None:
+    leader = start_node(site, "leader", release)
     Workload([leader]).write_everything(leader)
-    nodes = start_cluster(site, [OLD] * 3, *SHORT_LOG, *following(site, leader))
+    nodes = start_cluster(site, [release] * 3, *SHORT_LOG, *following(site, leader))
     caught_up(leader, nodes)
     group = group_of(nodes[0], TABLE)
     # First the only new node lags, and then the only old one.
@@ -301,22 +303,25 @@ def test_snapshots_carry_the_state_of_a_follower(site: Site) -> None:
     assert not [node for node in nodes if has_copied_again(node)]
 
 
-@pytest.mark.parametrize("raft_leader", [OLD, NEW])
-@pytest.mark.parametrize("called", [OLD, NEW])
-def test_promotion_of_a_mixed_cluster(site: Site, called: str, raft_leader: str) -> None:
-    leader = start_node(site, "leader", OLD)
+@pytest.mark.parametrize("raft_leader", ["old", "new"])
+@pytest.mark.parametrize("called", ["old", "new"])
+def test_promotion_of_a_mixed_cluster(
+    site: Site, release: str, called: str, raft_leader: str
+) -> None:
+    leader = start_node(site, "leader", release)
     first = put(site, leader, "first")
     # The third node misses the promotion, and gets a snapshot while the other version leads.
-    versions = [OLD, NEW, NEW if raft_leader == OLD else OLD]
+    versions = [release, NEW, NEW if raft_leader == "old" else release]
     nodes = start_cluster(site, versions, *SHORT_LOG, *following(site, leader))
     *others, behind = nodes
+    by_age = {"old": nodes[0], "new": nodes[1]}
     caught_up(leader, nodes)
     last = put(site, leader, "last")
     expected = caught_up(leader, nodes)
     assert behind.stop() == 0
-    elect(nodes, nodes[versions.index(raft_leader)], TABLE)
+    elect(nodes, by_age[raft_leader], TABLE)
     leader.kill_9()
-    assert promote(site, nodes[versions.index(called)]) == {"table": last}
+    assert promote(site, by_age[called]) == {"table": last}
     assert equal_records(others, TABLE) == expected
     changes = [(b"last", last), (b"old", put(site, nodes[0], "old"))]
     changes += [(b"new", newest := put(site, nodes[1], "new"))]
@@ -329,7 +334,7 @@ def test_promotion_of_a_mixed_cluster(site: Site, called: str, raft_leader: str)
     assert put(site, behind, "behind") > newest > last
 
     for node in nodes:
-        if runs(node, OLD):
+        if runs(node, release):
             upgrade(node)
     assert put(site, nodes[0], "upgraded") > newest
     assert equal_records(nodes, TABLE).items() > expected.items()
@@ -337,11 +342,12 @@ def test_promotion_of_a_mixed_cluster(site: Site, called: str, raft_leader: str)
         wait_until(lambda node=node: site.client(node).replication().is_promoted, "the promotion")
 
 
-@pytest.mark.parametrize(
-    ("outer", "middle", "restores"), [(OLD, NEW, True), (NEW, OLD, True), (NEW, OLD, False)]
-)
-def test_chain_of_alternating_versions(site: Site, outer: str, middle: str, restores: bool) -> None:
+@pytest.mark.parametrize(("in_middle", "restores"), [("new", True), ("old", True), ("old", False)])
+def test_chain_of_alternating_versions(
+    site: Site, release: str, in_middle: str, restores: bool
+) -> None:
     """Run an old follower of a new leader, and a new follower of an old leader."""
+    outer, middle = (release, NEW) if in_middle == "new" else (NEW, release)
     root = start_node(site, "root", outer)
     workload = Workload([root])
     workload.write_everything(root)
@@ -358,7 +364,8 @@ def test_chain_of_alternating_versions(site: Site, outer: str, middle: str, rest
 
     last = put(site, edge, "last")
     root.kill_9()
-    if restores and middle == OLD:  # it cannot continue above the revisions of a restored table
+    if restores and not has(middle, Feature.REVISION_FLOORS):
+        # It cannot continue above the revisions of a restored table.
         with pytest.raises(FailedPrecondition, match="revisions"):
             promote(site, region)
         upgrade(region)

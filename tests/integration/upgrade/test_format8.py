@@ -1,13 +1,11 @@
-"""Checks that added TTLs and raised revisions are never dropped silently alongside version 0.7."""
+"""Checks that added TTLs and raised revisions are never dropped silently next to old releases."""
 
-import subprocess
 from pathlib import Path
 
 import pytest
 
 from regatta_client import FailedPrecondition, Table, Unavailable, Unimplemented
-from testing.daemon import Daemon
-from testing.waiting import TIMEOUT_S, wait_until
+from testing.waiting import wait_until
 from tests.integration.replication.clusters import Site, wait_until_equal
 from tests.integration.upgrade.nodes import (
     backup,
@@ -15,11 +13,12 @@ from tests.integration.upgrade.nodes import (
     has_copied_again,
     records,
     restore,
+    run_command,
     start_cluster,
     start_node,
     upgrade,
 )
-from tests.integration.upgrade.releases import FORMAT_6 as OLD, NEW, executable
+from tests.integration.upgrade.releases import NEW, Feature, for_releases, has
 from tests.integration.upgrade.writes import TABLE, Workload
 
 pytestmark = pytest.mark.long
@@ -42,19 +41,23 @@ def is_accepted(table: Table) -> bool:
         return False
 
 
+@for_releases(lacking=Feature.ADDED_TTLS)
 def test_old_node_and_old_leader_reject_adding_ttl(site: Site, release: str) -> None:
     leader = start_node(site, "leader", release)
     there = site.client(leader)
     there.table(TABLE).put("plain", "1")
     assert_refused(there.table(TABLE), Unimplemented, "does not support .*TTL")
-    if release == OLD:
+    if has(release, Feature.FOLLOWERS):
         here = site.client(start_node(site, "follower", NEW, *site.following(leader)))
         wait_until_equal(there, here, "table")
         assert_refused(here.table(TABLE), FailedPrecondition, "upgrade the leader")
 
 
-def test_mixed_cluster_adds_ttls_and_raises_revisions_once_upgraded(site: Site) -> None:
-    nodes = start_cluster(site, [NEW, NEW, OLD])
+@for_releases(having=Feature.TTLS, lacking=Feature.ADDED_TTLS | Feature.REVISION_FLOORS)
+def test_mixed_cluster_adds_ttls_and_raises_revisions_once_upgraded(
+    site: Site, release: str
+) -> None:
+    nodes = start_cluster(site, [NEW, NEW, release])
     Workload(nodes).wait_until_ready(nodes[0])
     table = site.client(nodes[0]).table(TABLE)
     table.put("plain", "1")
@@ -73,17 +76,18 @@ def test_mixed_cluster_adds_ttls_and_raises_revisions_once_upgraded(site: Site) 
     assert equal_records(nodes, TABLE)[b"plain"].mod_revision > 10**15
 
 
-@pytest.mark.parametrize("versions", [[OLD], [NEW, NEW, OLD]], ids=["old", "mixed"])
+@for_releases(having=Feature.FOLLOWERS)
+@pytest.mark.parametrize("is_mixed", [False, True], ids=["old", "mixed"])
 def test_older_followers_get_same_expiry_times_and_revisions(
-    site: Site, versions: list[str]
+    site: Site, release: str, is_mixed: bool
 ) -> None:
     leader = start_node(site, "leader", NEW)
     table = site.client(leader).table(TABLE)
     table.put("plain", "1")
-    if len(versions) == 1:
-        followers = [start_node(site, "follower", OLD, *site.following(leader))]
+    if is_mixed:
+        followers = start_cluster(site, [NEW, NEW, release], *site.following(leader))
     else:
-        followers = start_cluster(site, versions, *site.following(leader))
+        followers = [start_node(site, "follower", release, *site.following(leader))]
 
     def wait_for_followers() -> None:
         expected = records(leader, TABLE)
@@ -97,17 +101,13 @@ def test_older_followers_get_same_expiry_times_and_revisions(
     assert not any(map(has_copied_again, followers))
     table.touch("plain", HOUR_S, add_ttl=True)
     wait_for_followers()
-    assert any("upgrade all its nodes" in one.stderr for one in followers)
+    if has(release, Feature.ADDED_TTLS):
+        assert not any(map(has_copied_again, followers))
+    else:
+        assert any("upgrade all its nodes" in one.stderr for one in followers)
     restore(leader, TABLE, backup(leader, TABLE))
     table.increment("counter", ttl_s=HOUR_S)
     wait_for_followers()
-
-
-def run_released(release: str, command: str, node: Daemon, directory: Path) -> None:
-    flags = f"--address=https://localhost:{node.port}", f"--ca={node.certificate.certificate_path}"
-    words = [*executable(release), command, *flags, f"--dir={directory}"]
-    done = subprocess.run(words, capture_output=True, text=True, timeout=TIMEOUT_S)
-    assert done.returncode == 0, done.stderr
 
 
 def test_restore_with_released_command_raises_revisions_above_all_tokens(
@@ -117,9 +117,9 @@ def test_restore_with_released_command_raises_revisions_above_all_tokens(
     table = site.client(old).table(TABLE)
     table.put("key", "1")
     (directory := tmp_path / "backup").mkdir()
-    run_released(release, "backup", old, directory)
+    run_command(release, "backup", old, directory)
     last = max(table.put("key", "2").revision for _ in range(50))
-    run_released(release, "restore", new, directory)
+    run_command(release, "restore", new, directory)
     assert records(new, TABLE)[b"key"].create_revision > last
     with site.client(new).lock("job") as lock:
         assert lock.token > last

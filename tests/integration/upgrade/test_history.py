@@ -18,7 +18,7 @@ from tests.integration.upgrade.nodes import (
     table_at,
     upgrade,
 )
-from tests.integration.upgrade.releases import FORMAT_4, FORMAT_6 as OLD, NEW, RELEASES
+from tests.integration.upgrade.releases import FORMAT_4, NEW, Feature, for_releases, select
 from tests.integration.upgrade.writes import TABLE, Workload
 
 pytestmark = pytest.mark.long
@@ -35,7 +35,7 @@ def value_at(table: Table, key: str, revision: int) -> bytes | None:
     return pair and pair.value
 
 
-@pytest.mark.parametrize("version", [FORMAT_4, *RELEASES])
+@pytest.mark.parametrize("version", [FORMAT_4, *select(lacking=Feature.HISTORY)])
 def test_history_begins_at_the_upgrade(site: Site, version: str, shutdown: str) -> None:
     node = start_node(site, "node", version)
     first = put(node, b"key", b"1")
@@ -79,6 +79,7 @@ def error_of(node: Daemon, method: str, request: object) -> grpc.RpcError:
     return caught.value
 
 
+@for_releases(lacking=Feature.HISTORY)
 def test_mixed_cluster_rejects_new_calls_until_it_is_upgraded(site: Site, release: str) -> None:
     nodes = start_cluster(site, [NEW, NEW, release])
     Workload(nodes).wait_until_ready(nodes[0])
@@ -115,17 +116,20 @@ def wait_for_followers(leader: Daemon, followers: list[Daemon]) -> None:
     )
 
 
-@pytest.mark.parametrize("versions", [[OLD], [NEW, NEW, OLD]], ids=["old", "mixed"])
-def test_older_followers_follow_compaction_and_rollbacks(site: Site, versions: list[str]) -> None:
+@for_releases(having=Feature.FOLLOWERS)
+@pytest.mark.parametrize("is_mixed", [False, True], ids=["old", "mixed"])
+def test_older_followers_follow_compaction_and_rollbacks(
+    site: Site, release: str, is_mixed: bool
+) -> None:
     leader = start_node(site, "leader", NEW)
     client = site.client(leader)
     table = client.table(TABLE)
     table.update({f"many/{number}": "1" for number in range(STAGED_KEY_COUNT)})
     first = table.put("key", "1").revision
-    if len(versions) == 1:
-        followers = [start_node(site, "follower", OLD, *site.following(leader))]
+    if is_mixed:
+        followers = start_cluster(site, [NEW, NEW, release], *site.following(leader))
     else:
-        followers = start_cluster(site, versions, *site.following(leader))
+        followers = [start_node(site, "follower", release, *site.following(leader))]
     wait_for_followers(leader, followers)
 
     put(followers[-1], b"key", b"2")
@@ -146,8 +150,9 @@ def test_older_followers_follow_compaction_and_rollbacks(site: Site, versions: l
     assert len(records(followers[-1], TABLE)) == STAGED_KEY_COUNT + 1
 
 
-def test_new_follower_of_old_leader_has_history(site: Site) -> None:
-    leader = start_node(site, "leader", OLD)
+@for_releases(having=Feature.FOLLOWERS, lacking=Feature.HISTORY)
+def test_new_follower_of_old_leader_has_history(site: Site, release: str) -> None:
+    leader = start_node(site, "leader", release)
     before = put(leader, b"key", b"0")
     put(leader, b"key", b"1")
     follower = start_node(site, "follower", NEW, *site.following(leader))

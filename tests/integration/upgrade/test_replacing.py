@@ -13,12 +13,13 @@ from tests.integration.upgrade.nodes import (
     start_node,
     upgrade,
 )
-from tests.integration.upgrade.releases import FORMAT_6 as OLD, NEW
+from tests.integration.upgrade.releases import NEW, Feature, for_releases
 from tests.integration.upgrade.writes import TABLE, Workload
 
 pytestmark = pytest.mark.long
 
 
+@for_releases(lacking=Feature.REPLACEMENTS)
 def test_mixed_cluster_rejects_new_calls_until_it_is_upgraded(site: Site, release: str) -> None:
     nodes = start_cluster(site, [NEW, NEW, release])
     Workload(nodes).wait_until_ready(nodes[0])
@@ -41,12 +42,13 @@ def test_mixed_cluster_rejects_new_calls_until_it_is_upgraded(site: Site, releas
     assert list(equal_records(nodes, TABLE)) == [b"key"]
 
 
-def test_older_follower_follows_replacements(site: Site) -> None:
+@for_releases(having=Feature.FOLLOWERS)
+def test_older_follower_follows_replacements(site: Site, release: str) -> None:
     leader = start_node(site, "leader", NEW)
     client = site.client(leader)
     table = client.table(TABLE)
     table.put_many({"kept": "1", "deleted": "1"})
-    follower = start_node(site, "follower", OLD, *site.following(leader))
+    follower = start_node(site, "follower", release, *site.following(leader))
 
     def wait_for_follower() -> None:
         wait_until(lambda: records(follower, TABLE) == records(leader, TABLE), "the follower")
@@ -60,8 +62,9 @@ def test_older_follower_follows_replacements(site: Site) -> None:
     wait_for_follower()
 
 
-def test_older_leader_is_named(site: Site) -> None:
-    leader = start_node(site, "leader", OLD)
+@for_releases(having=Feature.FOLLOWERS, lacking=Feature.REPLACEMENTS)
+def test_older_leader_is_named(site: Site, release: str) -> None:
+    leader = start_node(site, "leader", release)
     follower = start_node(site, "follower", NEW, *site.following(leader))
     with pytest.raises(FailedPrecondition, match="upgrade the leader cluster"):
         site.client(follower).table(TABLE).replace({"key": "1"})

@@ -14,22 +14,24 @@ from tests.integration.replication.clusters import (
 )
 from tests.integration.upgrade.following import Pair, caught_up, changes_since, promote, put
 from tests.integration.upgrade.nodes import start_node, upgrade
-from tests.integration.upgrade.releases import FORMAT_6 as OLD, NEW
+from tests.integration.upgrade.releases import NEW, Feature, for_releases, has
 
 pytestmark = pytest.mark.long
 
 
-def test_upgraded_clusters_switch_over_above_an_old_follower(site: Site) -> None:
-    pair = Pair(site)
+@for_releases(having=Feature.FOLLOWERS)
+def test_upgraded_clusters_switch_over_above_an_old_follower(site: Site, release: str) -> None:
+    pair = Pair(site, release)
     hub, region = pair.leader, pair.follower
-    edge = start_node(site, "edge", OLD, *site.following(hub))
+    edge = start_node(site, "edge", release, *site.following(hub))
     caught_up(hub, [edge])
     region.flags += site.membership(region)
     upgrade(region)
     wait_until_followed(site.client(region), "table")
-    with pytest.raises(FailedPrecondition, match=r"nothing was changed: .* upgrade it"):
-        site.client(region).switchover()
-    written = [(b"refused", put(site, hub, "refused"))]
+    if not has(release, Feature.SWITCHOVERS):
+        with pytest.raises(FailedPrecondition, match=r"nothing was changed: .* upgrade it"):
+            site.client(region).switchover()
+    written = [(b"mixed", put(site, hub, "mixed"))]
 
     hub.flags += site.membership(hub)
     upgrade(hub)
@@ -44,8 +46,9 @@ def test_upgraded_clusters_switch_over_above_an_old_follower(site: Site) -> None
     assert [node.stderr.count("copied table") for node in (hub, region, edge)] == [0, 1, 1]
 
 
-def test_leader_that_stepped_down_in_an_old_release_is_rewound(site: Site) -> None:
-    pair = Pair(site)
+@for_releases(having=Feature.FOLLOWERS)
+def test_leader_that_stepped_down_in_an_old_release_is_rewound(site: Site, release: str) -> None:
+    pair = Pair(site, release)
     former, promoted = pair.leader, pair.follower
     site.client(promoted).hold()
     put(site, former, "only here")
@@ -64,8 +67,9 @@ def test_leader_that_stepped_down_in_an_old_release_is_rewound(site: Site) -> No
     assert b"only here" not in caught_up(promoted, [former])
 
 
-def test_old_leader_serves_a_selection_but_no_delay(site: Site) -> None:
-    hub = start_node(site, "hub", OLD)
+@for_releases(having=Feature.FOLLOWERS, lacking=Feature.DELAYS)
+def test_old_leader_serves_a_selection_but_no_delay(site: Site, release: str) -> None:
+    hub = start_node(site, "hub", release)
     for name in b"other", b"table":
         put(site, hub, "key", name)
     edge = start_node(site, "edge", NEW, *site.following(hub), "--replication.tables=t*")

@@ -27,7 +27,7 @@ from tests.integration.upgrade.nodes import (
     records,
     table_at,
 )
-from tests.integration.upgrade.releases import V0_6, runs
+from tests.integration.upgrade.releases import V0_6, Feature, has, runs, version_of
 
 TABLE = b"table"
 HOUR_MS = 3_600_000
@@ -122,7 +122,7 @@ class Workload:
     @property
     def has_ttl(self) -> bool:
         """Return whether all members support what 0.6 lacks."""
-        return not any(runs(node, V0_6) for node in self.nodes)
+        return all(has(version_of(node), Feature.TTLS) for node in self.nodes)
 
     def wait_until_ready(self, node: Daemon) -> None:
         """Wait until a node knows the leader, the versions of the members, and the time."""
