@@ -16,7 +16,8 @@ ROOT = Path(__file__).parents[3]
 FORMAT_4 = "7d9434b"  # runs only as a single node
 V0_6 = "ae63d3c"
 FORMAT_6 = "d661b55d"  # the last commit of 0.7 that writes format 6
-RELEASES = (V0_6, FORMAT_6)
+V0_8 = "cc91d050"
+RELEASES = (V0_6, FORMAT_6, V0_8)
 NEW = "new"  # the version under test
 
 PREBUILT = os.environ.get("REGATTA_RELEASES")
@@ -51,10 +52,24 @@ class Properties(NamedTuple):
 
 
 FEATURES_0_7 = Feature.TTLS | Feature.LOCKS | Feature.FOLLOWERS
+FEATURES_0_8 = (
+    FEATURES_0_7
+    | Feature.ADDED_TTLS
+    | Feature.REVISION_FLOORS
+    | Feature.HISTORY
+    | Feature.ETCD_API
+    | Feature.SWITCHOVERS
+    | Feature.DELAYS
+    | Feature.END_TO_END_READS
+    | Feature.REPLACEMENTS
+    | Feature.RESTORE_POINTS
+    | Feature.BACKUP_RECORD
+)
 PROPERTIES = {
     FORMAT_4: Properties(4, Feature.NONE),
     V0_6: Properties(6, Feature.NONE, "group {} is there as of"),
     FORMAT_6: Properties(6, FEATURES_0_7, "group {} is there as of"),
+    V0_8: Properties(13, FEATURES_0_8),
     # The format is not imported, so that the downgrade tests fail if it is raised by accident.
     NEW: Properties(13, ~Feature.NONE),
 }
