@@ -35,16 +35,26 @@ class ForwardResponse(_message.Message):
     def __init__(self, response: _Optional[bytes] = ..., revision: _Optional[int] = ..., code: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class TablePosition(_message.Message):
-    __slots__ = ("table", "incarnation", "revision", "checksum")
+    __slots__ = ("table", "incarnation", "revision", "checksum", "last_write")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     CHECKSUM_FIELD_NUMBER: _ClassVar[int]
+    LAST_WRITE_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     incarnation: bytes
     revision: int
     checksum: int
-    def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ...) -> None: ...
+    last_write: LastWrite
+    def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., last_write: _Optional[_Union[LastWrite, _Mapping]] = ...) -> None: ...
+
+class LastWrite(_message.Message):
+    __slots__ = ("revision", "written_ms")
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    WRITTEN_MS_FIELD_NUMBER: _ClassVar[int]
+    revision: int
+    written_ms: int
+    def __init__(self, revision: _Optional[int] = ..., written_ms: _Optional[int] = ...) -> None: ...
 
 class FollowRequest(_message.Message):
     __slots__ = ("cluster", "positions", "origin", "knows_added_ttls", "knows_key_spaces", "tables", "delay_ms", "undelayed_tables", "successor", "addresses")

@@ -1,10 +1,33 @@
+from regatta.pb import mvcc_pb2 as _mvcc_pb2
 from regatta.pb import replication_pb2 as _replication_pb2
+from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
-from collections.abc import Mapping as _Mapping
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
 from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
+
+class PrepareBackupRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class PrepareBackupResponse(_message.Message):
+    __slots__ = ("cluster", "tables", "lack")
+    class Table(_message.Message):
+        __slots__ = ("name", "data_bytes")
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        DATA_BYTES_FIELD_NUMBER: _ClassVar[int]
+        name: bytes
+        data_bytes: int
+        def __init__(self, name: _Optional[bytes] = ..., data_bytes: _Optional[int] = ...) -> None: ...
+    CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    LACK_FIELD_NUMBER: _ClassVar[int]
+    cluster: bytes
+    tables: _containers.RepeatedCompositeFieldContainer[PrepareBackupResponse.Table]
+    lack: str
+    def __init__(self, cluster: _Optional[bytes] = ..., tables: _Optional[_Iterable[_Union[PrepareBackupResponse.Table, _Mapping]]] = ..., lack: _Optional[str] = ...) -> None: ...
 
 class BackupRequest(_message.Message):
     __slots__ = ("table", "since_index", "incarnation")
@@ -33,7 +56,7 @@ class RestoreMessage(_message.Message):
     def __init__(self, info: _Optional[_Union[RestoreInfo, _Mapping]] = ..., chunk: _Optional[_Union[_replication_pb2.SnapshotChunk, _Mapping]] = ...) -> None: ...
 
 class RestoreInfo(_message.Message):
-    __slots__ = ("table", "id", "position", "asks", "key_count", "gives_up", "taken_ms", "end", "revision_lead")
+    __slots__ = ("table", "id", "position", "asks", "key_count", "gives_up", "taken_ms", "end", "revision_lead", "options")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
@@ -43,6 +66,7 @@ class RestoreInfo(_message.Message):
     TAKEN_MS_FIELD_NUMBER: _ClassVar[int]
     END_FIELD_NUMBER: _ClassVar[int]
     REVISION_LEAD_FIELD_NUMBER: _ClassVar[int]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     id: bytes
     position: int
@@ -52,17 +76,20 @@ class RestoreInfo(_message.Message):
     taken_ms: int
     end: int
     revision_lead: int
-    def __init__(self, table: _Optional[bytes] = ..., id: _Optional[bytes] = ..., position: _Optional[int] = ..., asks: _Optional[bool] = ..., key_count: _Optional[int] = ..., gives_up: _Optional[bool] = ..., taken_ms: _Optional[int] = ..., end: _Optional[int] = ..., revision_lead: _Optional[int] = ...) -> None: ...
+    options: _mvcc_pb2.TableMeta.Options
+    def __init__(self, table: _Optional[bytes] = ..., id: _Optional[bytes] = ..., position: _Optional[int] = ..., asks: _Optional[bool] = ..., key_count: _Optional[int] = ..., gives_up: _Optional[bool] = ..., taken_ms: _Optional[int] = ..., end: _Optional[int] = ..., revision_lead: _Optional[int] = ..., options: _Optional[_Union[_mvcc_pb2.TableMeta.Options, _Mapping]] = ...) -> None: ...
 
 class RestoreResponse(_message.Message):
-    __slots__ = ("position", "index", "key_count")
+    __slots__ = ("position", "index", "key_count", "supports_options")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     KEY_COUNT_FIELD_NUMBER: _ClassVar[int]
+    SUPPORTS_OPTIONS_FIELD_NUMBER: _ClassVar[int]
     position: int
     index: int
     key_count: int
-    def __init__(self, position: _Optional[int] = ..., index: _Optional[int] = ..., key_count: _Optional[int] = ...) -> None: ...
+    supports_options: bool
+    def __init__(self, position: _Optional[int] = ..., index: _Optional[int] = ..., key_count: _Optional[int] = ..., supports_options: _Optional[bool] = ...) -> None: ...
 
 class ResetRequest(_message.Message):
     __slots__ = ("table", "reset_all")

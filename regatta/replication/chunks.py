@@ -8,8 +8,8 @@ from collections.abc import AsyncGenerator
 from contextlib import suppress
 
 from regatta.base import limits
-from regatta.base.errors import FailedPrecondition, OutOfRange, Unavailable
-from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
+from regatta.base.errors import FailedPrecondition, Unavailable
+from regatta.pb.following_pb2 import CopyRequest, CopyResponse
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.downgrade import CannotHaveKeySpace, without_added_ttls
 from regatta.replication.known_values import PAIRS_FIELD, leave_out
@@ -17,8 +17,7 @@ from regatta.replication.offers import Offer, Offers
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.engine import Engine, Timeline
 from regatta.tables.history import chunk_after
-from regatta.tables.history.entry_batches import BatchCursor, check_no_promotion_gap, checksum_of
-from regatta.tables.watch.watching import WAS_REPLACED
+from regatta.tables.history.entry_batches import BatchCursor, position_in, position_message
 
 log_wait_s = 0.001  # until the event loop learns of an applied entry
 
@@ -62,7 +61,7 @@ class TableSender:
             batches = cursor.read(snapshot, table, table.applied_index)
             entries += b"".join(one.entries for one in batches)
             await asyncio.sleep(log_wait_s if cursor.index == index else 0)
-        position = TablePosition(incarnation=table.incarnation, revision=cursor.revision)
+        position = position_message(snapshot, offer.replica, table, cursor.revision)
         chunk = CopyResponse(position=position, entries=bytes(entries), last_key=self._last_key)
         if not self._knows_added_ttls:
             chunk.entries = await asyncio.to_thread(without_added_ttls, chunk.entries)
@@ -72,7 +71,6 @@ class TableSender:
             if known.incarnation == table.incarnation and 0 < known.revision <= offer.revision:
                 await asyncio.to_thread(leave_out, chunk, known.revision)
         if chunk.is_last:
-            chunk.position.checksum = checksum_of(snapshot, offer.replica, table, cursor.revision)
             chunk.oldest_revision = Timeline(snapshot, table.name).oldest.floor
             if changed_ms := max(table.era.changed_ms, table.era.floor_ms):
                 chunk.unchanged_ms = max(self._offers.origin_time_ms() - changed_ms, 0)
@@ -85,11 +83,10 @@ class TableSender:
         position = self._position
         if not position.revision:
             position.revision, position.incarnation = offer.revision, offer.table.incarnation
-        if position.incarnation != offer.table.incarnation or position.revision > offer.revision:
-            raise OutOfRange(WAS_REPLACED)
         if self._cursor is None:
-            check_no_promotion_gap(snapshot, offer.replica, offer.table, position.revision)
-            self._cursor = BatchCursor(snapshot, offer.replica, offer.table, position.revision)
+            self._cursor = BatchCursor(snapshot, offer.replica, offer.table, position_in(position))
+        else:
+            self._cursor.open(snapshot, offer.table)
         return self._cursor
 
 

@@ -19,8 +19,8 @@ from regatta.replication.known_values import pairs_between
 from regatta.replication.offers import Offers
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.engine import Engine
+from regatta.tables.history.continuation import WAS_REPLACED
 from regatta.tables.history.revisions import newest_revision
-from regatta.tables.watch.watching import WAS_REPLACED
 
 HEAD = struct.Struct("<QQI")  # a record's two revisions, and the size of its key
 NO_END = b"\0"

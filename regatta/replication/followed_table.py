@@ -17,7 +17,7 @@ from regatta.cluster.replica.table_commands import (
     retention_command,
     upstream_command,
 )
-from regatta.pb.following_pb2 import FollowResponse, TablePosition
+from regatta.pb.following_pb2 import FollowResponse, LastWrite, TablePosition
 from regatta.pb.members_pb2 import HISTORY, QUOTAS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.initial_copy import HistoryMismatch
@@ -26,6 +26,7 @@ from regatta.replication.proposals import Proposals, check_entries
 from regatta.replication.table_states import Availability, FollowState, can_change
 from regatta.storage.table_meta import TableOptions, Upstream
 from regatta.tables.engine import Engine, Replica, newest_revision
+from regatta.tables.history.lineage import last_write
 
 log = logging.getLogger("regatta.following")
 
@@ -76,6 +77,8 @@ class FollowedTable:
         self.position: TablePosition | None = None  # last proposed entry; set only in STREAMING
         self._job: asyncio.Task[None] | None = None  # set only in CREATING, COPYING and DELETING
         self._replica: Replica | None = None  # that the state refers to
+        self.copied_write = LastWrite()  # as of the last chunk of a copy, which is not in the log
+        self._copied_id = 0  # the table id that this node's last copy has filled
 
         self.lag = Lag()
         self.above = Shortfall()  # of the table on the leader's node
@@ -109,6 +112,22 @@ class FollowedTable:
                 return (table.meta.upstream, table.incarnation) if table else (None, b"")
         except DataLoss:
             return None, b""
+
+    def identify(self, position: TablePosition) -> TablePosition:
+        """Add the table's last write to the position of a new stream, and return the position."""
+        if self._replica is None or position.last_write.revision == position.revision:
+            return position
+        with suppress(RegattaError), self._engine.snapshot() as snapshot:
+            table = snapshot.find(self.name)
+            if table is None or table.group != self._replica.id:
+                return position
+            revision = min(position.revision, newest_revision(table))
+            found = last_write(snapshot, self._replica, table, revision)
+            if found.written_ms:
+                position.last_write.revision, position.last_write.written_ms = found
+            elif table.table_id == self._copied_id:
+                position.last_write.CopyFrom(self.copied_write)
+        return position
 
     def hear(self, revision: int, before_s: float) -> None:
         """Record a revision of the leader; its previous one was current at *before_s*."""
@@ -356,8 +375,12 @@ class FollowedTable:
 
     async def _copy(self, copy: Copy, replica: Replica, upstream: Upstream) -> None:
         try:
+            self._copied_id = 0
             await copy(replica, self.name)
             self.difference = ""
+            with self._engine.snapshot() as snapshot:
+                table = snapshot.find(self.name)
+            self._copied_id = table.table_id if table else 0
         except HistoryMismatch as error:
             self._log_divergence(str(error))
             await self._engine.change(replica, divergence_command(upstream, checksum=0))

@@ -404,7 +404,7 @@ class Follower:
         """Run one stream, and return when a new one is needed. Raises RegattaError."""
         asked = [(one, one.position) for one in self.tables.values() if one.position is not None]
         request = self._request()
-        request.positions.extend(position for _, position in asked)
+        request.positions.extend(one.identify(position) for one, position in asked)
         begun_s = clock.monotonic()
         call = asyncio.create_task(self._receive(request, begun_s))
         call.add_done_callback(lambda _: self._wake.set())
@@ -450,11 +450,13 @@ class Follower:
         """Replace a table with a full copy. Raises RegattaError."""
         async with self._copies:
             await self.connected.wait()
+            received = self.tables[name].copied_write
             if not self.follows_original and await self._check_or_rewind(replica, name):
+                received.Clear()
                 log.warning("rewound table %s with its history", table_name(name))
                 return
             source = self.poller.copy if self.follows_original else self.link.copy
-            copy = TableCopy(self._engine, replica, name, self.path[0])
+            copy = TableCopy(self._engine, replica, name, self.path[0], received)
             last = await copy.stage(source, self._throttle)
         await asyncio.sleep(self.delay_of(name) - last.unchanged_ms / 1000)
         await copy.finish(last)

@@ -11,7 +11,7 @@ from contextlib import aclosing
 
 from regatta.base.errors import Aborted, DataLoss, OutOfRange, RegattaError
 from regatta.cluster.replica.table_commands import upstream_command
-from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
+from regatta.pb.following_pb2 import CopyRequest, CopyResponse, LastWrite, TablePosition
 from regatta.pb.members_pb2 import ADDED_TTLS, HISTORY, KEY_SPACES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.known_values import put_back
@@ -41,8 +41,19 @@ def predates(upstream: Upstream | None, origin: bytes) -> bool:
 class TableCopy:
     """One attempt to complete the copy of a table."""
 
-    def __init__(self, engine: Engine, replica: Replica, name: bytes, cluster: bytes) -> None:
-        """*cluster* is the ID of the cluster that accepts the table's writes."""
+    def __init__(
+        self,
+        engine: Engine,
+        replica: Replica,
+        name: bytes,
+        cluster: bytes,
+        received: LastWrite | None = None,
+    ) -> None:
+        """*cluster* is the ID of the cluster that accepts the table's writes.
+
+        *received* is updated with each chunk, so that the leader can verify the next attempt.
+        """
+        self._received = LastWrite() if received is None else received
         self._engine, self._replica, self._name, self._cluster = engine, replica, name, cluster
         self._proposals = Proposals(engine)
         self._errors: list[RegattaError] = []
@@ -65,6 +76,7 @@ class TableCopy:
                     throttle.count(size, is_copy=True)
                     await self._complete(chunk)
                     self._add(chunk)
+                    self._received.CopyFrom(chunk.position.last_write)
                     if chunk.is_last:
                         await self._check_count(chunk)
                         return chunk
@@ -89,6 +101,8 @@ class TableCopy:
             table, known = snapshot.find(self._name), copied_revision(snapshot, self._name)
         revision = self._position // STEPS
         position = TablePosition(table=self._name, incarnation=self._id, revision=revision)
+        if revision:
+            position.last_write.CopyFrom(self._received)
         request = CopyRequest(position=position, last_key=self._last_key, origin=self._cluster)
         request.knows_added_ttls = self._engine.peers.all_have(ADDED_TTLS)
         request.knows_key_spaces = self._engine.peers.all_have(KEY_SPACES)

@@ -30,7 +30,9 @@ from regatta.replication.throttle import Throttle
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.engine import Engine, Moment, Replica, Timeline, newest_revision, readable
 from regatta.tables.history import chunk_after
-from regatta.tables.history.entry_batches import checksum_of, last_revision_up_to
+from regatta.tables.history.continuation import has_same_writes
+from regatta.tables.history.entry_batches import position_in, position_message
+from regatta.tables.history.lineage import last_revision_up_to
 
 rounds_max = 16  # each passes one promotion on either side
 
@@ -41,10 +43,7 @@ def position_up_to(
     """Return the last position of a table's history up to *revision*. Raises OutOfRange."""
     revision = min(revision, newest_revision(table))
     revision = last_revision_up_to(snapshot, replica, table, revision, is_exact=True)
-    checksum = checksum_of(snapshot, replica, table, revision)
-    return TablePosition(
-        table=table.name, incarnation=table.incarnation, revision=revision, checksum=checksum
-    )
+    return position_message(snapshot, replica, table, revision)
 
 
 async def shared_position(engine: Engine, link: LeaderConnection, name: bytes) -> TablePosition:
@@ -64,16 +63,14 @@ async def shared_position(engine: Engine, link: LeaderConnection, name: bytes) -
         if replica is None or not 0 < theirs.revision <= own.revision:
             break
         with engine.snapshot() as snapshot:
+            table = readable(snapshot.find(name))
             try:
-                own = position_up_to(
-                    snapshot, replica, readable(snapshot.find(name)), theirs.revision
-                )
+                own = position_up_to(snapshot, replica, table, theirs.revision)
+                if own.revision == theirs.revision:
+                    is_shared = has_same_writes(snapshot, replica, table, position_in(theirs))
+                    return theirs if is_shared else TablePosition()
             except OutOfRange:  # the log no longer has the revision, so nothing contradicts it
                 return theirs
-        if own.revision == theirs.revision:
-            if own.checksum and theirs.checksum not in (0, own.checksum):
-                break
-            return theirs
     return TablePosition()
 
 

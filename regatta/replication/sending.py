@@ -19,21 +19,13 @@ from regatta.replication.offers import Offer, Offers
 from regatta.replication.selection import TablePatterns
 from regatta.storage import ReadSnapshot
 from regatta.tables.engine import Engine, Replica
-from regatta.tables.history.entry_batches import (
-    ENDLESS,
-    BatchCursor,
-    PromotionGap,
-    check_no_promotion_gap,
-    checksum_of,
-)
+from regatta.tables.history.continuation import DifferentWrite, Diverged
+from regatta.tables.history.entry_batches import BatchCursor, position_in
+from regatta.tables.history.log_reader import ENDLESS
 
 Listener = Callable[..., None]
 NEEDS_COPY = "it was restored or reset, or the leader's log no longer has its changes"
 busy_revisions = 4  # after a response with this many, pause so that the next batch is larger
-
-
-class Diverged(Exception):
-    """A follower has changes that this node lacks. The message gives the evidence."""
 
 
 class Subscription:
@@ -231,8 +223,8 @@ class ChangeStream:
                 del self._due[name]
                 try:
                     size += self._add_table(response, snapshot, name)
-                except (Diverged, OutOfRange) as error:
-                    has_diverged = isinstance(error, Diverged | PromotionGap)
+                except OutOfRange as error:
+                    has_diverged = isinstance(error, Diverged)
                     is_explained = has_diverged or isinstance(
                         error, CannotAddTtl | CannotHaveKeySpace
                     )
@@ -244,15 +236,13 @@ class ChangeStream:
         return size
 
     def _add_table(self, response: FollowResponse, snapshot: ReadSnapshot, name: bytes) -> int:
-        """Add the next entries of a table; return their size. Raises Diverged and OutOfRange."""
+        """Add the next entries of a table; return their size. Raises OutOfRange."""
         wanted, offer = self.wanted[name], self._offers.find(snapshot, name)
         if offer is None or not self._may_read(name):
             return 0
         if wanted.cursor is None and not self._begin(snapshot, offer, wanted):
             return 0
         assert wanted.cursor is not None
-        if offer.table.incarnation != wanted.position.incarnation:
-            raise OutOfRange
         if offer.table.meta.key_space.changed and not self._knows_key_spaces:
             raise CannotHaveKeySpace
         until_ms = ENDLESS
@@ -277,16 +267,11 @@ class ChangeStream:
             if self._is_confirmed(wanted):
                 raise Diverged(f"the leader has only revision {offer.revision}")
             return False
-        gap = offer.table.meta.promotion
-        if gap is not None and gap.is_recovery and gap.revision < position.revision < gap.floor:
-            raise Diverged(f"the leader was recovered with only revision {gap.revision}")
-        if not is_same:
-            raise OutOfRange
-        check_no_promotion_gap(snapshot, offer.replica, offer.table, position.revision)
-        checksum = checksum_of(snapshot, offer.replica, offer.table, position.revision)
-        if checksum and position.checksum not in (0, checksum):
-            raise Diverged(f"the leader has a different write at revision {position.revision}")
-        wanted.cursor = BatchCursor(snapshot, offer.replica, offer.table, position.revision)
+        try:
+            wanted.cursor = BatchCursor(snapshot, offer.replica, offer.table, position_in(position))
+        except DifferentWrite:
+            problem = f"the leader has a different write at revision {position.revision}, or before"
+            raise Diverged(problem) from None
         return True
 
     def _is_confirmed(self, wanted: Subscription) -> bool:

@@ -45,8 +45,8 @@ class Position(NamedTuple):
 class HistoryState(NamedTuple):
     """The indexes after which a table's log entries have known effects."""
 
-    outcomes_after: int  # for snapshot transfers and backups
-    changes_after: int  # for watches; never less than outcomes_after
+    outcomes_after: int
+    changes_after: int  # readers of the log begin here; never less than outcomes_after
 
 class RestoreState(NamedTuple):
     """The progress of a table's restore."""

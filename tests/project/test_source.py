@@ -38,7 +38,8 @@ ALLOWED: dict[str, str] = {
     "tables.consistency": "pb storage cluster.replica",
     "tables.kv": "base storage cluster.replica",
     "tables.engine": "pb raft storage cluster.replica cluster.members tables",
-    "tables.backups": "base.wire pb storage tables.snapshots tables.engine",
+    "tables.backups": "base.wire pb storage cluster.replica tables.history tables.snapshots "
+    "tables.engine",
     "tables.rollback": "pb storage tables.history tables.engine",
     "tables.replacement": "pb storage tables.engine tables.rollback",
     "kafka": "base.wire pb config.kafka_properties config.topic_settings cluster.replica "

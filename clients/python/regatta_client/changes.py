@@ -11,17 +11,49 @@ from regatta_client.errors import RegattaError
 from regatta_client.pb.regatta_pb2 import WatchRequest, WatchResponse
 from regatta_client.values import Pair, includes, to_pair
 
-POSITION = re.compile(r"([0-9]{1,20})(?:-([0-9a-f]{32}))?")
+POSITION = re.compile(r"([0-9]{1,20})(?:-([0-9a-f]{32})(?:@([0-9]{1,19})\.([0-9]{1,19}))?)?")
 
 
-class Position(NamedTuple):
-    """A position in a table's history. `since` also accepts its str() form."""
+class PositionFields(NamedTuple):
+    """The tuple fields of a Position."""
 
     revision: int  # 0 while the state is being sent, which cannot be resumed, only restarted
     incarnation: bytes = b""  # of the table; it changes with a restore or a reset
 
+
+class Position(PositionFields):
+    """A position in a table's history. `since` also accepts its str() form."""
+
+    # A revision and the time of the last write up to it, by which a node notices that it has gone
+    # back to a copy of its directories; None if unknown.
+    _last_write: tuple[int, int] | None = None
+
     def __str__(self) -> str:
-        return f"{self.revision}-{self.incarnation.hex()}" if self.incarnation else f"{self[0]}"
+        if not self.incarnation:
+            return f"{self.revision}"
+        suffix = "@{}.{}".format(*self._last_write) if self._last_write else ""
+        return f"{self.revision}-{self.incarnation.hex()}{suffix}"
+
+
+def position_at(revision: int, incarnation: bytes, last_write: tuple[int, int] | None) -> Position:
+    """Return a position with its last write."""
+    position = Position(revision, incarnation)
+    position._last_write = last_write
+    return position
+
+
+def position_after(before: Position, response: WatchResponse, incarnation: bytes) -> Position:
+    """Return the position after the complete revisions in a response."""
+    last_write = None if response.state_end else before._last_write
+    if response.written_ms:
+        last_write = response.revision, response.written_ms
+    return position_at(response.revision - response.more, incarnation, last_write)
+
+
+def resume_from(request: WatchRequest, position: Position) -> None:
+    """Make a request begin after a position."""
+    request.since_revision, request.incarnation = position
+    request.written_revision, request.written_ms = position._last_write or (0, 0)
 
 
 class ChangeFields(NamedTuple):
@@ -91,7 +123,9 @@ class Reader:
     @property
     def position(self) -> Position:
         """The position after the updates read so far."""
-        return Position(self._request.since_revision, self._request.incarnation)
+        request = self._request
+        last_write = (request.written_revision, request.written_ms) if request.written_ms else None
+        return position_at(request.since_revision, request.incarnation, last_write)
 
     def interrupt(self, error: RegattaError) -> Update:
         """Return the update for a call that has failed."""
@@ -100,14 +134,14 @@ class Reader:
 
     def rewind(self, position: Position) -> None:
         """Go back to an earlier position, from which the call restarts."""
-        self._request.since_revision, self._request.incarnation = position
+        resume_from(self._request, position)
         self._is_in_state, self._begun = False, []
 
     def read(self, response: WatchResponse) -> Iterator[Update]:
         """Yield the updates in a response."""
         before = self.position
-        self._advance(response)
-        after = self.position
+        after = self._advance(before, response)
+        resume_from(self._request, after)
         if response.state_begin:
             yield Update("state-begin", after)
         elif self._is_in_state or response.state_end:
@@ -125,15 +159,15 @@ class Reader:
         else:
             yield to_progress(response, after)
 
-    def _advance(self, response: WatchResponse) -> None:
-        if response.incarnation:
-            self._request.incarnation = response.incarnation
+    def _advance(self, before: Position, response: WatchResponse) -> Position:
         if response.state_begin:
-            self._is_in_state, self._request.since_revision, self._begun = True, 0, []
+            self._is_in_state, self._begun = True, []
         if response.state_end:
             self._is_in_state = False
-        if not self._is_in_state:
-            self._request.since_revision = response.revision - response.more
+        incarnation = response.incarnation or before.incarnation
+        if self._is_in_state:
+            return Position(0, incarnation)
+        return position_after(before, response, incarnation)
 
     def _revisions(
         self, response: WatchResponse, before: Position, after: Position
@@ -144,7 +178,7 @@ class Reader:
         self._begun = revisions.pop()[1] if response.more else []
         for number, (revision, group) in enumerate(revisions, 1):
             is_last = number == len(revisions)
-            done = after if is_last else Position(revision, after.incarnation)
+            done = after if is_last else position_at(revision, after.incarnation, after._last_write)
             changes = [to_change(one, before) for one in group[:-1]]
             yield Update("changes", done, (*changes, to_change(group[-1], done)))
             before = done
@@ -198,7 +232,8 @@ def to_position(since: int | str | Position | None) -> Position:
         match = POSITION.fullmatch(since)
         if match is None:
             raise ValueError(f"`since` is not a valid position: {since!r:.60}")
-        return Position(int(match[1]), bytes.fromhex(match[2] or ""))
+        last_write = (int(match[3]), int(match[4])) if match[3] else None
+        return position_at(int(match[1]), bytes.fromhex(match[2] or ""), last_write)
     if not hasattr(since, "__index__"):
         raise wrong_type("since", "a revision or a position", since)
     return Position(int(since))

@@ -10,7 +10,7 @@ from typing import TypeVar, overload
 
 from regatta_client import clock
 from regatta_client.arguments import Text, to_bytes
-from regatta_client.changes import Position, lag_of
+from regatta_client.changes import Position, lag_of, position_after, resume_from
 from regatta_client.cluster import to_lag_s
 from regatta_client.draft import Changes, Draft, list_differences, steps_at_once
 from regatta_client.errors import KeyNotFound
@@ -129,7 +129,7 @@ class Mirrored(Mapping[bytes, bytes]):
 
         Even an interrupted state resumes from there, so that no node sends an older one.
         """
-        request.since_revision, request.incarnation = self._position
+        resume_from(request, self._position)
         self._state, self._incomplete, self._call_begun_s = None, [], clock.monotonic()
         self._state_s = self._call_begun_s  # the call is linearizable
 
@@ -137,7 +137,7 @@ class Mirrored(Mapping[bytes, bytes]):
         """Apply a response, or hold it back until the state or the revision is complete."""
         now_s = clock.monotonic()
         self._incarnation = response.incarnation or self._incarnation
-        position = Position(response.revision, self._incarnation)
+        position = position_after(self._position, response, self._incarnation)
         if response.HasField("origin_lag_ms") and not response.HasField("lag_ms"):
             # The first response of a follower cluster, which is linearizable only within itself.
             self._state_s = self._call_begun_s - to_lag_s(response.origin_lag_ms)

@@ -55,7 +55,7 @@ cdef int _add_touch(Sink *sink, const Pair *pair, Slice range_end, bint adds_ttl
 def records_of(bytes table not None, bytes piece not None, bytes last not None,
                bint has_markers=False):
     cdef Buffer buffer = [NULL, 0, 0]
-    cdef Records records = [[_add_put, _add_delete, _add_touch, False, 0, 0], &buffer,
+    cdef Records records = [[_add_put, _add_delete, _add_touch, False, 0, 0, 0], &buffer,
                             slice_of(table), has_markers, 0]
     cdef Part part
     cdef Slice last_key, content

@@ -32,6 +32,7 @@ cdef struct Sink:
     bint expires                # the keys being deleted have expired
     uint64_t before             # the sink has received all changes up to this revision
     uint64_t written_ms         # when the current entry was proposed; 0 if unknown
+    uint64_t last_write_ms      # the same for the last entry that `is_write`
 
 cdef struct Part
 
@@ -64,3 +65,6 @@ cdef int load_pairs(MDB_txn *txn, MDB_dbi data, Table *table, Slice message, uin
 # revisions.
 cdef int tell_entry(Sink *sink, bint is_followed, uint64_t revision, int kind, Slice command,
                     Slice marks, Slice deletions) noexcept nogil
+# Return whether an entry with these marks may have written keys. Follower clusters receive all such
+# entries, so they find the same ones.
+cdef bint is_write(const Command *command, Slice marks) noexcept nogil

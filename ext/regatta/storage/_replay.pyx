@@ -7,8 +7,8 @@ from regatta.base.wire._command cimport (
     COMMAND_PUT_BATCH, COMMAND_REPLICATED, COMMAND_REVOKE_LEASE, COMMAND_SEQUENCE,
     COMMAND_SEQUENCE_FIELD, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT,
     TXN_FAILURE_FIELD, TXN_SUCCESS_FIELD, Command, Operation, Pair, Replicated, command_decode,
-    count_version, empties_table, is_known, is_of_key_space, next_message, operation_decode,
-    pair_decode, pair_of, plain_pair, replicated_decode,
+    changes_pairs, count_version, empties_table, is_known, is_of_key_space, next_message,
+    operation_decode, pair_decode, pair_of, plain_pair, replicated_decode,
 )
 from regatta.base.wire._etcd cimport ETCD_DELETE, ETCD_PUT, ETCD_TXN, EtcdOperation, etcd_operation_decode
 from regatta.storage._deletions cimport (
@@ -72,6 +72,18 @@ cdef int tell_entry(Sink *sink, bint is_followed, uint64_t revision, int kind, S
     return code
 
 
+cdef bint is_write(const Command *command, Slice marks) noexcept nogil:
+    cdef Slice rest
+    if marks.size > 0 and marks.data[0] == MARK_KEY_SPACE:
+        marks = Slice(marks.data + 1, marks.size - 1)
+    return _is_write(command, mark_next(&marks, &rest))
+
+
+cdef inline bint _is_write(const Command *command, int mark) noexcept nogil:
+    return (changes_pairs(command.type) and command.type != COMMAND_REPLICATED and not command.has_restore
+            and mark != MARK_NOTHING and mark != MARK_REFUSED)
+
+
 cdef int _run_entry(Run *run, Slice message, uint64_t revision, Slice marks,
                     Slice deletions) noexcept nogil:
     run.revision, run.marks, run.is_stamped = revision, marks, False
@@ -92,14 +104,16 @@ cdef int _run(Run *run, Slice message) noexcept nogil:
     if mark == MARK_NOTHING or command_decode(message, &command) < 0 or command.has_restore:
         return 0                # a restore doesn't change the table until its end
     if not run.is_stamped:
-        _stamp(run, &command)
+        _stamp(run, &command, mark)
     return _execute(run, message, &command, mark, rest)
 
 
-cdef inline void _stamp(Run *run, const Command *command) noexcept nogil:
+cdef inline void _stamp(Run *run, const Command *command, int mark) noexcept nogil:
     run.is_stamped = True
     if run.part.sink != NULL:
         run.part.sink.written_ms = command.written_ms
+        if _is_write(command, mark):
+            run.part.sink.last_write_ms = command.written_ms
     if run.part.recorder != NULL:
         recorder_stamp(run.part.recorder, run.revision, command.written_ms, command.author)
 

@@ -2,6 +2,7 @@ from libc.string cimport memcmp, memcpy, memset
 
 from cpython.bytes cimport PyBytes_FromStringAndSize
 
+from regatta.base.wire._command cimport COMMAND_FINISH_RESTORE, Command, command_decode
 from regatta.storage._catalogue cimport CATALOGUE_DAMAGED, NAME_SIZE_MAX
 from regatta.storage._env cimport (
     Environment, cursor_close, cursor_get, cursor_open, delete, error_text, get, put, txn_abort,
@@ -166,8 +167,15 @@ cdef int replay_piece(MDB_txn *txn, MDB_dbi data, Part *part, Slice entries) noe
         marks.data, marks.size = command.data + command.size, head.marks_size
         entries.data = marks.data + marks.size
         entries.size -= sizeof(head) + command.size + marks.size
+        if part.sink == NULL and _may_swap_table(command):
+            return PIECE_UNEXPECTED     # nodes before version 0.9 continue past a follower's new copy
         code = replay(txn, data, part, command, head.revision, marks, none)
     return PIECE_MALFORMED if code == MARKS_DAMAGED or code == COMMAND_UNKNOWN else code
+
+
+cdef bint _may_swap_table(Slice message) noexcept nogil:
+    cdef Command command
+    return command_decode(message, &command) == 0 and command.type == COMMAND_FINISH_RESTORE
 
 
 cdef int _load_all(MDB_txn *txn, MDB_dbi data, Copy *copy, Slice pairs) noexcept nogil:

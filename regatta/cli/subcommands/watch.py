@@ -18,7 +18,7 @@ from regatta.cli.formats import encoding
 from regatta.cli.formats.grouped_digits import ungrouped
 
 FORMATS = ("text", "json", "jsonl")
-POSITION = re.compile(r"[1-9][0-9]{0,18}(-[0-9a-f]{32})?")
+POSITION = re.compile(r"[1-9][0-9]{0,18}(-[0-9a-f]{32}(@[0-9]{1,19}\.[0-9]{1,19})?)?")
 
 USAGE = "TABLE [KEY | --prefix P] [flags] [--exec COMMAND | -- COMMAND]"
 DESCRIPTION = """\

@@ -128,6 +128,8 @@ class Replica:
         # Called with applied entries before their callers get a response. Called with empty lists
         # after a snapshot has replaced the table, the table was deleted, or the replica stopped.
         self.listeners: list[Callable[[list[Entry], list[Result]], None]] = []
+        # An applied index, and the time of the last write up to it; a cache for readers of the log.
+        self.last_write = (0, 0)
         # Counters for metrics, since the start.
         self.dropped_proposal_count = 0  # proposals that never entered a log
         self.rejected_append_count = 0  # appends rejected because the logs differ

@@ -26,10 +26,8 @@ from regatta.storage import ReadSnapshot, leases
 from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.taking import chunk_of
 from regatta.tables.engine import Engine
-from regatta.tables.history._changes import encode_changes
+from regatta.tables.history.continuation import PositionAhead, RevisionPosition, open_log
 from regatta.tables.history.epochs import block_of
-from regatta.tables.history.reading import check_known
-from regatta.tables.history.revisions import history_begin, index_of, segment_after
 
 ALL_KEYS = b"\0", b"\0"
 
@@ -96,11 +94,10 @@ class TableServer:
                     self._offers.throttle.count(response.ByteSize(), is_copy=False)
                     yield response
                 await asyncio.sleep(0 if self._revision > before else log_wait_s)
+        except PositionAhead:
+            yield ReplicateResponse(error_response=ReplicateErrResponse(error=LEADER_BEHIND))
         except OutOfRange:
             yield ReplicateResponse(error_response=ReplicateErrResponse(error=USE_SNAPSHOT))
-            return
-        if last < after:
-            yield ReplicateResponse(error_response=ReplicateErrResponse(error=LEADER_BEHIND))
         else:
             yield ReplicateResponse(leader_index=self._revision)
 
@@ -108,7 +105,8 @@ class TableServer:
         """Seek to a revision, and return the table's last revision. Raises OutOfRange."""
         with self._engine.snapshot() as snapshot:
             offer = self._find(snapshot)
-            self._index = index_of(snapshot, offer.replica, offer.table, after)
+            position = RevisionPosition(b"", after)
+            self._index = open_log(snapshot, offer.replica, offer.table, position).index
         if self._index < offer.table.first_index and after:
             raise OutOfRange  # the follower is at the last entry of a deleted table
         self._revision = after
@@ -118,16 +116,10 @@ class TableServer:
         """Return the changes of the next entries, as encoded WatchResponses. Raises OutOfRange."""
         with self._engine.snapshot() as snapshot:
             replica, table, _ = self._find(snapshot)
-            check_known(self._index, history_begin(snapshot, replica))
-            segment = segment_after(snapshot, table, self._index)
-            last = min(segment.last_index, replica.log.last_index())
-            end = min(last, self._index + limits.original_slice_entries) + 1
-            entries = replica.log.entries(self._index + 1, end, limits.follower_batch_bytes)
-            if not entries:
-                return []
-            changes, self._index, self._revision = encode_changes(
-                *(snapshot, segment.limit(table), entries, *ALL_KEYS),
-                leader_revision=self._revision if segment.is_followed else 0,
+            position = RevisionPosition(self._incarnation, self._revision, index=self._index)
+            reader = open_log(snapshot, replica, table, position)
+            changes, self._index, self._revision = reader.changes(
+                reader.index + limits.original_slice_entries, limits.follower_batch_bytes, ALL_KEYS
             )
             return changes
 

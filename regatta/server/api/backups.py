@@ -1,7 +1,8 @@
 """The service maintenance.v1.Maintenance, which backs up and restores tables."""
 
+import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, ClassVar
 
 from regatta.base import clock, limits
@@ -12,10 +13,13 @@ from regatta.base.errors import (
     InvalidArgument,
     NotFound,
     ResourceExhausted,
+    Unavailable,
 )
 from regatta.pb.maintenance_pb2 import (
     DESCRIPTOR,
     BackupRequest,
+    PrepareBackupRequest,
+    PrepareBackupResponse,
     RecordBackupRequest,
     RecordBackupResponse,
     ResetRequest,
@@ -26,6 +30,7 @@ from regatta.pb.maintenance_pb2 import (
 from regatta.pb.members_pb2 import LAST_BACKUP
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.server.api.call_context import Context
+from regatta.server.api.cluster import visible_tables
 from regatta.server.api.service import Policy
 from regatta.tables.backups.restoring import restore
 from regatta.tables.backups.taking import take
@@ -41,6 +46,9 @@ class Backups:
     descriptor = DESCRIPTOR.services_by_name["Maintenance"]
     # A backup or restore has no default timeout, since its duration depends on the table.
     policies: ClassVar[Mapping[str, Policy]] = {
+        "PrepareBackup": Policy(
+            limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max
+        ),
         "Backup": Policy(
             None,
             lambda request: limits.backup_chunk_bytes,
@@ -63,6 +71,28 @@ class Backups:
         self._engine, self._read_only, self._follower = engine, read_only, follower
         self._count = 0
 
+    async def prepare_backup(
+        self, request: PrepareBackupRequest, context: Context
+    ) -> PrepareBackupResponse:
+        """Identify the cluster, and list the tables that the caller may see."""
+        engine, response = self._engine, PrepareBackupResponse()
+        await engine.tables.refresh()  # a node that lags may not know all tables
+        # A backup must also work with members of version 0.6, and on a full disk.
+        with suppress(FailedPrecondition, ResourceExhausted):
+            response.cluster = await engine.cluster_id()
+        response.lack = self._lack()
+        for table in visible_tables(await asyncio.to_thread(engine.status.tables), context):
+            response.tables.add(name=table.name, data_bytes=table.data_bytes)
+        return response
+
+    def _lack(self) -> str:
+        """Return why this node lacks tables of its leader cluster, or an empty string."""
+        follower = self._follower
+        if follower is None or follower.accepts_writes:
+            return ""
+        count = len(follower.missing_names)
+        return follower.lack or (f"tables still to be created: {count}" if count else "")
+
     async def backup(
         self, request: BackupRequest, context: Context
     ) -> AsyncGenerator[SnapshotChunk]:
@@ -77,6 +107,8 @@ class Backups:
         """Record that the caller has stored a backup of all tables."""
         if not self._engine.peers.all_have(LAST_BACKUP):
             raise FailedPrecondition("backups are only recorded once all nodes are upgraded")
+        if lack := self._lack():
+            raise Unavailable(f"the backup is incomplete: {lack}")
         context.proposed = True
         await self._engine.tables.record_backup(int(clock.unix_time() * 1000))
         return RecordBackupResponse()

@@ -26,6 +26,11 @@ if TYPE_CHECKING:
     from regatta.replication.follower_node import Follower
 
 EVERY_KEY = (b"\0", b"\0")  # key and range_end that select all keys
+# The fields of a request that idle watchers do not share.
+OWN_FIELDS = (
+    *("key", "range_end", "linearizable"),
+    *("since_revision", "resume_token", "written_revision", "written_ms"),
+)
 # Requests that select all keys unless they have a key.
 KeysRequest = WatchRequest | ChangesRequest | DiffRequest | RollbackRequest
 
@@ -103,7 +108,7 @@ class Watch:
         common = WatchRequest()
         common.CopyFrom(request)
         common.incarnation = watch.incarnation
-        for field in ("key", "range_end", "since_revision", "resume_token", "linearizable"):
+        for field in OWN_FIELDS:
             common.ClearField(field)
         authorization = (context.metadata("authorization") or "").encode("latin-1")
         context.is_handed_over = table.native.add(

@@ -200,6 +200,7 @@ RULES = {
     # Their responses omit tables on which the caller has no permissions.
     "/regatta.v1.Tables/List": KNOWN,
     "/regatta.v1.Cluster/Status": KNOWN,
+    "/maintenance.v1.Maintenance/PrepareBackup": KNOWN,
     "/replication.v1.Metadata/Get": KNOWN,
     "/regatta.v1.Replication/Status": KNOWN,
     "/regatta.v1.Cluster/MemberList": KNOWN,

@@ -29,6 +29,7 @@ from regatta.pb.members_pb2 import ADDED_TTLS, KEY_SPACES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage._read_snapshot import RestoreState
 from regatta.tables.backups.backup_stream import RecordReader, RestoreStep, Support
+from regatta.tables.backups.restored_options import restore_options
 from regatta.tables.backups.restored_revisions import raise_new_tables, supports_floors
 from regatta.tables.backups.shifting import SUPERSEDED, ExpiryShift, is_shift_position
 from regatta.tables.engine import Engine, Replica
@@ -68,6 +69,7 @@ async def restore(
     records = RecordReader(
         table_restore.id, info.position, position, support, info.taken_ms, info.revision_lead
     )
+    supports_options = await restore_options(engine, group, info)
     if starts_over:
         await table_restore.cancel()
     async for message in chunks:
@@ -78,6 +80,7 @@ async def restore(
             await table_restore.add(parts)
     records.check_end(info.end if info.HasField("end") else None)
     answer = await table_restore.finish(records.position, records.revision_floor())
+    answer.supports_options = supports_options
     log.info("restored table %s for %s", table_name(info.table), client_name(client))
     if not has_floors:
         log.warning(

@@ -10,18 +10,19 @@ can stop there. A full backup is consistent only at its end, and has no markers.
 
 import asyncio
 from collections.abc import AsyncGenerator
-from operator import xor
 
 from regatta.base import clock, limits
-from regatta.base.errors import Aborted, FailedPrecondition, NotFound, Unavailable
+from regatta.base.errors import Aborted, FailedPrecondition, NotFound, OutOfRange, Unavailable
 from regatta.pb.maintenance_pb2 import BackupRequest
 from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.storage import TableState
 from regatta.storage._backup import records_of
 from regatta.tables.backups import snappy_frames
+from regatta.tables.backups.positions import Unverifiable, end_of, position_in
 from regatta.tables.backups.restored_revisions import revision_record
-from regatta.tables.engine import Engine, ReadSnapshot, newest_revision, readable
+from regatta.tables.engine import Engine, ReadSnapshot, Replica, newest_revision, readable
+from regatta.tables.history.continuation import Diverged, TableReplaced, open_log
 from regatta.tables.snapshots.chunks import HEAD
 
 retry_s = 0.1
@@ -34,8 +35,7 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
     For a followed table, its index belongs to this cluster's log, and its revision to the leader's.
 
     Raises NotFound if the table does not exist or is deleted during the backup, FailedPrecondition
-    if the log no longer has the changes since the earlier backup, and Aborted if the backup must be
-    restarted.
+    if the earlier backup cannot be continued, and Aborted if the backup must be restarted.
     """
     piece_request, table = await begin(engine, request)
     record = revision_record(table)
@@ -47,13 +47,16 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
         packed, end = await next_pieces(engine, piece_request, bool(request.since_index))
         for data in packed:
             yield chunk_of(data)
+    index, incarnation = await end_of(engine, replica_of(engine, end), end)
     yield SnapshotChunk(
-        index=piece_request.index + end.meta.revision_offset,
-        incarnation=await own_incarnation(engine, request.table, piece_request.incarnation),
+        index=index,
+        incarnation=incarnation,
         key_count=end.key_count,
         taken_ms=time_of(engine),
         revision=newest_revision(end),
         is_followed=end.meta.upstream is not None,
+        options=end.meta.options._asdict(),
+        is_continuation_verified=bool(request.since_index),
     )
 
 
@@ -62,14 +65,12 @@ def chunk_of(data: bytes) -> SnapshotChunk:
     return SnapshotChunk(data=data, len=len(data))
 
 
-async def own_incarnation(engine: Engine, table: bytes, incarnation: bytes) -> bytes:
-    """Convert a table's incarnation to the incarnation of its backups, or back.
-
-    A followed table has the same incarnation as in the leader cluster, but different log indexes.
-    """
-    if not engine.tables.is_followed(table):
-        return incarnation
-    return bytes(map(xor, incarnation, await engine.cluster_id()))
+def replica_of(engine: Engine, table: TableState) -> Replica:
+    """Return the replica of a table. Raises Unavailable if it is not open, or damaged."""
+    replica = engine.tables.intact.get(table.name)
+    if replica is None or replica.id != table.group:
+        raise Unavailable("this node does not have the table")
+    return replica
 
 
 def time_of(engine: Engine) -> int:
@@ -115,21 +116,26 @@ async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, T
         table = readable(snapshot.find(request.table))
     piece_request = PieceRequest(group=table.group, table=request.table, for_backup=True)
     if request.since_index:
-        # A revision from before the offset was raised maps to an index before the history begins.
-        piece_request.index = max(request.since_index - table.meta.revision_offset, 0)
-        piece_request.incarnation = await own_incarnation(engine, table.name, request.incarnation)
-        piece_request.last_key = every_key
-        sender, promotion = engine.peers.sender, table.meta.promotion
-        if (
-            not piece_request.index
-            or (promotion and piece_request.index < promotion.last_index)  # it had another offset
-            or (await sender.make(piece_request, engine.snapshot())).is_too_old
-        ):
-            raise FailedPrecondition(
-                f"since_index: the changes since {request.since_index} are no longer available: "
-                "take a full backup"
-            )
+        piece_request.index = await continued_index(engine, table, request)
+        piece_request.incarnation, piece_request.last_key = table.incarnation, every_key
     return piece_request, table
+
+
+async def continued_index(engine: Engine, table: TableState, request: BackupRequest) -> int:
+    """Return the index after which an incremental backup begins. Raises FailedPrecondition."""
+    replica = replica_of(engine, table)
+    try:
+        position = await position_in(engine, replica, table, request)
+        with engine.snapshot() as snapshot:
+            return open_log(snapshot, replica, table, position).index
+    except (TableReplaced, Diverged, Unverifiable) as error:
+        reason = f" ({error})"
+    except OutOfRange:
+        reason = ""
+    raise FailedPrecondition(
+        f"since_index: the changes since {request.since_index} are no longer available{reason}: "
+        "take a full backup"
+    )
 
 
 async def next_piece(
@@ -148,7 +154,7 @@ async def next_piece(
             raise NotFound("the table was deleted during the backup")
         if answer.is_too_old:
             raise Aborted(
-                "the table was reset or restored, or more was written than the log retains "
+                "the table was reset, restored or copied, or more was written than the log retains "
                 "(--raft.log-kept-bytes): take the backup again"
             )
         if clock.monotonic() > deadline_s:

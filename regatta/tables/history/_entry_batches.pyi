@@ -28,6 +28,12 @@ def first_batch(snapshot: ReadSnapshot, group: int, entries: list[Entry]) -> tup
     The index is paired with the table's revision before that entry.
     """
 
+def write_time(snapshot: ReadSnapshot, group: int, entry: Entry, last: int) -> int | None:
+    """Return the time of an entry, or None if it is not a write; 0 if it has no time.
+
+    For a replicated batch, return the time of its last write up to the revision *last*.
+    """
+
 def is_complete(message: bytes) -> bool:
     """Return whether a message consists of complete fields, so that more can be appended."""
 

@@ -41,19 +41,19 @@ def next_part(
     log: RaftLog,
     table: TableState,
     cursor: ReadCursor,
-    changes_after: Callable[[int], tuple[Changes, int]],
+    next_changes: Callable[[], tuple[Changes, int]],
     pairs_after: Callable[[bytes], tuple[bytes, bool]],
 ) -> NextPart[Changes]:
     """Return the part after *cursor*: changes and, once the reader has all of them, more keys.
 
-    *table* is the table's state in *snapshot*. *changes_after* encodes the changes after a
-    revision, and returns the last revision that it read. *pairs_after* returns a page of key-value
+    *table* is the table's state in *snapshot*. *next_changes* encodes the changes after the
+    cursor, and returns the last revision that it read. *pairs_after* returns a page of key-value
     pairs.
     """
     changes, revision = None, cursor.revision
     if 0 < revision < table.applied_index:
         wait_for_log(log, table)
-        changes, revision = changes_after(revision)
+        changes, revision = next_changes()
         if revision < table.applied_index:
             return NextPart(changes, None, cursor.last_key is not None, revision)
     if cursor.last_key is None:

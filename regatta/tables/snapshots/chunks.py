@@ -10,14 +10,16 @@ import struct
 from regatta.base import limits
 from regatta.base.errors import DataLoss, OutOfRange, StartError
 from regatta.cluster.replica import format6
+from regatta.cluster.replica.replica import Replica
 from regatta.cluster.replica.table_commands import meta_message, sources_of
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
 from regatta.raft import Entry
 from regatta.storage import META_GROUP, ReadSnapshot, TableState
 from regatta.storage._raftlog import RaftLog
-from regatta.tables.history import ReadCursor, check_known, chunk_after, next_part, read_entries
-from regatta.tables.history.revisions import segment_after
+from regatta.tables.history import ReadCursor, chunk_after, next_part
+from regatta.tables.history.continuation import IndexPosition, open_log
+from regatta.tables.history.log_reader import LogReader
 
 PAIR_FIELD = 1  # the field number of each KeyValue in a chunk
 IS_LAST = 1
@@ -36,12 +38,10 @@ LAST_BACKUP_FOLLOWS = 3  # likewise for the record of the last backup
 IS_RESTORED = "the table is being restored"
 
 
-def make_piece(snapshot: ReadSnapshot, log: RaftLog, request: PieceRequest) -> PieceAnswer:
-    """Return the next chunk of the transfer that *request* describes. Runs in a thread.
-
-    The caller must have checked, after taking *snapshot*, that the group's log still has all
-    entries since the previous chunk.
-    """
+def make_piece(
+    snapshot: ReadSnapshot, log: RaftLog, replica: Replica, request: PieceRequest
+) -> PieceAnswer:
+    """Return the next chunk of the transfer that *request* describes. Runs in a thread."""
     try:
         table = snapshot.find(request.table)
         if table is None or table.group != request.group:
@@ -52,16 +52,13 @@ def make_piece(snapshot: ReadSnapshot, log: RaftLog, request: PieceRequest) -> P
             request.for_backup or is_restore_cancelled(log, table)
         ):
             return PieceAnswer(problem=IS_RESTORED)
-        is_other = request.index and request.incarnation != table.incarnation
-        if request.index > table.applied_index and not (is_other and request.for_backup):
+        if request.index > table.applied_index and not request.for_backup:
             return PieceAnswer(problem="this node is also behind")
-        if is_other:
-            return PieceAnswer(is_too_old=True)
-        if request.index:
-            check_known(request.index, snapshot.history(table.group).outcomes_after)
+        position = IndexPosition(request.incarnation, request.index)
+        reader = open_log(snapshot, replica, table, position) if request.index else None
         part = next_part(
             *(snapshot, log, table, ReadCursor(request.index, request.last_key)),
-            lambda index: entries_after(snapshot, log, table, index),
+            lambda: next_entries(reader, log),
             lambda _: next_pairs(snapshot, table, request),
         )
     except OutOfRange:
@@ -92,12 +89,10 @@ def next_pairs(
     return chunk_after(snapshot, table, request.last_key, PAIR_FIELD, target_bytes)
 
 
-def entries_after(
-    snapshot: ReadSnapshot, log: RaftLog, table: TableState, index: int
-) -> tuple[tuple[bytes, int], int]:
-    """Return the entries after *index*, the term of the last one, and its index."""
-    table = segment_after(snapshot, table, index).limit(table)
-    entries, last, term = read_entries(snapshot, log, table, index, limits.copy_entries_bytes_max)
+def next_entries(reader: LogReader | None, log: RaftLog) -> tuple[tuple[bytes, int], int]:
+    """Return the entries since the previous chunk, the term of the last one, and its index."""
+    assert reader is not None
+    entries, last, term = reader.stored_entries(log)
     return (entries, term), last
 
 

@@ -107,11 +107,7 @@ class Sender:
     def _read(self, snapshot: ReadSnapshot, replica: Replica, request: PieceRequest) -> PieceAnswer:
         if request.group == META_GROUP:
             return make_catalogue(snapshot, request)
-        # Outcomes are deleted shortly after their entries are compacted. The snapshot was taken
-        # before this check, so it has the outcomes of all entries in the log.
-        if request.index and request.index < replica.log.compacted_index:
-            return PieceAnswer(is_too_old=True)
-        return make_piece(snapshot, self._driver.storage.log, request)
+        return make_piece(snapshot, self._driver.storage.log, replica, request)
 
     async def _pace(self, size: int) -> None:
         """Wait so that the total rate of all transfers stays within `copy_bytes_per_second`."""

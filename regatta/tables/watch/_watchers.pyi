@@ -35,11 +35,13 @@ class Watchers:
 
         *counts* are the counters of the Watch method.
         """
-    def move_to(self, table: TableState, index: int, revision: int, is_followed: bool) -> bool:
+    def move_to(
+        self, table: TableState, index: int, revision: int, written_ms: int, is_followed: bool
+    ) -> bool:
         """Set the position of the next watcher or sleeper: the last entry that the replica applied.
 
-        Returns False if other watchers wait at a different revision. *is_followed* means that the
-        table has the revisions of a leader cluster.
+        Returns False if other watchers wait at a different revision. *written_ms* is the time of
+        the last write, or 0. *is_followed* means that the table has a leader cluster's revisions.
         """
     def add(
         self,

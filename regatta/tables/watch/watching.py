@@ -5,29 +5,32 @@ node can resume the watch.
 """
 
 import asyncio
+from contextlib import suppress
 from typing import Any
 
 from regatta.base import clock, limits
-from regatta.base.errors import NotFound, OutOfRange, Unavailable
+from regatta.base.errors import NotFound, OutOfRange, RegattaError, Unavailable
 from regatta.cluster.replica.replica import Replica
 from regatta.pb.regatta_pb2 import RangeRequest, WatchRequest, WatchResponse
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._env import Environment
 from regatta.storage._raftlog import RaftLog
-from regatta.tables.history._changes import DeleteListing, encode_changes, read_changes
-from regatta.tables.history.entry_batches import PromotionGap, check_no_promotion_gap
-from regatta.tables.history.reading import ReadCursor, next_part, pairs_from
-from regatta.tables.history.revisions import (
-    history_begin,
-    index_of,
-    newest_revision,
-    readable,
-    segment_after,
+from regatta.tables.history._changes import DeleteListing
+from regatta.tables.history.continuation import (
+    Diverged,
+    IndexPosition,
+    RevisionPosition,
+    TableReplaced,
+    is_on_line,
+    open_log,
 )
+from regatta.tables.history.lineage import LastWrite, last_write
+from regatta.tables.history.log_reader import Changes, LogReader
+from regatta.tables.history.reading import ReadCursor, next_part, pairs_from
+from regatta.tables.history.revisions import newest_revision, readable
 from regatta.tables.watch.resume_tokens import WatchPosition, position_of
 
 PAIRS_FIELD = WatchResponse.DESCRIPTOR.fields_by_name["pairs"].number
-WAS_REPLACED = "the table was restored or reset"
 
 
 class TableWatch:
@@ -47,7 +50,7 @@ class TableWatch:
             self._revision -= 1
         # The matching log index, once it is known. It differs if the table is followed.
         self._index: int | None = None
-        self._is_followed = False  # the entries that are being read come from a leader cluster
+        self._last_write = LastWrite(request.written_revision, request.written_ms)
         # The last key sent, while the state is being sent; otherwise None.
         self._last_key: bytes | None = None
         self._listing = DeleteListing() if request.every_key else None
@@ -94,7 +97,20 @@ class TableWatch:
         """Return a response that only reports the client's position."""
         revision, count = self._resumed if all(self._resumed) else (self._revision, 0)
         token = WatchPosition(revision, self.incarnation, count).token
-        return WatchResponse(revision=revision, more=count > 0, resume_token=token)
+        response = WatchResponse(revision=revision, more=count > 0, resume_token=token)
+        response.written_ms = self._written_ms()
+        return response
+
+    def _written_ms(self) -> int:
+        """Return the time of the last write up to the revision that the client has, or 0."""
+        if (index := self.complete_index) is None:
+            return 0
+        if self._last_write.revision != self._revision:
+            with suppress(RegattaError), ReadSnapshot(self._data) as snapshot:
+                table = self._find(snapshot)
+                if is_on_line(snapshot, self.replica, table, self.incarnation, index):
+                    self._last_write = last_write(snapshot, self.replica, table, self._revision)
+        return self._last_write.written_ms if self._last_write.revision == self._revision else 0
 
     # Starting a watch.
 
@@ -118,7 +134,7 @@ class TableWatch:
                 return self._begin_state(table)
             try:
                 if self._revision:
-                    self._check(snapshot, table)
+                    self._open(snapshot, table)
                 else:
                     self._begin_at(table)
             except OutOfRange:
@@ -137,6 +153,7 @@ class TableWatch:
     def _begin_at(self, table: TableState) -> None:
         """Position the watch at the applied index of *table*."""
         self._index, self._revision = table.applied_index, newest_revision(table)
+        self._last_write = LastWrite()
 
     def _begin_state(self, table: TableState | None = None) -> bytes:
         """Start sending the table's state, and return the response that announces it."""
@@ -154,8 +171,8 @@ class TableWatch:
 
     # Waiting in native code.
 
-    def position(self) -> tuple[TableState, int, int] | None:
-        """Return the table, and the index and revision that the client has reached.
+    def position(self) -> tuple[TableState, int, int, int] | None:
+        """Return the table, the index and revision that the client has reached, and its last write.
 
         Returns None if the client is behind or the table was just replaced. Also returns None while
         the client is ahead of the entries reported to listeners, which would be sent twice.
@@ -165,7 +182,9 @@ class TableWatch:
             return None
         with ReadSnapshot(self._data) as snapshot:
             table = self._find(snapshot)
-            return (table, index, self._revision) if self._goes_on(snapshot, table) else None
+            if not is_on_line(snapshot, self.replica, table, self.incarnation, index):
+                return None
+        return table, index, self._revision, self._written_ms()
 
     def skip_to(self, index: int, revision: int) -> None:
         """Advance over entries that have not changed the selected keys."""
@@ -180,38 +199,24 @@ class TableWatch:
             raise NotFound("the table was deleted")
         return readable(table)
 
-    def _goes_on(self, snapshot: ReadSnapshot, table: TableState) -> bool:
-        """Return whether the log has the changes after the index that was reached."""
-        is_same = self.incarnation in (b"", table.incarnation)
-        begin = history_begin(snapshot, self.replica)
-        return is_same and self._index is not None and self._index >= begin
-
-    def _check(self, snapshot: ReadSnapshot, table: TableState) -> int:
-        """Return the log index after which the unsent changes begin. Raises OutOfRange."""
-        if self._index is not None and self._goes_on(snapshot, table):
-            return self._index
-        if self.incarnation and self.incarnation != table.incarnation:
-            raise OutOfRange(
-                f"{WAS_REPLACED}: read it again, with state set or without since_revision"
-            )
-        needed = max(self._revision, self._resumed[0])
-        if needed > (newest := newest_revision(table)):
-            raise OutOfRange(
-                f"since_revision: the table only has revision {newest}, so it is not the same "
-                "table: read it again, with state set"
-            )
+    def _open(self, snapshot: ReadSnapshot, table: TableState) -> LogReader:
+        """Return a reader of the unsent changes. Raises OutOfRange."""
+        position = RevisionPosition(
+            self.incarnation,
+            self._revision,
+            last_write=self._last_write,
+            is_partial=self._resumed[0] > self._revision,
+            index=self._index,
+        )
         try:
-            check_no_promotion_gap(snapshot, self.replica, table, needed)
-        except PromotionGap as error:
-            raise OutOfRange(f"since_revision: {error}. Read it again, with state set") from None
-        self._index = index_of(snapshot, self.replica, table, self._revision)
-        return self._index
-
-    def _segment_of(self, snapshot: ReadSnapshot, table: TableState, index: int) -> TableState:
-        """Return the table up to the last entry that can be read in one pass after *index*."""
-        segment = segment_after(snapshot, table, index)
-        self._is_followed = segment.is_followed
-        return segment.limit(table)
+            reader = open_log(snapshot, self.replica, table, position)
+        except TableReplaced as error:
+            advice = "read it again, with state set or without since_revision"
+            raise OutOfRange(f"{error}: {advice}") from None
+        except Diverged as error:
+            raise OutOfRange(f"since_revision: {error}: read it again, with state set") from None
+        self._index = reader.index
+        return reader
 
     # Reading changes and state.
 
@@ -226,47 +231,38 @@ class TableWatch:
             return []
         if self._last_key is None:
             with ReadSnapshot(self._data) as snapshot:
-                table = self._find(snapshot)
-                if (index := self._check(snapshot, table)) + 1 >= replica.log.recent_index:
-                    return self._read_recent(snapshot, table, index)
+                reader = self._open(snapshot, self._find(snapshot))
+                if reader.index + 1 >= replica.log.recent_index:  # the entries are in memory
+                    arguments = replica.done, limits.slice_bytes_max, self._selected()
+                    return self._advance(reader.changes(*arguments, **self._options()))
+        is_sending_state = self._last_key is not None
         try:
-            return await asyncio.to_thread(self._read)
+            found = await asyncio.to_thread(self._read)
         except OutOfRange:
             with ReadSnapshot(self._data) as snapshot:
-                self._check(snapshot, self._find(snapshot))  # raises a more specific error
+                self._open(snapshot, self._find(snapshot))  # raises a more specific error
             raise
-
-    def _read_recent(self, snapshot: ReadSnapshot, table: TableState, index: int) -> list[bytes]:
-        """Read changes from the entries that are in memory."""
-        replica = self.replica
-        # An entry may be applied a moment before this thread knows that the log has it.
-        table = self._segment_of(snapshot, table, index)
-        last = min(replica.done, replica.log.last_index(), table.applied_index)
-        entries = replica.log.entries(index + 1, last + 1, limits.slice_bytes_max)
-        if not entries:
-            return []
-        return self._advance(
-            *encode_changes(snapshot, table, entries, *self._selected(), **self._options())
-        )
+        if is_sending_state and self._last_key is None:
+            found[-1] += WatchResponse(written_ms=self._written_ms()).SerializeToString()
+        return found
 
     def _options(self) -> dict[str, Any]:
         """Return the keyword arguments for encoding the next changes."""
         return {
             "keys_only": self._request.keys_only,
             "newest_only": self._request.newest_only,
-            "leader_revision": self._revision if self._is_followed else 0,
             "incarnation": self.incarnation if self._last_key is None else b"",
             "resumed": self._resumed,
             "prev_kv": self._request.prev_kv,
             "listing": self._listing,
         }
 
-    def _advance(self, found: list[bytes], index: int, revision: int) -> list[bytes]:
+    def _advance(self, changes: Changes) -> list[bytes]:
         """Record that the changes up to an entry were encoded, and return their responses."""
-        self._index, self._revision = index, revision
+        found, self._index, self._revision = changes
         if self._listing is not None:
             self._resumed = max(self._resumed, self._listing.position)
-        if revision >= self._resumed[0]:
+        if self._revision >= self._resumed[0]:
             self._resumed = (0, 0)
         return found if self._last_key is None else [one + self._state_token for one in found]
 
@@ -275,12 +271,12 @@ class TableWatch:
         assert self._index is not None
         with ReadSnapshot(self._data) as snapshot:
             table = self._find(snapshot)
-            is_replaced = table.incarnation != self.incarnation
-            if is_replaced or (self._revision and not self._goes_on(snapshot, table)):
+            index = self._index if self._revision else table.applied_index
+            if not is_on_line(snapshot, self.replica, table, self.incarnation, index):
                 raise OutOfRange("the changes are no longer known: read the table again")
             part = next_part(
                 *(snapshot, self._log, table, ReadCursor(self._index, self._last_key)),
-                lambda index: self._changes_after(snapshot, table, index),
+                lambda: self._next_changes(snapshot, table),
                 lambda last_key: self._pairs_after(snapshot, table, last_key),
             )
             if part.pairs is not None:
@@ -291,18 +287,16 @@ class TableWatch:
             self._last_key = last_key_in(part.pairs) if part.has_more else None
         return found
 
-    def _changes_after(
-        self, snapshot: ReadSnapshot, table: TableState, index: int
-    ) -> tuple[list[bytes], int]:
+    def _next_changes(self, snapshot: ReadSnapshot, table: TableState) -> tuple[list[bytes], int]:
         """Return changes to the keys that the client has, and the index of the last entry."""
-        table = self._segment_of(snapshot, table, index)
         bytes_max = limits.watch_entries_bytes_max
         if self._request.newest_only:  # the more entries a response covers, the more it omits
             bytes_max = limits.watch_newest_entries_bytes_max
-        found, index, revision = read_changes(
-            snapshot, self._log, table, index, bytes_max, *self._selected(), **self._options()
-        )
-        return self._advance(found, index, revision), index
+        assert self._index is not None
+        position = IndexPosition(self.incarnation, self._index, revision=self._revision)
+        reader = open_log(snapshot, self.replica, table, position)
+        changes = reader.stored_changes(self._log, bytes_max, self._selected(), **self._options())
+        return self._advance(changes), changes.index
 
     def _selected(self) -> tuple[bytes, bytes]:
         """Return the key and range_end that select the keys that the client has."""

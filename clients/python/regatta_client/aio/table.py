@@ -280,7 +280,7 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
         delete is reported key by key. Both need the table's history.
         """
         from regatta_client.aio.watch import AsyncWatch  # it loads protobuf
-        from regatta_client.changes import to_position
+        from regatta_client.changes import resume_from, to_position
 
         position = to_position(since)
         if since is not None and not position.revision and not state:
@@ -295,14 +295,13 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
             range_end=range_end,
             linearizable=linearizable,
             keys_only=keys_only,
-            since_revision=position.revision,
-            incarnation=position.incarnation,
             state=state,
             newest_only=newest_only,
             prev_kv=previous,
             every_key=every_key,
             progress_interval_ms=to_milliseconds("progress_s", progress_s),
         )
+        resume_from(request, position)
         return AsyncWatch(self._nodes, request, settings.timeout_s)
 
     async def mirror(

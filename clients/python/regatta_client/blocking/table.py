@@ -278,7 +278,7 @@ class Table(Past, Replaceable):
         delete is reported key by key. Both need the table's history.
         """
         from regatta_client.blocking.watch import Watch  # it loads protobuf
-        from regatta_client.changes import to_position
+        from regatta_client.changes import resume_from, to_position
 
         position = to_position(since)
         if since is not None and not position.revision and not state:
@@ -293,14 +293,13 @@ class Table(Past, Replaceable):
             range_end=range_end,
             linearizable=linearizable,
             keys_only=keys_only,
-            since_revision=position.revision,
-            incarnation=position.incarnation,
             state=state,
             newest_only=newest_only,
             prev_kv=previous,
             every_key=every_key,
             progress_interval_ms=to_milliseconds("progress_s", progress_s),
         )
+        resume_from(request, position)
         return Watch(self._nodes, request, settings.timeout_s)
 
     def mirror(

@@ -212,7 +212,7 @@ class IncrementResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., value: _Optional[int] = ...) -> None: ...
 
 class WatchRequest(_message.Message):
-    __slots__ = ("table", "key", "range_end", "linearizable", "keys_only", "since_revision", "incarnation", "state", "newest_only", "progress_interval_ms", "resume_token", "prev_kv", "every_key")
+    __slots__ = ("table", "key", "range_end", "linearizable", "keys_only", "since_revision", "incarnation", "state", "newest_only", "progress_interval_ms", "resume_token", "prev_kv", "every_key", "written_revision", "written_ms")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
@@ -226,6 +226,8 @@ class WatchRequest(_message.Message):
     RESUME_TOKEN_FIELD_NUMBER: _ClassVar[int]
     PREV_KV_FIELD_NUMBER: _ClassVar[int]
     EVERY_KEY_FIELD_NUMBER: _ClassVar[int]
+    WRITTEN_REVISION_FIELD_NUMBER: _ClassVar[int]
+    WRITTEN_MS_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     key: bytes
     range_end: bytes
@@ -239,10 +241,12 @@ class WatchRequest(_message.Message):
     resume_token: str
     prev_kv: bool
     every_key: bool
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., linearizable: _Optional[bool] = ..., keys_only: _Optional[bool] = ..., since_revision: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., state: _Optional[bool] = ..., newest_only: _Optional[bool] = ..., progress_interval_ms: _Optional[int] = ..., resume_token: _Optional[str] = ..., prev_kv: _Optional[bool] = ..., every_key: _Optional[bool] = ...) -> None: ...
+    written_revision: int
+    written_ms: int
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., linearizable: _Optional[bool] = ..., keys_only: _Optional[bool] = ..., since_revision: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., state: _Optional[bool] = ..., newest_only: _Optional[bool] = ..., progress_interval_ms: _Optional[int] = ..., resume_token: _Optional[str] = ..., prev_kv: _Optional[bool] = ..., every_key: _Optional[bool] = ..., written_revision: _Optional[int] = ..., written_ms: _Optional[int] = ...) -> None: ...
 
 class WatchResponse(_message.Message):
-    __slots__ = ("revision", "changes", "more", "state_begin", "state_end", "pairs", "incarnation", "lag_ms", "resume_token", "clock_ms", "uses_history", "origin_lag_ms")
+    __slots__ = ("revision", "changes", "more", "state_begin", "state_end", "pairs", "incarnation", "lag_ms", "resume_token", "clock_ms", "uses_history", "origin_lag_ms", "written_ms")
     REVISION_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
@@ -255,6 +259,7 @@ class WatchResponse(_message.Message):
     CLOCK_MS_FIELD_NUMBER: _ClassVar[int]
     USES_HISTORY_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_LAG_MS_FIELD_NUMBER: _ClassVar[int]
+    WRITTEN_MS_FIELD_NUMBER: _ClassVar[int]
     revision: int
     changes: _containers.RepeatedCompositeFieldContainer[Change]
     more: bool
@@ -267,7 +272,8 @@ class WatchResponse(_message.Message):
     clock_ms: int
     uses_history: bool
     origin_lag_ms: int
-    def __init__(self, revision: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., more: _Optional[bool] = ..., state_begin: _Optional[bool] = ..., state_end: _Optional[bool] = ..., pairs: _Optional[_Iterable[_Union[_mvcc_pb2.KeyValue, _Mapping]]] = ..., incarnation: _Optional[bytes] = ..., lag_ms: _Optional[int] = ..., resume_token: _Optional[str] = ..., clock_ms: _Optional[int] = ..., uses_history: _Optional[bool] = ..., origin_lag_ms: _Optional[int] = ...) -> None: ...
+    written_ms: int
+    def __init__(self, revision: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., more: _Optional[bool] = ..., state_begin: _Optional[bool] = ..., state_end: _Optional[bool] = ..., pairs: _Optional[_Iterable[_Union[_mvcc_pb2.KeyValue, _Mapping]]] = ..., incarnation: _Optional[bytes] = ..., lag_ms: _Optional[int] = ..., resume_token: _Optional[str] = ..., clock_ms: _Optional[int] = ..., uses_history: _Optional[bool] = ..., origin_lag_ms: _Optional[int] = ..., written_ms: _Optional[int] = ...) -> None: ...
 
 class Change(_message.Message):
     __slots__ = ("put", "deleted", "range_end", "revision", "expired", "prev_kv")

@@ -13,7 +13,8 @@ cdef enum:                      # fields of WatchResponse
     CHANGES_FIELD = 2
     MORE_FIELD = 3
     TOKEN_FIELD = 9
-    ENDING_BYTES_MAX = 96       # maximum output of ending_write
+    WRITTEN_FIELD = 13
+    ENDING_BYTES_MAX = 112      # maximum output of ending_write
     # Size limit of a response. Only a response with a single change may exceed it.
     RESPONSE_BYTES_MAX = 1 << 20
 
@@ -38,6 +39,6 @@ cdef int delete_append(Buffer *out, const Selection *selection, Slice key, Slice
 # Write the last fields of a WatchResponse, and return the address after them. If *revision*
 # continues in the next response, *sent_count* is the number of its changes so far; otherwise it is
 # 0. The resume token (see `regatta.tables.watch.resume_tokens`) is omitted if *incarnation* is
-# NULL.
+# NULL, and so is *written_ms*: the time of the last write up to *revision*, or 0.
 cdef uint8_t *ending_write(uint8_t *at, const uint8_t *incarnation, uint64_t revision,
-                           uint64_t sent_count) noexcept nogil
+                           uint64_t sent_count, uint64_t written_ms) noexcept nogil

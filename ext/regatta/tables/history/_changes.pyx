@@ -190,7 +190,7 @@ cdef int delete_append(Buffer *out, const Selection *selection, Slice key, Slice
 
 
 cdef uint8_t *ending_write(uint8_t *at, const uint8_t *incarnation, uint64_t revision,
-                           uint64_t sent_count) noexcept nogil:
+                           uint64_t sent_count, uint64_t written_ms) noexcept nogil:
     cdef const char *digits = b"0123456789abcdef"
     cdef uint8_t *end
     cdef int i
@@ -206,7 +206,7 @@ cdef uint8_t *ending_write(uint8_t *at, const uint8_t *incarnation, uint64_t rev
         end[0] = ord("-")
         end = decimal_write(end + 1, sent_count)
     head_write(at, TOKEN_FIELD, end - at - 2)
-    return end
+    return number_write(end, WRITTEN_FIELD, written_ms)
 
 
 cdef uint8_t *decimal_write(uint8_t *at, uint64_t number) noexcept nogil:
@@ -354,7 +354,7 @@ cdef int _begin(Encoding *encoding, ReadSnapshot snapshot, table, uint64_t first
     encoding.index, encoding.is_followed = first - 1, leader_revision > 0
     encoding.revision_offset = table.meta.revision_offset
     encoding.sink = [_take_put, _take_delete, NULL, False,
-                     leader_revision or encoding.index + encoding.revision_offset, 0]
+                     leader_revision or encoding.index + encoding.revision_offset, 0, 0]
     encoding.responses = <void *>responses
     return (outcomes_begin(&encoding.outcomes, snapshot.txn, snapshot.environment.meta, table.group, first)
             or details_begin(&encoding.details, snapshot.environment, snapshot.txn, table.group, first))
@@ -374,7 +374,7 @@ cdef int _set_options(Encoding *encoding, const Selection *selection, bint newes
 cdef int _end(Encoding *encoding, int code) except -1:
     """Finish the last response, or raise the exception that corresponds to *code*."""
     if code == 0:
-        code = _end_complete(encoding, encoding.sink.before)
+        code = _end_complete(encoding, encoding.sink.before, encoding.sink.last_write_ms)
     elif code == LISTING_PAUSED:
         code = _split_revision(encoding)
     if code == HISTORY_GONE:
@@ -535,10 +535,10 @@ cdef inline int _enter_revision(Encoding *encoding, uint64_t revision) noexcept 
 cdef int _split_revision(Encoding *encoding) noexcept nogil:
     """Emit all changes so far, although their last revision has more."""
     cdef size_t open_size = encoding.changes.size - encoding.complete_size
-    cdef int code = _end_complete(encoding, encoding.before)
+    cdef int code = _end_complete(encoding, encoding.before, 0)
     if code != 0 or open_size == 0:
         return code
-    return _end_response(encoding, open_size, open_size, encoding.revision, encoding.change_count)
+    return _end_response(encoding, open_size, open_size, encoding.revision, encoding.change_count, 0)
 
 
 cdef int _complete_revision(Encoding *encoding) noexcept nogil:
@@ -555,12 +555,12 @@ cdef int _complete_revision(Encoding *encoding) noexcept nogil:
             return ENOMEM
         encoding.changes.size = size
     if size > size_max:
-        code = _end_complete(encoding, encoding.before)
+        code = _end_complete(encoding, encoding.before, 0)
     encoding.complete_size = encoding.changes.size
     return code
 
 
-cdef int _end_complete(Encoding *encoding, uint64_t revision) noexcept nogil:
+cdef int _end_complete(Encoding *encoding, uint64_t revision, uint64_t written_ms) noexcept nogil:
     """Emit the complete revisions, if any, as a response; *revision* is the last of them."""
     cdef size_t size = encoding.complete_size
     cdef Py_ssize_t kept = size
@@ -569,15 +569,15 @@ cdef int _end_complete(Encoding *encoding, uint64_t revision) noexcept nogil:
     if encoding.newest_only:
         kept = drop_overwritten(encoding.changes.data, size, size)
     encoding.complete_size = 0
-    return ENOMEM if kept < 0 else _end_response(encoding, kept, size, revision, 0)
+    return ENOMEM if kept < 0 else _end_response(encoding, kept, size, revision, 0, written_ms)
 
 
 cdef int _end_response(Encoding *encoding, size_t size, size_t used, uint64_t revision,
-                       uint64_t sent_count) noexcept nogil:
+                       uint64_t sent_count, uint64_t written_ms) noexcept nogil:
     """Emit the first *size* bytes of the changes as a response, and discard *used* bytes."""
     cdef Buffer *changes = &encoding.changes
     cdef uint8_t[ENDING_BYTES_MAX] ending
-    cdef size_t ending_size = ending_write(ending, encoding.incarnation, revision, sent_count) - ending
+    cdef size_t ending_size = ending_write(ending, encoding.incarnation, revision, sent_count, written_ms) - ending
     with gil:
         try:
             response = PyBytes_FromStringAndSize(NULL, size + ending_size)

@@ -20,6 +20,7 @@ from regatta.storage._outcomes cimport (
     MARK_NOTHING, OutcomeReader, outcomes_begin, outcomes_end, outcomes_next,
 )
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
+from regatta.storage._replay cimport is_write
 
 cdef enum:
     TYPE_FIELD = 2              # field of Command
@@ -80,6 +81,29 @@ def first_batch(ReadSnapshot snapshot not None, uint64_t group, list entries not
     finally:
         outcomes_end(&outcomes)
     return None
+
+
+def write_time(ReadSnapshot snapshot not None, uint64_t group, Entry entry not None, uint64_t last):
+    cdef OutcomeReader outcomes
+    cdef Slice marks, deletions, rest = _data_of(entry), message
+    cdef Replicated inner
+    cdef Command command
+    cdef int code = _begin(&outcomes, snapshot, group, [entry])
+    found = None
+    try:
+        check(code)
+        check(outcomes_next(&outcomes, entry.index, &marks, &deletions))
+        if not _has_effect(entry, marks, &command):
+            return None
+        if command.type != COMMAND_REPLICATED:
+            return command.written_ms if is_write(&command, marks) else None
+    finally:
+        outcomes_end(&outcomes)
+    while next_message(&rest, COMMAND_SEQUENCE_FIELD, &message) > 0:
+        if (replicated_decode(message, &inner) == 0 and inner.revision <= last
+                and command_decode(message, &command) == 0 and is_write(&command, inner.marks)):
+            found = command.written_ms
+    return found
 
 
 def is_complete(bytes message not None):

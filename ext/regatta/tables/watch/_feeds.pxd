@@ -62,6 +62,7 @@ cdef int feed_begin(Feeds *feeds, Feed *feed, size_t size, uint64_t revision,
                     uint64_t before) noexcept nogil
 # Finish the message. It has all changes up to *revision*, unless *more* changes of *revision*
 # follow.
-cdef int feed_end_message(const Feeds *feeds, Feed *feed, uint64_t revision, bint more) noexcept nogil
+cdef int feed_end_message(const Feeds *feeds, Feed *feed, uint64_t revision, bint more,
+                          uint64_t written_ms) noexcept nogil
 # Discard the messages once all watchers have received them.
 cdef void feed_clear(Feed *feed) noexcept nogil

@@ -173,7 +173,7 @@ cdef int feed_begin(Feeds *feeds, Feed *feed, size_t size, uint64_t revision,
         if feed.messages.size == 0:
             feed.before = before
     elif (feed.messages.size - feed.open_at + size > RESPONSE_BYTES_MAX
-            and feed_end_message(feeds, feed, revision if continues else before, continues) < 0):
+            and feed_end_message(feeds, feed, revision if continues else before, continues, 0) < 0):
         return -1
     feed.revision, feed.change_count = revision, feed.change_count + 1 if continues else 1
     if link_alone(&feed.open):
@@ -185,12 +185,13 @@ cdef int feed_begin(Feeds *feeds, Feed *feed, size_t size, uint64_t revision,
     return 0
 
 
-cdef int feed_end_message(const Feeds *feeds, Feed *feed, uint64_t revision, bint more) noexcept nogil:
+cdef int feed_end_message(const Feeds *feeds, Feed *feed, uint64_t revision, bint more,
+                          uint64_t written_ms) noexcept nogil:
     link_remove(&feed.open)
     if buffer_reserve(&feed.messages, ENDING_BYTES_MAX) < 0:
         return -1
     feed.messages.size = ending_write(feed.messages.data + feed.messages.size, feeds.incarnation,
-                                      revision, feed.change_count if more else 0) - feed.messages.data
+                                      revision, feed.change_count if more else 0, written_ms) - feed.messages.data
     stream_prefix(feed.messages.data + feed.open_at, False,
                   feed.messages.size - feed.open_at - PREFIX_BYTES)
     return 0

@@ -124,6 +124,7 @@ cdef class Watchers:
     cdef uint64_t revision_offset
     cdef bint is_followed
     cdef uint64_t index         # index of the last entry; valid while watchers or sleepers wait
+    cdef uint64_t written_ms    # the time of the last write up to that entry, or 0
     cdef readonly uint64_t revision
     cdef readonly size_t count
 
@@ -151,12 +152,13 @@ cdef class Watchers:
 
     # Adding and removing watchers.
 
-    def move_to(self, table not None, uint64_t index, uint64_t revision, bint is_followed):
+    def move_to(self, table not None, uint64_t index, uint64_t revision, uint64_t written_ms,
+                bint is_followed):
         cdef bytes incarnation = table.incarnation
         if (self.feeds.count or self.sleeping.count) and revision != self.revision:
             return False
         self.index, self.revision, self.is_followed = index, revision, is_followed
-        self.revision_offset = table.meta.revision_offset
+        self.revision_offset, self.written_ms = table.meta.revision_offset, written_ms
         memcpy(self.feeds.incarnation, PyBytes_AS_STRING(incarnation),
                min(len(incarnation), <Py_ssize_t>INCARNATION_SIZE))
         return True
@@ -325,7 +327,8 @@ cdef class Watchers:
         cdef ReadSnapshot snapshot = ReadSnapshot(self.data)
         cdef Details details
         cdef Delivery delivery = [
-            [take_put, take_delete, NULL, False, self.revision, 0], &self.feeds, &self.sleeping, &details]
+            [take_put, take_delete, NULL, False, self.revision, 0, self.written_ms],
+            &self.feeds, &self.sleeping, &details]
         cdef OutcomeReader outcomes
         cdef Entry entry = <Entry>entries[0]
         cdef int code = outcomes_begin(
@@ -342,24 +345,24 @@ cdef class Watchers:
         # Sleepers read these entries themselves, so wake them before the position advances.
         while not link_alone(&self.sleeping.pending):
             self.wake_first(<Feed *>self.sleeping.pending.after.owner)
-        if not self.end_messages(delivery.sink.before, code == 0):
+        if not self.end_messages(delivery.sink.before, delivery.sink.last_write_ms, code == 0):
             return False
         self.index = entry.index
         return True
 
-    cdef bint end_messages(self, uint64_t revision, bint are_good) noexcept:
+    cdef bint end_messages(self, uint64_t revision, uint64_t written_ms, bint are_good) noexcept:
         """Finish the messages being written, or discard them unless *are_good* is set."""
         cdef Feed *feed
         while not link_alone(&self.feeds.open):
             feed = <Feed *>self.feeds.open.after.owner
-            if are_good and feed_end_message(&self.feeds, feed, revision, False) == 0:
+            if are_good and feed_end_message(&self.feeds, feed, revision, False, written_ms) == 0:
                 link_append(&self.feeds.pending, &feed.pending)
             else:
                 are_good = False
                 feed.messages.size = feed.open_at
                 link_remove(&feed.open)
         if are_good:
-            self.revision = revision
+            self.revision, self.written_ms = revision, written_ms
         return are_good
 
     cdef int drop_laggards(self) except -1:
@@ -437,7 +440,8 @@ cdef class Watchers:
 
     def tell_progress(self, uint64_t lag_ms, origin_lag_ms=None):
         cdef uint8_t[PROGRESS_BYTES_MAX] message
-        cdef uint8_t *at = ending_write(message + PREFIX_BYTES, self.feeds.incarnation, self.revision, 0)
+        cdef uint8_t *at = ending_write(message + PREFIX_BYTES, self.feeds.incarnation, self.revision, 0,
+                                        self.written_ms)
         cdef size_t left = deliveries_max, size
         cdef int64_t time_ns = clock_ns()
         cdef Watcher *watcher

@@ -1,0 +1,171 @@
+"""Decides whether a reader's position, plus the log after it, gives the table.
+
+`open_log` is the only way to read a table's changes. It has three results:
+
+| result | meaning |
+|---|---|
+| a LogReader | continue |
+| OutOfRange | start over: the log cannot turn the reader's contents into the table |
+| Diverged | start over, and the reader has writes that the table lacks |
+
+A position belongs to a line of history, which ends with every change that the log cannot replay.
+A reset, a restore and a recovery give the table a new incarnation. They, a follower's new copy, a
+rewind, an installed snapshot and a raised revision also move `history_begin` to their own index. A
+promotion leaves a gap in the revisions. A node that goes back to a copy of its directories records
+nothing, so a position that outlives a process must identify its last entry (see `lineage`).
+"""
+
+from typing import NamedTuple
+
+from regatta.base.errors import OutOfRange
+from regatta.cluster.replica.replica import Replica
+from regatta.storage import ReadSnapshot, TableState
+from regatta.tables.history.lineage import (
+    Fingerprint,
+    LastWrite,
+    checksum_of,
+    fingerprint_of,
+    last_revision_up_to,
+    last_write,
+)
+from regatta.tables.history.log_reader import LogReader
+from regatta.tables.history.reading import check_known
+from regatta.tables.history.revisions import history_begin, index_of, newest_revision
+
+WAS_REPLACED = "the table was restored or reset"
+
+
+class TableReplaced(OutOfRange):
+    """The position belongs to another incarnation of the table."""
+
+    def __init__(self) -> None:
+        super().__init__(WAS_REPLACED)
+
+
+class Diverged(OutOfRange):
+    """The reader has writes that the table lacks. The message gives the evidence."""
+
+
+class PositionAhead(Diverged):
+    """The table has not reached the position. On a node that lags, it may still do so."""
+
+
+class DifferentWrite(Diverged):
+    """The table has reached the position through other writes than the reader has."""
+
+
+class IndexPosition(NamedTuple):
+    """A position in this cluster's log, such as that of a snapshot transfer or a backup."""
+
+    incarnation: bytes
+    index: int
+    # Required of a position that was stored outside the cluster. Members need none, since they
+    # reject a node that has gone back to a copy of its directories.
+    fingerprint: Fingerprint | None = None
+    revision: int = 0  # the reader's, if it reads revisions
+
+
+class RevisionPosition(NamedTuple):
+    """The position of a watch or a follower, which is valid in all clusters that have the table."""
+
+    incarnation: bytes  # empty if the reader's protocol has none
+    revision: int
+    checksum: int = 0  # of the revision's entry; 0 if unknown
+    last_write: LastWrite = LastWrite()
+    is_partial: bool = False  # the reader also has some changes of the next revision
+    index: int | None = None  # in this node's log, if the reader got the revision from it
+
+
+def open_log(
+    snapshot: ReadSnapshot,
+    replica: Replica,
+    table: TableState,
+    position: IndexPosition | RevisionPosition,
+) -> LogReader:
+    """Return a reader of the changes after *position*; *table* is the state in *snapshot*.
+
+    Raises OutOfRange or one of its subclasses in this module. Call it on the event loop's thread,
+    unless the position is an IndexPosition without a fingerprint.
+    """
+    if isinstance(position, IndexPosition):
+        check_index(snapshot, replica, table, position)
+        return LogReader(snapshot, replica, table, position.index, position.revision)
+    index = position.index
+    if index is None or not is_on_line(snapshot, replica, table, position.incarnation, index):
+        check_revision(snapshot, replica, table, position)
+        index = index_of(snapshot, replica, table, position.revision)
+    return LogReader(snapshot, replica, table, index, position.revision)
+
+
+def is_on_line(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, incarnation: bytes, index: int
+) -> bool:
+    """Return whether the log has everything that has changed the table since an index."""
+    return incarnation in (b"", table.incarnation) and index >= history_begin(snapshot, replica)
+
+
+def check_index(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, position: IndexPosition
+) -> None:
+    """Raise unless a position in the log belongs to the table's current line."""
+    if position.incarnation != table.incarnation:
+        raise TableReplaced
+    if position.index > table.applied_index:
+        raise PositionAhead(f"the table has only entry {table.applied_index}")
+    check_known(position.index, history_begin(snapshot, replica))
+    if (theirs := position.fingerprint) is None:
+        return
+    own = fingerprint_of(replica, table, position.index)
+    if own.entry and theirs.entry:
+        if own.entry != theirs.entry:
+            raise DifferentWrite(f"the table has different writes up to entry {position.index}")
+    elif own.change != theirs.change:  # an idle table needs no log to prove that it is unchanged
+        raise OutOfRange(f"the log no longer has the last write up to entry {position.index}")
+
+
+def check_revision(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, position: RevisionPosition
+) -> None:
+    """Raise if anything shows that a revision does not belong to the table's history."""
+    revision, gap = position.revision + position.is_partial, table.meta.promotion
+    if gap is not None and gap.is_recovery and gap.revision < revision < gap.floor:
+        raise lost_after(gap.revision, revision, "a node was recovered")
+    if position.incarnation not in (b"", table.incarnation):
+        raise TableReplaced
+    if revision > (newest := newest_revision(table)):
+        raise PositionAhead(f"the table only has revision {newest}, so it is not the same table")
+    shared = last_revision_up_to(snapshot, replica, table, revision, is_exact=False)
+    if shared < revision:
+        raise lost_after(shared, revision, "a follower cluster was promoted")
+    if not has_same_writes(snapshot, replica, table, position):
+        raise DifferentWrite(f"the table has different writes up to revision {position.revision}")
+
+
+def has_same_writes(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, position: RevisionPosition
+) -> bool:
+    """Return False if the table's log contradicts the checksum or the last write of a position."""
+    if position.checksum:
+        checksum = checksum_of(snapshot, replica, table, position.revision)
+        if checksum not in (0, position.checksum):
+            return False
+    revision, written_ms = position.last_write
+    if not written_ms or revision > newest_revision(table):
+        return True
+    # A watch that has processed part of a response has the last write of the whole response, which
+    # a promotion may have lost although the position is intact.
+    if revision > position.revision and is_skipped(snapshot, replica, table, revision):
+        return True
+    return last_write(snapshot, replica, table, revision).written_ms in (0, written_ms)
+
+
+def is_skipped(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> bool:
+    """Return whether a promotion or a recovery has skipped a revision."""
+    return last_revision_up_to(snapshot, replica, table, revision, is_exact=False) < revision
+
+
+def lost_after(shared: int, revision: int, cause: str) -> Diverged:
+    """Return the error for a revision that was skipped after the revision *shared*."""
+    return Diverged(
+        f"{cause} at revision {shared}: the changes from there to revision {revision} are lost"
+    )

@@ -1,0 +1,142 @@
+"""Finds what distinguishes a table's history from others that have the same revisions.
+
+Call these functions on the event loop's thread.
+"""
+
+import struct
+import zlib
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import NamedTuple
+
+from regatta.base import limits
+from regatta.base.errors import OutOfRange, StartError
+from regatta.cluster.replica.replica import Replica
+from regatta.raft import DamagedLog, Entry
+from regatta.storage import ReadSnapshot, TableState
+from regatta.tables.history._entry_batches import write_time
+from regatta.tables.history.epochs import block_of
+from regatta.tables.history.log_reader import LogReader
+from regatta.tables.history.revisions import (
+    history_begin,
+    index_of,
+    newest_revision,
+    next_batch,
+    segment_after,
+    segments,
+)
+
+TWO_NUMBERS = struct.Struct("<2Q")
+
+
+class LastWrite(NamedTuple):
+    """The time of the last write up to a revision.
+
+    It is the same in all clusters that have the revision.
+    """
+
+    revision: int = 0
+    written_ms: int = 0  # 0 if unknown
+
+
+class Fingerprint(NamedTuple):
+    """Identifies the history up to an index of this cluster's log."""
+
+    entry: int  # checksum of the last entry with a command, which has a time; 0 if it is compacted
+    change: int  # checksum of the revision and time of the table's last change
+
+
+def last_revision_up_to(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int, *, is_exact: bool
+) -> int:
+    """Return *revision*, or the last one before it if a promotion or a recovery has skipped it.
+
+    Unless *is_exact* is set, upstream batches are only searched for a jump to another block of
+    revisions. Raises OutOfRange if the log no longer has the entries that are needed.
+    """
+    for segment in segments(snapshot, table):
+        if revision >= segment.floor:
+            break
+        if revision >= segment.start.revision:
+            return segment.start.revision
+    else:
+        return revision
+    if not segment.is_followed or revision >= segment.last_revision:
+        return revision
+    if is_exact or block_of(revision) < block_of(segment.last_revision):
+        index = index_of(snapshot, replica, table, revision)
+        if found := next_batch(snapshot, replica, index, index + 1):
+            batch_index, previous = found
+            reader = LogReader(snapshot, replica, table, batch_index - 1, previous)
+            batches = reader.batches(batch_index, revision).batches
+            return batches[-1].revision if batches else previous
+    return revision
+
+
+def checksum_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> int:
+    """Return the checksum of the entry for one of the table's revisions, or 0 if it is unknown."""
+    upstream = table.meta.upstream
+    if upstream is not None and upstream.revision == revision and not upstream.was_own:
+        return upstream.checksum
+    try:
+        index = index_of(snapshot, replica, table, revision - 1)
+    except OutOfRange:
+        return 0
+    reader = LogReader(snapshot, replica, table, index, revision - 1)
+    batches = reader.batches(index + 1, revision).batches
+    return batches[-1].checksum if batches and batches[-1].revision == revision else 0
+
+
+def last_write(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int
+) -> LastWrite:
+    """Return the last write up to one of the table's revisions, if the log has it nearby."""
+    try:
+        index = index_of(snapshot, replica, table, revision)
+    except OutOfRange:
+        return LastWrite()
+    is_newest = revision == newest_revision(table)
+    if index < table.applied_index and segment_after(snapshot, table, index).is_followed:
+        index += 1  # the revision may lie within this batch
+    begin, (cached_index, cached_ms) = history_begin(snapshot, replica), replica.last_write
+    is_cached = is_newest and begin <= cached_index <= index
+    reached = index
+    for entry in entries_back(replica, index, cached_index if is_cached else begin):
+        if (written_ms := write_time(snapshot, replica.id, entry, revision)) is not None:
+            break
+        reached = entry.index - 1
+    else:
+        written_ms = cached_ms if is_cached and reached == cached_index else 0
+    if is_newest and index <= replica.log.last_index():
+        replica.last_write = index, written_ms
+    return LastWrite(revision, written_ms) if written_ms else LastWrite()
+
+
+def fingerprint_of(replica: Replica, table: TableState, index: int) -> Fingerprint:
+    """Return the fingerprint of an applied index, with the last change in the state *table*.
+
+    The entries that begin a term are skipped: they are the same in two histories that have seen as
+    many elections.
+    """
+    change = zlib.crc32(
+        TWO_NUMBERS.pack(table.era.changed, table.era.changed_ms or table.era.floor_ms)
+    )
+    for entry in entries_back(replica, index, replica.log.compacted_index):
+        if entry.data and not entry.kind:
+            head = zlib.crc32(TWO_NUMBERS.pack(entry.index, entry.term))
+            return Fingerprint(zlib.crc32(entry.data, head) or 1, change)
+    return Fingerprint(0, change)
+
+
+def entries_back(replica: Replica, index: int, after: int) -> Iterator[Entry]:
+    """Yield the entries from *index* back to the one that follows *after*, up to a limit."""
+    if index > replica.log.last_index():  # it was applied a moment ago
+        return
+    bytes_left = limits.searched_entries_bytes_max
+    with suppress(DamagedLog, StartError):  # a read of the changes reports the damage
+        for at in range(index, max(after, index - limits.searched_entries_max), -1):
+            (entry,) = replica.log.entries(at, at + 1, bytes_left)
+            yield entry
+            bytes_left -= len(entry.data)
+            if bytes_left <= 0:
+                return

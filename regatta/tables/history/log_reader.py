@@ -1,0 +1,107 @@
+"""Reads the entries of a table's log. `continuation.open_log` decides whether a reader may."""
+
+from functools import cached_property
+from typing import Any, NamedTuple
+
+from regatta.base import limits
+from regatta.cluster.replica.replica import Replica
+from regatta.raft import Entry
+from regatta.storage import RaftLog, ReadSnapshot, TableState
+from regatta.tables.history._changes import encode_changes, read_changes
+from regatta.tables.history._entries import read_entries
+from regatta.tables.history._entry_batches import encode_batches
+from regatta.tables.history.revisions import Segment, segment_after
+
+ENDLESS = 1 << 63  # above all revisions and times
+
+
+class EntryBatch(NamedTuple):
+    """Log entries of a table with their outcomes."""
+
+    entries: bytes  # an encoded Command with only `sequence` set
+    previous: int  # the revision before the first entry
+    revision: int  # revision of the last entry
+    checksum: int  # checksum of the last entry
+
+
+class Batches(NamedTuple):
+    """The result of one read for a follower cluster."""
+
+    batches: list[EntryBatch]
+    index: int  # of the last entry that was read completely
+    withheld_ms: int  # the time of the write before which the read stopped, if any
+
+
+class Changes(NamedTuple):
+    """The result of one read for a watch."""
+
+    responses: list[bytes]  # encoded WatchResponses
+    index: int  # of the last entry that was read
+    revision: int
+
+
+class LogReader:
+    """Reads the entries after an index, as of one read snapshot.
+
+    Each read stays within one segment. The methods that take the node's *log* read its LMDB
+    environment, and may run in a thread; the others must run on the event loop's thread.
+    """
+
+    def __init__(
+        self, snapshot: ReadSnapshot, replica: Replica, table: TableState, index: int, revision: int
+    ) -> None:
+        """*revision* is the reader's, which may lie within the next entry of a followed table."""
+        self._snapshot, self._replica, self._table = snapshot, replica, table
+        self.index, self._revision = index, revision
+
+    @cached_property
+    def _segment(self) -> Segment:
+        return segment_after(self._snapshot, self._table, self.index)
+
+    def _entries(self, last_index: int, bytes_max: int) -> list[Entry]:
+        log = self._replica.log
+        # An entry may be applied a moment before this thread knows that the log has it.
+        end = min(last_index, self._segment.last_index, log.last_index()) + 1
+        return log.entries(self.index + 1, end, bytes_max)
+
+    def batches(self, last_index: int, last: int = ENDLESS, until_ms: int = ENDLESS) -> Batches:
+        """Return the next batches, up to an index, the revision *last* and the time *until_ms*."""
+        entries = self._entries(last_index, limits.follower_batch_bytes)
+        found, index, withheld_ms = encode_batches(
+            *(self._snapshot, self._replica.id, entries, self._revision),
+            is_followed=self._segment.is_followed,
+            revision_offset=self._segment.offset,
+            last=last,
+            until_ms=until_ms,
+        )
+        batches, previous = [], self._revision
+        for encoded, revision, checksum in found:
+            batches.append(EntryBatch(encoded, previous, revision, checksum))
+            previous = revision
+        return Batches(batches, index or self.index, withheld_ms)
+
+    def changes(
+        self, last_index: int, bytes_max: int, selected: tuple[bytes, bytes], **options: Any
+    ) -> Changes:
+        """Return the next changes to the *selected* keys. See `encode_changes` for *options*."""
+        if not (entries := self._entries(last_index, bytes_max)):
+            return Changes([], self.index, self._revision)
+        table, options = self._segment.limit(self._table), options | self._upstream_option()
+        return Changes(*encode_changes(self._snapshot, table, entries, *selected, **options))
+
+    def stored_changes(
+        self, log: RaftLog, bytes_max: int, selected: tuple[bytes, bytes], **options: Any
+    ) -> Changes:
+        """Return the same as `changes`, up to the table's applied index."""
+        table, options = self._segment.limit(self._table), options | self._upstream_option()
+        return Changes(
+            *read_changes(self._snapshot, log, table, self.index, bytes_max, *selected, **options)
+        )
+
+    def _upstream_option(self) -> dict[str, int]:
+        return {"leader_revision": self._revision if self._segment.is_followed else 0}
+
+    def stored_entries(self, log: RaftLog) -> tuple[bytes, int, int]:
+        """Return the next entries for a snapshot chunk, and the index and term of the last one."""
+        table = self._segment.limit(self._table)
+        return read_entries(self._snapshot, log, table, self.index, limits.copy_entries_bytes_max)
