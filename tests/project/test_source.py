@@ -89,10 +89,7 @@ TIME_OF_DAY = re.compile(
 GO_BY_IT = {
     "regatta/cli/arguments/moments.py",
     "regatta/cli/backup_files/s3_bucket.py",
-    "regatta/cli/backup_files/s3_cleanup.py",
-    "regatta/cli/backup_files/s3_layout.py",
-    "regatta/cli/backup_files/s3_source.py",
-    "regatta/cli/backup_files/s3_target.py",
+    "regatta/cli/backup_files/s3_leases.py",
     "regatta/cli/subcommands/dump.py",
     "regatta/cli/subcommands/report.py",
     "regatta/kafka/descriptions.py",

@@ -1,29 +1,16 @@
-"""The backup directory: manifest.json, and the table files that it lists.
+"""The files of a backup: their entries in the manifest, and their checksums."""
 
-Go Regatta's tools read and write the same manifest; this one has additional fields. It is written
-last and replaced atomically, so the files that it lists are always complete.
-"""
-
-import datetime
-import fcntl
 import hashlib
-import json
 import os
 import re
 import sys
 import time
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
-from dataclasses import asdict, astuple, dataclass, field
+from dataclasses import astuple, dataclass, field
 from pathlib import Path
 from typing import Any, BinaryIO, Literal, Protocol
 
-from regatta_client.arguments import listed_names
-
-MANIFEST = "manifest.json"
-LOCK = "backup.lock"
 piece_bytes = 256 << 10
-name_bytes_max = 200  # in a file name; a longer table name is replaced by its hash
 SHOWN_BYTE = re.compile(rb"\\x([89a-f][0-9a-f])")
 
 
@@ -63,8 +50,20 @@ class FileEnd:
 
 
 @dataclass(frozen=True, slots=True)
+class SavedOptions:
+    """The options of a table, as in mvcc.v1.TableMeta.Options."""
+
+    history_retention_ms: int = 0
+    quota_bytes: int = 0
+    quota_keys: int = 0
+
+
+NO_OPTIONS = SavedOptions()
+
+
+@dataclass(frozen=True, slots=True)
 class SavedTable:
-    """The manifest entry of a table."""
+    """The manifest entry of a table: a chain of a full backup and its increments."""
 
     name: str  # bytes that are not UTF-8 are escaped as \\xff
     file_name: str
@@ -80,11 +79,23 @@ class SavedTable:
     # they write the manifest, so only the newest files may have an end.
     ends: list[FileEnd] = field(default_factory=list)
     is_followed: bool = False  # the backup was taken at a follower cluster
+    cluster: str = ""  # the id of that cluster; empty before version 0.9
+    options: SavedOptions = NO_OPTIONS  # as of the last run
 
     @property
     def files(self) -> list[File]:
         """All files of the table, in order."""
         return [File(self.file_name, self.md5), *self.changes]
+
+    @property
+    def first_ms(self) -> int:
+        """The earliest time that the files cover; 0 if it is unknown."""
+        return self.ends[0].taken_ms if self.ends else self.taken_ms
+
+    @property
+    def has_keys(self) -> bool:
+        """Whether the table may have had keys at any point that the files cover."""
+        return self.key_count != 0 or any(end.key_count != 0 for end in self.ends)
 
 
 def name_of(shown: str) -> bytes:
@@ -92,56 +103,9 @@ def name_of(shown: str) -> bytes:
     return SHOWN_BYTE.sub(lambda found: bytes([int(found[1], 16)]), shown.encode())
 
 
-def now() -> str:
-    """Return the current time in the manifest's format."""
-    return datetime.datetime.now(datetime.UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-
-
 def now_ms() -> int:
     """Return the current Unix time in milliseconds."""
     return int(time.time() * 1000)
-
-
-@contextmanager
-def locked(directory: Path) -> Iterator[None]:
-    """Lock a directory against other backups. Raises ValueError if it is locked, or OSError."""
-    path = directory / LOCK
-    while True:
-        with path.open("a") as file:
-            try:
-                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                raise ValueError(
-                    f"another backup is being written to {directory}: wait until it has finished, "
-                    "or use another directory"
-                ) from None
-            if not is_at(path, file.fileno()):
-                continue  # the backup that has just ended removed the file
-            try:
-                yield
-            finally:
-                path.unlink(missing_ok=True)
-            return
-
-
-def is_at(path: Path, descriptor: int) -> bool:
-    """Return whether a path still refers to an open file."""
-    try:
-        return os.path.samestat(path.stat(), os.fstat(descriptor))
-    except FileNotFoundError:
-        return False
-
-
-def read_manifest(directory: Path) -> dict[str, SavedTable]:
-    """Return the tables of a backup by name. Raises ValueError if there is none, or OSError."""
-    path = directory / MANIFEST
-    try:
-        tables = [to_table(one) for one in json.loads(path.read_bytes())["tables"]]
-    except FileNotFoundError:
-        raise ValueError(f"no backup in {directory}: use a directory with a {MANIFEST}") from None
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
-        raise ValueError(f"invalid manifest {path}: {type(error).__name__} {error}") from None
-    return {table.name: table for table in tables}
 
 
 def to_table(found: dict[str, Any]) -> SavedTable:
@@ -149,14 +113,16 @@ def to_table(found: dict[str, Any]) -> SavedTable:
     known = known_fields(found, SavedTable.__slots__)
     changes = [File(**one) for one in known.pop("changes", [])]
     ends = [FileEnd(**known_fields(one, FileEnd.__slots__)) for one in known.pop("ends", [])]
-    table = SavedTable(**known, changes=changes, ends=ends)
+    options = SavedOptions(**known_fields(known.pop("options", {}), SavedOptions.__slots__))
+    table = SavedTable(**known, changes=changes, ends=ends, options=options)
     texts = [
         table.name,
         table.incarnation,
+        table.cluster,
         *(text for file in table.files for text in astuple(file)),
         *(end.file_name for end in ends),
     ]
-    numbers = [table.index, table.key_count or 0, table.taken_ms]
+    numbers = [table.index, table.key_count or 0, table.taken_ms, *astuple(options)]
     numbers += [
         number for end in ends for number in (end.revision, end.taken_ms, end.key_count or 0)
     ]
@@ -173,55 +139,9 @@ def known_fields(found: dict[str, Any], names: Iterable[str]) -> dict[str, Any]:
     return {name: found[name] for name in names if name in found}
 
 
-def write_manifest(directory: Path, started: str, tables: Iterable[SavedTable]) -> None:
-    """Commit the backup by atomically replacing its manifest. Raises OSError."""
-    content = {"started": started, "finished": now(), "tables": [asdict(one) for one in tables]}
-    part = directory / f"{MANIFEST}.part"
-    text = json.dumps(content, indent=2, ensure_ascii=False) + "\n"
-    try:
-        part.write_text(text, encoding="utf-8")
-        sync(part)
-        part.replace(directory / MANIFEST)
-    finally:
-        part.unlink(missing_ok=True)
-
-
-def sync(path: Path) -> None:
-    """Flush a file or a directory to disk. Raises OSError."""
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
-
-
-def chosen_tables(directory: Path, names: Iterable[str] | None) -> list[SavedTable]:
-    """Return the named tables of a backup, or all of them.
-
-    Raises LookupError if one is missing, ValueError if there is no backup, or OSError.
-    """
-    there = read_manifest(directory)
-    chosen = list(there) if names is None else listed_names(names)
-    for name in chosen:
-        if name not in there:
-            raise LookupError(f"the backup in {directory} has no table {name}")
-    return [there[name] for name in chosen]
-
-
 def files_of(tables: Iterable[SavedTable]) -> set[str]:
     """Return the names of all files of *tables*."""
     return {file.file_name for table in tables for file in table.files}
-
-
-def free_name(table: str, kind: str, taken: set[str]) -> str:
-    """Return a file name for a table that is not in *taken*."""
-    stem = table
-    if len(table.encode()) > name_bytes_max:
-        stem = hashlib.sha256(table.encode()).hexdigest()
-    name, number = f"{stem}.{kind}", 1
-    while name in taken:
-        name, number = f"{stem}.{number}.{kind}", number + 1
-    return name
 
 
 def check_files(directory: Folder, table: str, files: Iterable[File]) -> None:

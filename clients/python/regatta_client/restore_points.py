@@ -10,7 +10,15 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
-from regatta_client.backup_files import File, FileEnd, Folder, SavedTable, check_restorable
+from regatta_client.backup_files import (
+    NO_OPTIONS,
+    File,
+    FileEnd,
+    Folder,
+    SavedOptions,
+    SavedTable,
+    check_restorable,
+)
 from regatta_client.records import Marker, markers_in
 
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -33,6 +41,7 @@ class RestorePoint:
     cut: int | None = None  # the offset in the last file's records; None for its end
     revision_lead: int = 0  # how far the revisions of any file were ahead of the clock
     may_lag: bool = False  # a follower cluster may have lacked changes from before the time
+    options: SavedOptions = NO_OPTIONS
 
 
 def points_for(
@@ -40,23 +49,18 @@ def points_for(
 ) -> list[RestorePoint]:
     """Return the point of each table at *to*, or at the end of its backup.
 
-    Raises ValueError if the backup does not have that point, TypeError or OSError.
+    Raises ValueError if the backup does not have that point, or OSError.
     """
     if to is None:
         return [
-            RestorePoint(one.name, one.files, one.index, one.taken_ms, one.key_count)
+            RestorePoint(
+                one.name, one.files, one.index, one.taken_ms, one.key_count, options=one.options
+            )
             for one in tables
         ]
     if isinstance(to, datetime):
         return [Chain(directory, table).at_time(to) for table in tables]
-    if not isinstance(to, int) or isinstance(to, bool):
-        raise TypeError(f"to must be a revision (int) or a datetime, not {type(to).__name__}")
-    if len(tables) != 1:
-        raise ValueError(
-            f"to: a revision belongs to one table, not {len(tables)}: "
-            "select it with tables, or pass a datetime"
-        )
-    return [Chain(directory, tables[0]).at_revision(to)]
+    return [Chain(directory, table).at_revision(to) for table in tables]
 
 
 class Chain:
@@ -86,7 +90,7 @@ class Chain:
     def at_time(self, time: datetime) -> RestorePoint:
         """Return the point before the first change after *time*. Raises ValueError or OSError."""
         time = time if time.tzinfo else time.astimezone()
-        time_ms, ranges = (time - EPOCH) // MILLISECOND, []
+        time_ms, ranges = unix_ms(time), []
         for span in self._spans():
             first_ms, last_ms = span[min(span)].taken_ms, span[max(span)].taken_ms
             if max(span) == len(self._files) - 1:  # later backups may have found no changes
@@ -162,7 +166,13 @@ class Chain:
         key_count = self._ends[number].key_count if cut is None else None
         lead = max(0, *(end.revision - end.taken_ms * 1000 for end in self._table.ends))
         files = self._files[: number + 1]
-        return RestorePoint(self._table.name, files, revision, time_ms, key_count, cut, lead)
+        point = RestorePoint(self._table.name, files, revision, time_ms, key_count, cut, lead)
+        return replace(point, options=self._table.options)
+
+
+def unix_ms(time: datetime) -> int:
+    """Return a time in Unix milliseconds. Without a zone, it is a local time."""
+    return ((time if time.tzinfo else time.astimezone()) - EPOCH) // MILLISECOND
 
 
 def time_text(time_ms: int) -> str:

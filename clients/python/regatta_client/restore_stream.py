@@ -4,6 +4,7 @@ The client ends the stream at that point, so a node of any version restores exac
 """
 
 from collections.abc import Iterator
+from dataclasses import asdict
 from itertools import chain
 
 from regatta_client.backup_files import Folder, ReadableFile, md5, name_of, pieces, size_of
@@ -37,6 +38,7 @@ def messages(
         position=reached,
         taken_ms=point.time_ms,
         revision_lead=point.revision_lead,
+        options=asdict(point.options),
     )
     sizes = list(map(size_of, files))
     last_frames: list[bytes] = []

@@ -170,6 +170,11 @@ cdef class HashScan:
                     return PAUSED
 
 
+def extend_hash(const uint8_t[::1] data not None, uint64_t hash=FNV_OFFSET):
+    """Return the hash of a HashScan that continues with *data*, or that begins with it."""
+    return fnv1(hash, &data[0], data.shape[0]) if data.shape[0] else hash
+
+
 cdef inline uint64_t fnv1(uint64_t hash, const uint8_t *data, size_t size) noexcept nogil:
     cdef size_t i
     for i in range(size):

@@ -8,7 +8,6 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import pairwise
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from regatta.base import clock
 from regatta.base.errors import StartError
@@ -18,9 +17,9 @@ from regatta.cli.exits import NOT_FOUND, CommandError
 from regatta.cli.formats.encoding import as_utf8
 from regatta.cli.output.text import counted, print_notice, print_text, replace_notice
 from regatta_client import BackupListener, CopiedTable
-
-if TYPE_CHECKING:
-    from regatta.cli.backup_files.s3_bucket import Bucket
+from regatta_client.backup_directory import DirectoryStorage, Rewrite
+from regatta_client.backup_reader import BackupReader
+from regatta_client.backup_storage import Storage
 
 MIB = 1 << 20
 BOOLEANS = {"true", "t", "1", "yes", "on", "false", "f", "0", "no", "off"}
@@ -67,7 +66,13 @@ def parse(parser: argparse.ArgumentParser, arguments: Sequence[str]) -> argparse
     return parser.parse_args(words)
 
 
-def location_of(options: argparse.Namespace) -> "Path | Bucket":
+def storage_of(
+    options: argparse.Namespace,
+    listener: BackupListener,
+    *,
+    may_create: bool = False,
+    rewrite: Rewrite | None = None,
+) -> Storage:
     """Return the directory or the bucket that the arguments name. Raises StartError."""
     if options.location is not None and options.dir is not None:
         problem = f"two locations were given: {options.location} and --dir={options.dir}"
@@ -75,50 +80,41 @@ def location_of(options: argparse.Namespace) -> "Path | Bucket":
     text = options.location or options.dir or "."
     if text.lower().startswith("s3://"):
         from regatta.cli.backup_files.s3_bucket import Bucket  # needs the extra
+        from regatta.cli.backup_files.s3_storage import BucketStorage
 
-        return Bucket(text)
-    if os.path.isdir(text):  # Path.is_dir() raises for a name that is too long
-        return Path(text)
+        return BucketStorage(Bucket(text, listener.note))
+    # Path.is_dir() raises for a name that is too long.
+    if os.path.isdir(text) or (may_create and ":/" not in text and not os.path.lexists(text)):
+        return DirectoryStorage(Path(text), rewrite)
     flag = "" if options.dir is None else "--dir: "
-    remedy = "Use a directory or s3://bucket/path." if ":/" in text else "Create it first."
-    raise StartError(f"{flag}no such directory: {text}", remedy, usage=True)
+    raise StartError(
+        f"{flag}no such directory: {text}", "Use a directory or s3://bucket/path.", usage=True
+    )
 
 
-def list_backups(location: "Path | Bucket", *, as_json: bool) -> None:
-    """Print the backups at a location, oldest first. Raises StartError."""
-    from regatta.cli.backup_files.listing import describe, print_backups
-    from regatta_client.backup_files import files_of, read_manifest
+def print_list(storage: Storage, listener: BackupListener, *, as_json: bool) -> None:
+    """Print the backups at a location. Raises StartError."""
+    from regatta.cli.backup_files.listing import list_backups
 
-    with files_explained("read", location):
-        if isinstance(location, Path):
-            tables = list(read_manifest(location).values())
-            size = sum((location / name).stat().st_size for name in files_of(tables))
-            found = [describe(str(location), tables, size)]
-        else:
-            from regatta.cli.backup_files.s3_source import BucketSource
-
-            source = BucketSource(location, ResultPrinter("listing", as_json=as_json))
-            found = [
-                describe(
-                    f"{location}/{one.folder}".rstrip("/"), one.chains, sum(one.sizes.values())
-                )
-                for one in source.backups(skips_invalid=True)
-            ]
-    print_backups(reversed(found), as_json=as_json)
+    with files_explained("read", storage):
+        reader = BackupReader(storage, listener)
+        if isinstance(storage, DirectoryStorage) and len(storage.folders()) < 2:
+            reader.newest()  # scripts rely on a failure if the directory has no valid backup
+        list_backups(reader, as_json=as_json)
 
 
 @contextmanager
-def files_explained(action: str, location: "Path | Bucket") -> Iterator[None]:
+def files_explained(action: str, storage: Storage) -> Iterator[None]:
     """Convert errors about missing, damaged or unwritable backup files to StartError."""
     try:
         yield
     except LookupError as error:
         raise CommandError(str(error), exit_code=NOT_FOUND) from None
     except OSError as error:
-        if not isinstance(location, Path):
+        if not isinstance(storage, DirectoryStorage):
             raise StartError(f"cannot {action} {error}", getattr(error, "remedy", "")) from None
         remedy = "Free disk space, or use another --dir." if action == "write" else ""
-        where = error.filename or location
+        where = error.filename or storage
         raise StartError(f"cannot {action} {where}: {error.strerror}", remedy) from None
     except ValueError as error:
         raise StartError(str(error)) from None

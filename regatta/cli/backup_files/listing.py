@@ -7,7 +7,12 @@ from typing import NamedTuple
 from regatta.base.printable import printable
 from regatta.cli.output.columns import aligned
 from regatta.cli.output.text import print_text, time_text
-from regatta_client.backup_files import SavedTable
+from regatta_client.backup_files import md5
+from regatta_client.backup_manifest import StoredBackup
+from regatta_client.backup_reader import BackupReader, end_ms, rounded_up
+from regatta_client.backup_storage import Storage, location_of
+
+cluster_digits = 8
 
 
 class ListedBackup(NamedTuple):
@@ -18,42 +23,44 @@ class ListedBackup(NamedTuple):
     to_ms: int
     tables: int
     bytes: int
+    clusters: list[str]  # short forms of the ids of the clusters that it was taken at
 
 
-def describe(location: str, chains: list[SavedTable], size: int) -> ListedBackup:
-    """Return the summary of a backup that consists of *chains*."""
-    from_ms, names = min(map(first_ms, chains), default=0), {table.name for table in chains}
-    return ListedBackup(location, rounded_up(from_ms), end_ms(chains), len(names), size)
-
-
-def end_ms(chains: list[SavedTable]) -> int:
-    """Return the listed end of a backup."""
-    return rounded_up(max((table.taken_ms for table in chains), default=0))
-
-
-def rounded_up(time_ms: int) -> int:
-    """Round a time up to a second, so that --to with the printed time does not miss the backup."""
-    return time_ms + -time_ms % 1000
-
-
-def first_ms(table: SavedTable) -> int:
-    """Return the earliest time that a table's files cover."""
-    return table.ends[0].taken_ms if table.ends else table.taken_ms
-
-
-def print_backups(backups: Iterable[ListedBackup], *, as_json: bool) -> None:
-    """Print one line for each backup."""
+def list_backups(reader: BackupReader, *, as_json: bool) -> None:
+    """Print one line for each backup, oldest first. Raises OSError."""
+    backups = [describe(reader.storage, one) for one in reader.backups(skips_invalid=True)][::-1]
     lines: Iterable[str]
     if as_json:
         lines = (json.dumps({"event": "backup", **one._asdict()}) for one in backups)
     else:
-        header = "BACKUP", "FROM", "TO", "TABLES", "BYTES"
+        header = "BACKUP", "FROM", "TO", "TABLES", "BYTES", "CLUSTER"
         lines = aligned([header, *map(row_of, backups)])
     for line in lines:
         print_text(line)
 
 
+def describe(storage: Storage, backup: StoredBackup) -> ListedBackup:
+    """Return the summary of a backup."""
+    chains, size = backup.chains, sum(backup.sizes.values())
+    if unsized := backup.file_names - backup.sizes.keys():  # in a directory of an earlier version
+        size += sum(file.size for file in storage.stat(backup.folder, unsized).values())
+    return ListedBackup(
+        location=location_of(storage, backup.folder),
+        from_ms=rounded_up(min((table.first_ms for table in chains), default=0)),
+        to_ms=rounded_up(end_ms(backup)),
+        tables=len({table.name for table in chains}),
+        bytes=size,
+        clusters=sorted({short_form(table.cluster) for table in chains if table.cluster}),
+    )
+
+
+def short_form(cluster: str) -> str:
+    """Return a digest of a cluster id, whose first digits stay the same in a promotion."""
+    return str(md5(cluster.encode()).hexdigest()[:cluster_digits])
+
+
 def row_of(backup: ListedBackup) -> list[str]:
     """Return the columns of a backup."""
     times = [time_text(at_ms) if at_ms else "-" for at_ms in (backup.from_ms, backup.to_ms)]
-    return [printable(backup.location), *times, f"{backup.tables:,}", f"{backup.bytes:,}"]
+    counts = f"{backup.tables:,}", f"{backup.bytes:,}"
+    return [printable(backup.location), *times, *counts, ",".join(backup.clusters) or "-"]

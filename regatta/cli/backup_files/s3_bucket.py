@@ -1,25 +1,30 @@
-"""Sends requests to S3-compatible storage, and explains their failures.
+"""Sends requests to S3-compatible storage, retries them, and explains their failures.
 
-boto3 finds the endpoint, the region and the credentials in the standard AWS variables and files.
+boto3 finds the endpoint, the region, the credentials and the retry settings in the standard AWS
+variables and files.
 """
 
 import base64
 import os
+import random
 import re
-from collections.abc import Iterator
-from contextlib import contextmanager
+import threading
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing, contextmanager
 from copy import copy
+from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
-from functools import cache
-from typing import Any, NamedTuple, Self
+from functools import cache, partial
+from typing import Any, NamedTuple, Self, TypeVar
 
-from regatta.base import clock
+from regatta.base import clock, limits
 from regatta.base.errors import StartError
 from regatta.base.printable import printable
 from regatta_client.backup_files import md5
 
 try:
     import boto3
+    import botocore.session
     from botocore import exceptions
     from botocore.config import Config
     from botocore.parsers import ResponseParserError
@@ -34,7 +39,14 @@ REGION = "Set AWS_REGION to the region of the bucket."
 # The problem and the remedy for each error code of S3.
 CODES = {
     "NoSuchBucket": ("the bucket does not exist", "Create it first."),
-    "AccessDenied": ("access denied", "Check the credentials, and their permissions on the path."),
+    "AccessDenied": (
+        "access denied",
+        "Check the credentials, and their permissions on the path and on any KMS key.",
+    ),
+    "InvalidObjectState": (
+        "an object is in an archive storage class",
+        "Restore the objects of the backup from the archive first.",
+    ),
     "InvalidAccessKeyId": ("the access key is unknown", "Check AWS_ACCESS_KEY_ID."),
     "SignatureDoesNotMatch": (
         "the signature was rejected",
@@ -45,19 +57,37 @@ CODES = {
     "AuthorizationHeaderMalformed": ("the region is wrong", REGION),
     "PermanentRedirect": ("the region is wrong", REGION),
 }
+TRANSIENT_STATUSES = 408, 429, 500, 502, 503, 504
+TRANSIENT_CODES = "RequestTimeout", "SlowDown", "OperationAborted", "ConditionalRequestConflict"
+BROKEN_CONNECTION = (
+    exceptions.ConnectionError,
+    exceptions.HTTPClientError,
+    exceptions.IncompleteReadError,
+)
+UPLOAD_MARKERS = "KeyMarker", "UploadIdMarker"
+DIRECTORY_BUCKET = "--x-s3"  # ends the name of one
 connect_timeout_s = 5.0
-# The read timeout and the number of attempts. A wrong setting should be reported quickly, but a
-# transfer that has begun should outlast a restart of the server.
-QUICK, PATIENT = (10.0, 2), (60.0, 6)
+first_read_timeout_s, read_timeout_s = 10.0, 60.0  # before and after the server has responded
+first_pause_s, pause_s_max = 0.1, 5.0  # between two attempts; the pause doubles each time
+
+Result = TypeVar("Result")
 
 
 class BucketError(OSError):
     """A request has failed. str() is one line; *remedy* says what to do, and may be empty."""
 
-    def __init__(self, problem: str, remedy: str = "", *, is_missing: bool = False) -> None:
+    def __init__(
+        self, problem: str, remedy: str = "", code: str = "", *, is_transient: bool = False
+    ) -> None:
         super().__init__(printable(problem))
         self.remedy = remedy
-        self.is_missing = is_missing  # the object does not exist
+        self.code = code  # S3's error code, or the HTTP status; empty without a response
+        self.is_transient = is_transient
+
+    @property
+    def is_missing(self) -> bool:
+        """Whether the object or the upload does not exist."""
+        return self.code in ("NoSuchKey", "NoSuchUpload", "404")
 
 
 class StoredObject(NamedTuple):
@@ -65,43 +95,117 @@ class StoredObject(NamedTuple):
 
     size: int
     age_s: float  # by the server's clock
+    etag: str
+    storage_class: str
+
+
+@dataclass
+class Contact:
+    """What a command has seen of the server."""
+
+    warn: Callable[[str], None]
+    has_responded: bool = False  # until then, a failure is probably due to a wrong setting
+    has_failed: bool = False  # a request may have taken effect without a response
+    warned_s: float = -limits.s3_outage_s_max
 
 
 class Bucket:
     """The objects under a path of a bucket, by their relative names. Methods raise BucketError."""
 
-    def __init__(self, url: str) -> None:
-        """Raise StartError if *url* is not of the form s3://bucket/path."""
+    def __init__(self, url: str, warn: Callable[[str], None] = lambda _: None) -> None:
+        """*warn* reports an outage. Raises StartError unless *url* is like s3://bucket/path."""
         match = URL.fullmatch(url)
         parts = [part for part in (match[2] or "").split("/") if part] if match else []
         if match is None or not url.isprintable() or {".", ".."} & {*parts}:
             problem = f"invalid S3 URL: {printable(url)}"
             raise StartError(problem, "Write it as s3://bucket/path.", usage=True)
         self._name, self._prefix = match[1], "".join(f"{part}/" for part in parts)
-        self._patience = QUICK
+        self.contact = Contact(warn)
+        self._stopped = threading.Event()
 
     def __str__(self) -> str:
         return f"s3://{self._name}/{self._prefix}".rstrip("/")
 
-    def patient(self) -> Self:
-        """Return the same path, with more time and more attempts for each request."""
+    def until(self, stopped: threading.Event) -> Self:
+        """Return the same path, whose requests are no longer retried once *stopped* is set."""
         found = copy(self)
-        found._patience = PATIENT
+        found._stopped = stopped
         return found
+
+    def without_retries(self) -> Self:
+        """Return the same path for cleaning up after a failure, which must not take long."""
+        stopped = threading.Event()
+        stopped.set()
+        return self.until(stopped)
 
     def call(self, operation: str, name: str, **fields: Any) -> Any:
         """Send a request about one object, and return the response."""
-        if "Body" in fields:  # the only checksum that all servers verify
+        return self.retried(partial(self.call_once, operation, name, **fields))
+
+    def call_once(self, operation: str, name: str, **fields: Any) -> Any:
+        """Do the same as `call`, inside a function that is `retried`."""
+        # The only checksum that all servers verify. Directory buckets verify the signed one.
+        if "Body" in fields and not self._name.endswith(DIRECTORY_BUCKET):
             fields["ContentMD5"] = base64.b64encode(md5(fields["Body"]).digest()).decode()
-        with self.explained():
-            method = getattr(client_for(*self._patience), operation)
-            return method(Bucket=self._name, Key=self._prefix + name, **fields)
+        return self._send(operation, Key=self._prefix + name, **fields)
+
+    def _send(self, operation: str, **fields: Any) -> Any:
+        is_patient = self.contact.has_responded and not self._stopped.is_set()
+        timeout_s = read_timeout_s if is_patient else first_read_timeout_s
+        client = client_for(timeout_s, signs_bodies=self._name.endswith(DIRECTORY_BUCKET))
+        response = getattr(client, operation)(Bucket=self._name, **fields)
+        self.contact.has_responded = True
+        self.contact.has_failed |= bool(response["ResponseMetadata"].get("RetryAttempts"))
+        return response
+
+    def retried(self, request: Callable[[], Result]) -> Result:
+        """Return the result of *request*, which is repeated during an outage of the server.
+
+        If the AWS settings limit the attempts, boto3 makes exactly those instead.
+        """
+        contact, failed_s, pause_s = self.contact, None, first_pause_s
+        while True:
+            try:
+                with self.explained():
+                    return request()
+            except BucketError as error:
+                contact.has_responded |= bool(error.code)
+                contact.has_failed |= error.is_transient
+                if not error.is_transient or configured_attempts():
+                    raise
+                now_s = clock.monotonic()
+                if failed_s is None:
+                    failed_s = now_s
+                elif not contact.has_responded or now_s - failed_s > limits.s3_outage_s_max:
+                    raise
+                elif pause_s > 1 and now_s - contact.warned_s > limits.s3_outage_s_max:
+                    contact.warned_s = now_s
+                    contact.warn(f"{error}; retrying for {limits.s3_outage_s_max:.0f} s")
+                if self._stopped.wait(random.uniform(pause_s / 2, pause_s)):
+                    raise
+            pause_s = min(2 * pause_s, pause_s_max)
+
+    def read(self, name: str, bytes_max: int) -> tuple[bytes, str] | None:
+        """Return an object, cut off after *bytes_max*, and its ETag; None if it does not exist."""
+
+        def download() -> tuple[bytes, str]:
+            response = self.call_once("get_object", name)
+            with closing(response["Body"]) as body:
+                content = body.read(bytes_max) + body.read(1)  # which detects an early end
+            return content, response.get("ETag", "")
+
+        try:
+            return self.retried(download)
+        except BucketError as error:
+            if error.code == "NoSuchKey":
+                return None
+            raise
 
     def children(self) -> list[str]:
         """Return the names directly under the path. Those of folders end with a slash."""
         return [
             key.removeprefix(self._prefix)
-            for page in self._pages("list_objects_v2", "", Delimiter="/")
+            for page in self._object_pages("")
             for key in (
                 *(one["Prefix"] for one in page.get("CommonPrefixes", ())),
                 *(one["Key"] for one in page.get("Contents", ())),
@@ -111,28 +215,45 @@ class Bucket:
     def objects(self, folder: str) -> dict[str, StoredObject]:
         """Return the objects in a folder, or directly under the path, by their names in it."""
         found, prefix = {}, f"{folder}/" if folder else ""
-        for page in self._pages("list_objects_v2", prefix, Delimiter="/"):
+        for page in self._object_pages(prefix):
             now_s = server_time_s(page)
             for one in page.get("Contents", ()):
                 name = one["Key"].removeprefix(self._prefix + prefix)
-                found[name] = StoredObject(one["Size"], now_s - one["LastModified"].timestamp())
+                age_s = now_s - one["LastModified"].timestamp()
+                found[name] = StoredObject(
+                    one["Size"], age_s, one.get("ETag", ""), one.get("StorageClass", "")
+                )
         return found
 
-    def uploads(self, folder: str) -> list[tuple[str, str]]:
-        """Return the name in a folder and the id of each unfinished multipart upload."""
-        return [
-            (one["Key"].removeprefix(f"{self._prefix}{folder}/"), one["UploadId"])
-            for page in self._pages("list_multipart_uploads", f"{folder}/")
-            for one in page.get("Uploads", ())
-        ]
+    def uploads(self, folder: str, names: Iterable[str]) -> set[tuple[str, str]]:
+        """Return the name in a folder and the id of each unfinished multipart upload.
 
-    def _pages(self, operation: str, prefix: str, **fields: str) -> Iterator[Any]:
-        with self.explained():
-            pages = client_for(*self._patience).get_paginator(operation)
-            for page in pages.paginate(Bucket=self._name, Prefix=self._prefix + prefix, **fields):
-                if "IsTruncated" not in page:  # boto3 takes any XML for an empty listing
-                    raise BucketError(f"{self}: the server does not speak S3", ENDPOINT)
-                yield page
+        MinIO lists only the uploads of a whole key, so the expected *names* are looked up, too.
+        """
+        prefix = f"{self._prefix}{folder}/"
+        keys = [] if self._name.endswith(DIRECTORY_BUCKET) else [prefix + name for name in names]
+        return {
+            (one["Key"].removeprefix(prefix), one["UploadId"])
+            for key in (prefix, *keys)
+            for page in self._pages("list_multipart_uploads", UPLOAD_MARKERS, Prefix=key)
+            for one in page.get("Uploads", ())
+        }
+
+    def _object_pages(self, prefix: str) -> Iterator[Any]:
+        fields = {"Prefix": self._prefix + prefix, "Delimiter": "/"}
+        return self._pages("list_objects_v2", ("ContinuationToken",), **fields)
+
+    def _pages(self, operation: str, markers: tuple[str, ...], **fields: str) -> Iterator[Any]:
+        while True:
+            page = self.retried(partial(self._send, operation, **fields))
+            following = {name: page[f"Next{name}"] for name in markers if page.get(f"Next{name}")}
+            is_stuck = page.get("IsTruncated") and fields | following == fields
+            if is_stuck or "IsTruncated" not in page:  # boto3 takes any XML for an empty listing
+                raise BucketError(f"{self}: the server does not speak S3", ENDPOINT)
+            yield page
+            if not page["IsTruncated"]:
+                return
+            fields |= following
 
     @contextmanager
     def explained(self) -> Iterator[None]:
@@ -141,21 +262,20 @@ class Bucket:
             yield
         except exceptions.ClientError as error:
             details = error.response.get("Error", {})
-            code = details.get("Code") or error.response["ResponseMetadata"]["HTTPStatusCode"]
+            status = error.response["ResponseMetadata"]["HTTPStatusCode"]
+            code = str(details.get("Code") or status)
             unknown = f"{code} {details.get('Message') or ''}".strip()[:200]
-            problem, remedy = CODES.get(
-                str(code), (unknown, ENDPOINT if str(code).isdigit() else "")
-            )
+            problem, remedy = CODES.get(code, (unknown, ENDPOINT if code.isdigit() else ""))
             raise BucketError(
-                f"{self}: {problem} ({error.operation_name})",
-                remedy,
-                is_missing=code in ("NoSuchKey", "NoSuchUpload"),
+                *(f"{self}: {problem} ({error.operation_name})", remedy, code),
+                is_transient=status in TRANSIENT_STATUSES or code in TRANSIENT_CODES,
             ) from None
         except BucketError:
             raise
         except Exception as error:  # boto3 also passes on the errors of its libraries
             problem, remedy = explain(error)
-            raise BucketError(f"{self}: {problem}", remedy) from None
+            is_transient = isinstance(error, BROKEN_CONNECTION)
+            raise BucketError(f"{self}: {problem}", remedy, is_transient=is_transient) from None
 
 
 def explain(error: Exception) -> tuple[str, str]:
@@ -186,16 +306,23 @@ def server_time_s(response: Any) -> float:
         return clock.unix_time()
 
 
+def configured_attempts() -> int | None:
+    """Return the number of attempts in AWS_MAX_ATTEMPTS or the AWS configuration file, if any."""
+    attempts: int | None = botocore.session.Session().get_config_variable("max_attempts")
+    return attempts
+
+
 @cache
-def client_for(read_timeout_s: float, attempts: int) -> Any:
+def client_for(timeout_s: float, *, signs_bodies: bool) -> Any:
     """Return a client. With a custom endpoint, it puts the bucket into the path, not the host."""
     config = Config(
         connect_timeout=connect_timeout_s,
-        read_timeout=read_timeout_s,
-        retries={"mode": "standard", "total_max_attempts": attempts},
+        read_timeout=timeout_s,
+        retries={"total_max_attempts": configured_attempts() or 1},
         # Many servers reject the checksum trailers that are the default, or store them as data.
         request_checksum_calculation="when_required",
         response_checksum_validation="when_required",
+        s3={"payload_signing_enabled": True} if signs_bodies else None,
     )
     region = os.environ.get("AWS_REGION") or None  # boto3 reads only AWS_DEFAULT_REGION
     return boto3.client("s3", region_name=region, config=config)

@@ -1,61 +1,88 @@
 """Writes and reads objects of any size as streams, without local files."""
 
 import io
+import math
 import os
+import threading
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
 from typing import Any, BinaryIO, Literal
 
 from regatta.base import limits
 from regatta.cli.backup_files.s3_bucket import Bucket, BucketError
 
 skipped_bytes_max = 1 << 20  # a shorter seek reads on, which is cheaper than a new request
-read_tries_max = 3  # responses in a row that may break before their first byte
+read_tries_max = 3  # responses in a row that may break before their first byte, in one attempt
 
 
-def part_bytes(count: int) -> int:
-    """Return the size of the part after *count* others. It grows, as their number is limited."""
-    return limits.s3_part_bytes << count // limits.s3_equal_parts
+def part_bytes(expected_bytes: int) -> int:
+    """Return a size of parts of which the limited number can hold twice the expected object.
+
+    Some servers require parts of exactly equal size, so the size cannot grow on the way.
+    """
+    needed = math.ceil(2 * expected_bytes / limits.s3_parts_max / limits.MIB) * limits.MIB
+    return min(max(needed, limits.s3_part_bytes), limits.s3_part_bytes_max)
 
 
 class ObjectWriter:
     """Uploads one part while the next one fills. The object appears only when it is finished."""
 
-    def __init__(self, bucket: Bucket, name: str, before_part: Callable[[], None]) -> None:
-        self.size = 0
-        self._bucket, self._name, self._before_part = bucket, name, before_part
+    def __init__(
+        self, bucket: Bucket, name: str, expected_bytes: int, before_part: Callable[[], None]
+    ) -> None:
+        self._closed = threading.Event()
+        self._bucket, self._name, self._before_part = bucket.until(self._closed), name, before_part
+        self._size, self._part_bytes = 0, part_bytes(expected_bytes)
         self._waiting = bytearray()
-        self._upload_id = ""  # empty until a part is full
+        self._upload_id = ""  # while a multipart upload is unfinished
         self._parts: list[Future[dict[str, object]]] = []
         self._thread = ThreadPoolExecutor(1)
 
     def write(self, data: bytes) -> None:
         """Append data. Raises BucketError."""
-        self.size += len(data)
-        room = part_bytes(len(self._parts)) - len(self._waiting)
-        while len(data) > room:  # some servers require parts of exactly equal size
+        self._size += len(data)
+        while len(data) > (room := self._part_bytes - len(self._waiting)):
             self._waiting += data[:room]
             self._send_waiting()
-            data, room = data[room:], part_bytes(len(self._parts))
+            data = data[room:]
         self._waiting += data
 
     def finish(self) -> None:
         """Create the object. Raises BucketError."""
         if not self._parts:
-            self._before_part()
             self._bucket.call("put_object", self._name, Body=self._waiting)
             return
         self._send_waiting()
-        self._bucket.call(
-            "complete_multipart_upload",
-            self._name,
-            UploadId=self._upload_id,
-            MultipartUpload={"Parts": [part.result() for part in self._parts]},
-        )
+        parts = {"Parts": [part.result() for part in self._parts]}
+        try:
+            self._bucket.call(
+                "complete_multipart_upload",
+                self._name,
+                UploadId=self._upload_id,
+                MultipartUpload=parts,
+            )
+        except BucketError as error:
+            if not (error.is_missing and self._is_stored()):
+                raise
+        self._upload_id = ""
+
+    def _is_stored(self) -> bool:
+        """Return whether an attempt without a response has completed the object, as on MinIO."""
+        try:
+            return bool(self._bucket.call("head_object", self._name)["ContentLength"] == self._size)
+        except BucketError as error:
+            if error.is_missing:
+                return False
+            raise
 
     def close(self) -> None:
-        """Wait for the part that is being sent, which could otherwise outlast an abort."""
+        """Abort an unfinished upload, after the part that is being sent."""
+        self._closed.set()
         self._thread.shutdown()
+        if self._upload_id:
+            with suppress(BucketError):  # the end of the run tries again
+                self._bucket.call("abort_multipart_upload", self._name, UploadId=self._upload_id)
 
     def _send_waiting(self) -> None:
         if len(self._parts) == limits.s3_parts_max:
@@ -118,13 +145,18 @@ class ObjectReader(io.RawIOBase):
         count = min(len(buffer), self._path.size - self._position)
         if count <= 0:
             return 0
+        data = self._path.bucket.retried(lambda: self._read_some(count))
+        buffer[: len(data)] = data
+        self._position = self._body_position = self._position + len(data)
+        return len(data)
+
+    def _read_some(self, count: int) -> bytes:
         for _ in range(read_tries_max):
             if data := self._read(count):
-                buffer[: len(data)] = data
-                self._position = self._body_position = self._position + len(data)
-                return len(data)
+                return data
             self._disconnect()
-        raise BucketError(f"{self._path}: the download broke off", "Run the command again.")
+        problem = f"{self._path}: the download broke off"
+        raise BucketError(problem, "Run the command again.", is_transient=True)
 
     def close(self) -> None:
         """Drop the response."""
@@ -136,7 +168,9 @@ class ObjectReader(io.RawIOBase):
         bucket, skipped = self._path.bucket, self._position - self._body_position
         if self._body is None or not 0 <= skipped <= skipped_bytes_max:
             self._disconnect()
-            response = bucket.call("get_object", self._path.name, Range=f"bytes={self._position}-")
+            response = bucket.call_once(
+                "get_object", self._path.name, Range=f"bytes={self._position}-"
+            )
             self._body, skipped = response["Body"], 0
             if response["ContentLength"] != self._path.size - self._position:
                 raise BucketError(f"{self._path}: the object has changed its size")

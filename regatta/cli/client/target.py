@@ -138,6 +138,12 @@ def find(options: argparse.Namespace) -> Target:
     return target_of(merge(given, variables, saved))
 
 
+def has_default_address() -> bool:
+    """Return whether a variable or the current context names a cluster. Raises StartError."""
+    saved = context_file.read().find(os.environ.get("REGATTA_CLIENT_CONTEXT", ""))
+    return "address" in from_environment() or "address" in saved
+
+
 def given_in(options: argparse.Namespace) -> Context:
     """Return the connection flags on the command line, and hide any token from `ps`."""
     if options.token:

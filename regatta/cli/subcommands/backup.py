@@ -2,7 +2,7 @@
 
 import argparse
 from collections.abc import Sequence
-from pathlib import Path
+from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 from regatta.base.errors import StartError
@@ -12,86 +12,152 @@ from regatta.cli.backup_files.common import (
     ResultPrinter,
     add_flags,
     files_explained,
-    list_backups,
-    location_of,
     parse,
+    print_list,
+    storage_of,
 )
 from regatta.cli.backup_files.go_format import rewrite_for_original
+from regatta.cli.client import target
 from regatta.cli.client.connection import connected
-from regatta.cli.exits import SUCCESS
+from regatta.cli.exits import SUCCESS, CommandError
 from regatta.cli.output.text import counted
+from regatta_client.backup_directory import DirectoryStorage
+from regatta_client.backup_manifest import StoredBackup
+from regatta_client.backup_reader import BackupReader
+from regatta_client.backup_storage import Storage
+from regatta_client.backup_writer import BackupPolicy, BackupWriter
 
 if TYPE_CHECKING:
-    from regatta.cli.backup_files.s3_bucket import Bucket
+    from regatta.cli.backup_files.verifying import Verifier
+    from regatta_client import Client
 
 DESCRIPTION = """\
 Back up the tables of a running node to a directory, or to S3-compatible storage. Each table is
-saved as a consistent snapshot, and stays writable meanwhile. If the backup fails, the previous one
-is kept.
+saved as a consistent snapshot, and stays writable meanwhile. If the backup fails, the earlier ones
+are kept.
 
-A directory holds one backup, and an S3 path any number. For S3, the endpoint and the credentials
-come from the standard AWS variables and files, such as AWS_ENDPOINT_URL and AWS_ACCESS_KEY_ID."""
+In a directory, a full backup replaces the previous one of the same cluster, unless --keep is given.
+No other backup is deleted without --keep. For S3, the endpoint and the credentials come from the
+standard AWS variables and files, such as AWS_ENDPOINT_URL and AWS_ACCESS_KEY_ID."""
 
 
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parse(parser(), arguments)
-    location, report = location_of(options), ResultPrinter("backing up", as_json=options.json)
+    report = ResultPrinter("backing up", as_json=options.json)
+    is_incremental = options.incremental or options.full_every is not None
+    only_verifies = options.verify and not is_incremental
+    storage = storage_of(
+        *(options, report),
+        may_create=not (options.list or only_verifies),
+        rewrite=rewrite_for_original if options.for_regatta else None,
+    )
+    check_flags(options, storage, only_verifies=only_verifies)
     if options.list:
-        list_backups(location, as_json=options.json)
-    elif isinstance(location, Path):
-        to_directory(location, options, report)
+        print_list(storage, report, as_json=options.json)
+    elif only_verifies:
+        verify_all(storage, options, report)
     else:
-        to_bucket(location, options, report)
+        policy = BackupPolicy(is_incremental, options.full_every, options.keep)
+        back_up(storage, policy, options, report)
     return SUCCESS
 
 
-def to_directory(directory: Path, options: argparse.Namespace, report: ResultPrinter) -> None:
-    """Replace the backup in a directory, or add to it."""
-    if options.keep or options.full_every:
-        flag = "--keep" if options.keep else "--full-every"
-        problem = f"{flag} applies only to S3: a directory holds one backup"
-        raise StartError(problem, "Omit the flag, or back up to s3://bucket/path.", usage=True)
-    with files_explained("write", directory), connected(options) as client:
-        tables = client.backup(
-            directory,
-            tables=options.table,
-            incremental=options.incremental,
-            rewrite=rewrite_for_original if options.for_regatta else None,
-            listener=report,
+def check_flags(options: argparse.Namespace, storage: Storage, *, only_verifies: bool) -> None:
+    """Raise StartError if the flags contradict each other or the location."""
+    if options.list and options.verify:
+        raise StartError("--list and --verify cannot be combined", "Give only one.", usage=True)
+    if options.list:
+        return
+    if only_verifies and (options.keep or options.for_regatta):
+        problem = (
+            f"{'--keep' if options.keep else '--for-regatta'} does not apply to --verify alone"
         )
-    report.result("finished", f"backed up {counted(len(tables), 'table')}", tables=len(tables))
-
-
-def to_bucket(bucket: "Bucket", options: argparse.Namespace, report: ResultPrinter) -> None:
-    """Add a backup to a bucket, and then delete what is no longer needed."""
-    from regatta.cli.backup_files.s3_cleanup import clean_up
-    from regatta.cli.backup_files.s3_target import BucketTarget
-
-    if options.for_regatta:
+        raise StartError(problem, "Take the backup first, and then verify it.", usage=True)
+    if options.for_regatta and not isinstance(storage, DirectoryStorage):
         problem = "--for-regatta applies only to a directory, which is all that Go Regatta reads"
         raise StartError(problem, "Back up to a directory.", usage=True)
-    incremental = options.incremental or options.full_every is not None
-    with files_explained("write", bucket):
-        target = BucketTarget(bucket, options.full_every, report)
-        with connected(options) as client:
-            tables = client.backup(
-                target, tables=options.table, incremental=incremental, listener=report
-            )
+    if options.for_regatta and options.full_every is not None:
+        problem = (
+            "--for-regatta cannot be combined with --full-every: Go Regatta reads no increments"
+        )
+        raise StartError(problem, "Omit --full-every.", usage=True)
 
-    def on_deleted(folder: str) -> None:
-        report.result("deleted", f"deleted {bucket}/{folder}", location=f"{bucket}/{folder}")
 
-    def on_failure(error: Exception) -> None:
-        report.note(f"the backup is complete, but the cleanup is not: {error}")
+def back_up(
+    storage: Storage, policy: BackupPolicy, options: argparse.Namespace, report: ResultPrinter
+) -> None:
+    """Take a backup, verify it if that was requested, and delete what is no longer needed."""
 
+    def verify(backup: StoredBackup) -> None:
+        verifier = verifier_for(storage, options, client, report)
+        verifier.verify(backup, is_newest=True)
+        check_outcome(verifier, "No earlier backup was deleted. Take a full backup.")
+
+    writer = BackupWriter(storage, policy, report, verify if options.verify else None)
+    with files_explained("write", storage), connected(options) as client:
+        count = len(client.backup(writer, tables=options.table, listener=report))
+    for location in writer.deleted:
+        report.result("deleted", f"deleted {location}", location=location)
+    place = "" if writer.location == str(storage) else f" to {writer.location}"
+    text = f"backed up {counted(count, 'table')}{place}"
+    report.result("finished", text, tables=count, location=writer.location)
+
+
+def verify_all(storage: Storage, options: argparse.Namespace, report: ResultPrinter) -> None:
+    """Verify all backups at a location, oldest first."""
+    with files_explained("read", storage), ExitStack() as stack:
+        reader = BackupReader(storage, report)
+        backups = list(reader.backups(skips_invalid=True))
+        if not backups:
+            reader.newest()  # raises
+        if options.table and not reader.invalid_count:
+            reader.names(options.table, None)  # raises for a table that no backup has
+        verifier = verifier_for(storage, options, client_if_any(options, report, stack), report)
+        verifier.failed_count += reader.invalid_count
+        for backup in reversed(backups):
+            verifier.verify(backup, is_newest=backup is backups[0])
+    check_outcome(verifier, "Take a full backup, and keep the earlier ones until it is verified.")
+    count = verifier.verified_count
+    report.result("finished", f"verified {counted(count, 'table')}", tables=count)
+
+
+def client_if_any(
+    options: argparse.Namespace, report: ResultPrinter, stack: ExitStack
+) -> "Client | None":
+    """Return a client if the user has named a cluster.
+
+    One that only a variable or a context names may be the lost cluster, and need not respond.
+    """
+    is_required = options.address is not None or options.context is not None
+    if not (is_required or target.has_default_address()):
+        return None
+    found = target.find(options)
     try:
-        clean_up(bucket.patient(), options.keep, on_deleted, on_failure, spared=target.folder)
-    except OSError as error:
-        on_failure(error)
-    url, count = f"{bucket}/{target.folder}", len(tables)
-    text = f"backed up {counted(count, 'table')} to {url}"
-    report.result("finished", text, tables=count, location=url)
+        with connected(options, found) as client:
+            client.status()
+    except CommandError as error:
+        if is_required:
+            raise
+        report.note(f"the backup is not compared with the cluster: {error}")
+        return None
+    return stack.enter_context(connected(options, found))
+
+
+def verifier_for(
+    storage: Storage, options: argparse.Namespace, client: "Client | None", report: ResultPrinter
+) -> "Verifier":
+    """Return a verifier. Its modules take a while to load."""
+    from regatta.cli.backup_files.verifying import Verifier
+
+    return Verifier(storage, options.table, client, report)
+
+
+def check_outcome(verifier: "Verifier", remedy: str) -> None:
+    """Raise StartError unless all chains were sound."""
+    if verifier.failed_count:
+        total = verifier.failed_count + verifier.verified_count
+        raise StartError(f"the verification failed for {verifier.failed_count} of {total}", remedy)
 
 
 def period_s(text: str) -> float:
@@ -111,7 +177,7 @@ def parser() -> Parser:
     ways.add_argument(
         "--incremental",
         action="store_true",
-        help="add only the changes since the last backup",
+        help="add the changes since the last run to the newest backup, or take the first one",
     )
     ways.add_argument(
         "--for-regatta",
@@ -122,13 +188,19 @@ def parser() -> Parser:
         "--full-every",
         type=period_s,
         metavar="DURATION",
-        help="S3: like --incremental, but begin a new full backup once the newest is this old",
+        help="like --incremental, but begin a new full backup once the newest is this old",
     )
     found.add_argument(
         "--keep",
         type=number,
         metavar="N",
-        help="S3: delete all but the newest N full backups and their increments (default: all)",
+        help="delete all but the cluster's newest N full backups and their increments",
+    )
+    found.add_argument(
+        "--verify",
+        action="store_true",
+        help="replay the stored backups, and compare them with the cluster if an address is given; "
+        "with --incremental or --full-every, take a backup first and verify that one",
     )
     add_flags(found)
     return found

@@ -2,7 +2,6 @@
 
 import argparse
 from collections.abc import Sequence
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from regatta.base import clock
@@ -12,20 +11,19 @@ from regatta.cli.backup_files.common import (
     ResultPrinter,
     add_flags,
     files_explained,
-    list_backups,
-    location_of,
     parse,
+    print_list,
+    storage_of,
 )
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS, WRONG_USAGE, CommandError
 from regatta.cli.formats.encoding import as_utf8
 from regatta.cli.output.text import counted
 from regatta_client import CopiedTable
+from regatta_client.backup_reader import BackupReader
 
 if TYPE_CHECKING:
-    from regatta.cli.backup_files.s3_bucket import Bucket
     from regatta_client import Client
-    from regatta_client.backup_storage import BackupSource
 
 hash_timeout_s = 600.0  # long enough for a large table
 
@@ -37,18 +35,19 @@ command again to resume.
 With --to, the restore stops inside an incremental backup: at any revision or time from the end of
 the full backup to the last incremental one.
 
-From s3://bucket/path, the newest backup is restored, or the one that --to falls into."""
+If the location has several backups, the newest is restored, or the one that --to falls into."""
 
 
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parse(parser(), arguments)
-    location = location_of(options)
+    notes = ResultPrinter("restoring", as_json=options.json)
+    location = storage_of(options, notes)
     if options.list:
-        list_backups(location, as_json=options.json)
+        print_list(location, notes, as_json=options.json)
         return SUCCESS
     with files_explained("read", location):
-        source = open_source(location, as_json=options.json)
+        source = BackupReader(location, notes)
         check_selection(options, source)
     with files_explained("read", location), connected(options) as client:
         report = RestoreReport(client, as_json=options.json)
@@ -65,18 +64,7 @@ def run(arguments: Sequence[str]) -> int:
     return SUCCESS
 
 
-def open_source(location: "Path | Bucket", *, as_json: bool) -> "BackupSource":
-    """Return the reader of a location. Raises OSError."""
-    if isinstance(location, Path):
-        from regatta_client.backup_directory import DirectorySource
-
-        return DirectorySource(location)
-    from regatta.cli.backup_files.s3_source import BucketSource
-
-    return BucketSource(location, ResultPrinter("restoring", as_json=as_json))
-
-
-def check_selection(options: argparse.Namespace, source: "BackupSource") -> None:
+def check_selection(options: argparse.Namespace, source: BackupReader) -> None:
     """Raise CommandError unless the flags that apply to one table have exactly one."""
     if options.as_name == "":
         raise CommandError("--as: the name is empty", "Name a table.", exit_code=WRONG_USAGE)

@@ -116,7 +116,7 @@ class TableServer:
         """Return the changes of the next entries, as encoded WatchResponses. Raises OutOfRange."""
         with self._engine.snapshot() as snapshot:
             replica, table, _ = self._find(snapshot)
-            position = RevisionPosition(self._incarnation, self._revision, index=self._index)
+            position = RevisionPosition(self._incarnation, self._revision, log_index=self._index)
             reader = open_log(snapshot, replica, table, position)
             changes, self._index, self._revision = reader.changes(
                 reader.index + limits.original_slice_entries, limits.follower_batch_bytes, ALL_KEYS

@@ -58,7 +58,7 @@ class IndexPosition(NamedTuple):
     """A position in this cluster's log, such as that of a snapshot transfer or a backup."""
 
     incarnation: bytes
-    index: int
+    log_index: int
     # Required of a position that was stored outside the cluster. Members need none, since they
     # reject a node that has gone back to a copy of its directories.
     fingerprint: Fingerprint | None = None
@@ -73,7 +73,7 @@ class RevisionPosition(NamedTuple):
     checksum: int = 0  # of the revision's entry; 0 if unknown
     last_write: LastWrite = LastWrite()
     is_partial: bool = False  # the reader also has some changes of the next revision
-    index: int | None = None  # in this node's log, if the reader got the revision from it
+    log_index: int | None = None  # on this node, if the reader got the revision from its log
 
 
 def open_log(
@@ -89,8 +89,8 @@ def open_log(
     """
     if isinstance(position, IndexPosition):
         check_index(snapshot, replica, table, position)
-        return LogReader(snapshot, replica, table, position.index, position.revision)
-    index = position.index
+        return LogReader(snapshot, replica, table, position.log_index, position.revision)
+    index = position.log_index
     if index is None or not is_on_line(snapshot, replica, table, position.incarnation, index):
         check_revision(snapshot, replica, table, position)
         index = index_of(snapshot, replica, table, position.revision)
@@ -110,17 +110,17 @@ def check_index(
     """Raise unless a position in the log belongs to the table's current line."""
     if position.incarnation != table.incarnation:
         raise TableReplaced
-    if position.index > table.applied_index:
+    if position.log_index > table.applied_index:
         raise PositionAhead(f"the table has only entry {table.applied_index}")
-    check_known(position.index, history_begin(snapshot, replica))
+    check_known(position.log_index, history_begin(snapshot, replica))
     if (theirs := position.fingerprint) is None:
         return
-    own = fingerprint_of(replica, table, position.index)
+    own = fingerprint_of(replica, table, position.log_index)
     if own.entry and theirs.entry:
         if own.entry != theirs.entry:
-            raise DifferentWrite(f"the table has different writes up to entry {position.index}")
+            raise DifferentWrite(f"the table has different writes up to entry {position.log_index}")
     elif own.change != theirs.change:  # an idle table needs no log to prove that it is unchanged
-        raise OutOfRange(f"the log no longer has the last write up to entry {position.index}")
+        raise OutOfRange(f"the log no longer has the last write up to entry {position.log_index}")
 
 
 def check_revision(

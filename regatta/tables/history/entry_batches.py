@@ -45,7 +45,7 @@ class BatchCursor:
 
     def open(self, snapshot: ReadSnapshot, table: TableState) -> LogReader:
         """Return a reader of the next entries. Raises the errors of `open_log`."""
-        position = RevisionPosition(self._incarnation, self.revision, index=self.index)
+        position = RevisionPosition(self._incarnation, self.revision, log_index=self.index)
         reader = open_log(snapshot, self._replica, table, position)
         self.index = reader.index
         return reader

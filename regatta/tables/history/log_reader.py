@@ -28,7 +28,7 @@ class Batches(NamedTuple):
     """The result of one read for a follower cluster."""
 
     batches: list[EntryBatch]
-    index: int  # of the last entry that was read completely
+    last_index: int  # of the last entry that was read completely
     withheld_ms: int  # the time of the write before which the read stopped, if any
 
 
@@ -36,7 +36,7 @@ class Changes(NamedTuple):
     """The result of one read for a watch."""
 
     responses: list[bytes]  # encoded WatchResponses
-    index: int  # of the last entry that was read
+    last_index: int  # of the last entry that was read
     revision: int
 
 

@@ -206,7 +206,7 @@ class TableWatch:
             self._revision,
             last_write=self._last_write,
             is_partial=self._resumed[0] > self._revision,
-            index=self._index,
+            log_index=self._index,
         )
         try:
             reader = open_log(snapshot, self.replica, table, position)
@@ -296,7 +296,7 @@ class TableWatch:
         position = IndexPosition(self.incarnation, self._index, revision=self._revision)
         reader = open_log(snapshot, self.replica, table, position)
         changes = reader.stored_changes(self._log, bytes_max, self._selected(), **self._options())
-        return self._advance(changes), changes.index
+        return self._advance(changes), changes.last_index
 
     def _selected(self) -> tuple[bytes, bytes]:
         """Return the key and range_end that select the keys that the client has."""

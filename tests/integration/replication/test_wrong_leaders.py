@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from regatta.base import limits
 from regatta_client import Client, DeadlineExceeded, FailedPrecondition, Unavailable
 from testing.daemon import Daemon
 from testing.waiting import wait_until
@@ -114,24 +115,38 @@ def test_diverged_history_with_same_revisions_is_detected(two: Two, tmp_path: Pa
     assert two.keys() == [b"first", b"lost"]
 
 
-def diverge_before_equal_entries(two: Two, copy: Path, key: str) -> None:
+def diverge_before_equal_entries(two: Two, copy: Path, key: str, distance: int) -> None:
     """Stop the follower with a *key* that the core has lost, although their last entries match.
 
-    Writes carry their time, so those entries are the empty ones that begin a term.
+    Writes carry their time, so those entries are the empty ones that begin a term. *distance* other
+    entries follow the last write.
     """
+
+    def write_and_restart(key: str) -> None:
+        two.write(key)
+        table = two.there().table("table")
+        for _ in range(distance):
+            table.set_retention(3600)
+        two.core.restart()
+
     copy_directories(two.core, copy)
-    two.write(key)
-    two.core.restart()
+    write_and_restart(key)
     revision = two.there().table("table").history_status().revision
     wait_until(lambda: two.here.table("table").history_status().revision == revision, "the entry")
     two.follower.kill_9()
     put_back(two.core, copy)
-    two.write("other")
-    two.core.restart()
+    write_and_restart("other")
 
 
-def test_comparison_detects_divergence_before_equal_entries(two: Two, tmp_path: Path) -> None:
-    diverge_before_equal_entries(two, tmp_path / "copy", "lost")
+def test_last_write_reveals_divergence_before_equal_entries(two: Two, tmp_path: Path) -> None:
+    diverge_before_equal_entries(two, tmp_path / "copy", "lost", 0)
+    two.follower.start()
+    wait_for_state(two.here, "table", "changes that the leader has lost")
+    assert two.keys() == [b"first", b"lost"]
+
+
+def test_comparison_detects_divergence_long_before_equal_entries(two: Two, tmp_path: Path) -> None:
+    diverge_before_equal_entries(two, tmp_path / "copy", "lost", limits.searched_entries_max)
     two.follower.start()
     wait_for_state(two.here, "table", "the key lost is different or missing at the leader")
     assert "regatta_replication_stopped_tables 1.0" in fetch(two.follower, "/metrics").text
@@ -141,7 +156,7 @@ def test_comparison_detects_divergence_before_equal_entries(two: Two, tmp_path: 
 
 
 def test_differing_key_is_shown_only_to_readers_of_table(two: Two, tmp_path: Path) -> None:
-    diverge_before_equal_entries(two, tmp_path / "copy", "secret")
+    diverge_before_equal_entries(two, tmp_path / "copy", "secret", limits.searched_entries_max)
     subjects = {one: files.subject([{"rights": one}], one) for one in ("read", "write")}
     two.follower.flags += (f"--api.access-filename={files.write(tmp_path / 'acl', subjects)}",)
     two.follower.start()

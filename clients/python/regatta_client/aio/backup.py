@@ -2,13 +2,16 @@
 
 import asyncio
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import replace
+from typing import Any
 
 from regatta_client import backup_files
 from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.arguments import listed_names
-from regatta_client.backup_files import FileEnd, SavedTable
-from regatta_client.backup_storage import BackupTarget, NewFile
+from regatta_client.backup_files import FileEnd, SavedOptions, SavedTable
+from regatta_client.backup_storage import NewFile
+from regatta_client.backup_writer import BackupWriter
 from regatta_client.errors import (
     Aborted,
     FailedPrecondition,
@@ -22,10 +25,17 @@ from regatta_client.errors import (
 from regatta_client.listener import BackupListener, CopiedTable
 from regatta_client.pb.maintenance_pb2 import (
     BackupRequest,
+    PrepareBackupRequest,
+    PrepareBackupResponse,
     RecordBackupRequest,
     RecordBackupResponse,
 )
-from regatta_client.pb.regatta_pb2 import StatusRequest, StatusResponse
+from regatta_client.pb.regatta_pb2 import (
+    ReplicationStatusRequest,
+    ReplicationStatusResponse,
+    StatusRequest,
+    StatusResponse,
+)
 from regatta_client.pb.replication_pb2 import SnapshotChunk
 from regatta_client.settings import endless_s
 
@@ -37,28 +47,65 @@ record_timeout_s = 5.0  # a cluster without a majority can still be backed up
 class AsyncBackup:
     """Downloads tables into new files, and finally lists them in the backup's manifest."""
 
-    is_incremental = False
-
-    def __init__(self, nodes: AsyncNodes, target: BackupTarget, listener: BackupListener) -> None:
+    def __init__(self, nodes: AsyncNodes, writer: BackupWriter, listener: BackupListener) -> None:
         self._nodes = nodes
-        self._target = target
+        self._writer = writer
         self._listener = listener
-        self._before: dict[str, SavedTable] = {}  # the tables of the existing backup
+        self._before: dict[str, SavedTable] = {}  # the tables of the backup that the run adds to
+        self._sizes: dict[str, int] = {}  # of the cluster's tables
 
     async def run(self, names: Iterable[str] | None) -> list[CopiedTable]:
         """Back up the named tables and keep the backup's other tables, or back up all tables.
 
-        On failure the existing backup is left unchanged.
+        On failure the existing backups are left unchanged.
         """
-        chosen, started = None if names is None else listed_names(names), backup_files.now()
-        with self._target.writing(chosen, is_incremental=self.is_incremental) as self._before:
+        chosen = None if names is None else listed_names(names)
+        cluster = await self._prepare(needs_all=chosen is None)
+        self._sizes = {shown(table.name): table.data_bytes for table in cluster.tables}
+        with self._writer.writing(chosen, cluster.cluster.hex()) as self._before:
             taken = await self._take_all(chosen)
-            tables = taken if chosen is None else self._before | taken
             # Not in a thread, which would keep running if this task is cancelled.
-            self._target.commit(started, [tables[name] for name in sorted(tables)])
+            self._writer.commit(taken, is_complete=chosen is None)
         if chosen is None:
             await self._record()
         return [to_copied(table) for table in taken.values()]
+
+    async def _prepare(self, *, needs_all: bool) -> PrepareBackupResponse:
+        """Return the cluster's id and tables. Raises Unavailable if it lacks some that it needs."""
+        for _ in range(tries_max):
+            try:
+                found = await self._nodes.call(
+                    "/maintenance.v1.Maintenance/PrepareBackup",
+                    *(PrepareBackupRequest(), PrepareBackupResponse),
+                    is_read=True,
+                )
+            except Unimplemented:
+                found = await self._prepare_older_node()
+            if not (found.lack and needs_all):
+                return found
+            await asyncio.sleep(retry_s)  # the leader may have just created a table
+        raise Unavailable(
+            f"the follower cluster lacks tables of its leader: {found.lack}",
+            remedy="Wait until `regatta replication status` succeeds, or back up the leader.",
+        )
+
+    async def _prepare_older_node(self) -> PrepareBackupResponse:
+        """Return what a node before version 0.9 can tell."""
+        status = await self._nodes.call(
+            "/regatta.v1.Cluster/Status", StatusRequest(), StatusResponse, is_read=True
+        )
+        found = PrepareBackupResponse()
+        for name, table in status.tables.items():
+            found.tables.add(name=backup_files.name_of(name), data_bytes=table.dbSize)
+        with suppress(Unimplemented, PermissionDenied):
+            following = await self._nodes.call(
+                "/regatta.v1.Replication/Status",
+                *(ReplicationStatusRequest(), ReplicationStatusResponse),
+                is_read=True,
+            )
+            if following.leader and not (following.is_promoted or following.tables):
+                found.lack = following.problem
+        return found
 
     async def _record(self) -> None:
         """Tell the cluster that it has a complete backup. The backup is valid regardless."""
@@ -78,7 +125,7 @@ class AsyncBackup:
             )
 
     async def _take_all(self, names: Iterable[str] | None) -> dict[str, SavedTable]:
-        there = await self._names() if names is None else []
+        there = self._sizes if names is None else {}
         taken = {}
         for name in sorted(set(there if names is None else names)):
             with about(name):
@@ -88,16 +135,9 @@ class AsyncBackup:
                 self._listener.finished(to_copied(table))
         return taken
 
-    async def _names(self) -> list[str]:
-        """Return the names of all tables."""
-        answer = await self._nodes.call(
-            "/regatta.v1.Cluster/Status", StatusRequest(), StatusResponse, is_read=True
-        )
-        return list(answer.tables)
-
     async def _take(self, name: str, *, was_there: bool) -> SavedTable | None:
         """Back up one table. Return None if it was deleted in the meantime."""
-        before = self._before.get(name) if self.is_incremental else None
+        before = self._before.get(name) if self._writer.policy.is_incremental else None
         if before is not None and not (before.index and await self._is_whole(before)):
             before = None  # backups by other tools do not record a revision
         tries_left = tries_max
@@ -125,7 +165,7 @@ class AsyncBackup:
     async def _is_whole(self, table: SavedTable) -> bool:
         """Return whether all files of a table exist and are intact."""
         try:
-            await asyncio.to_thread(self._target.check, table)
+            await asyncio.to_thread(self._writer.check, table)
         except (ValueError, OSError) as error:
             self._listener.note(f"{error}: taking a full backup")
             return False
@@ -133,24 +173,36 @@ class AsyncBackup:
 
     async def _download(self, name: str, before: SavedTable | None) -> SavedTable:
         """Write a table to a file, or only its changes since *before*."""
-        with self._target.new_file(name, "changes" if before else "bak") as new:
+        kind, size = ("changes", 0) if before else ("bak", self._sizes.get(name, 0))
+        with self._writer.new_file(name, kind, size) as new:
             last = await self._write(request_for(name, before), name, new)
+            has_changes = before and (before.changes or before.index != last.index)
+            if has_changes and last.is_followed and not last.is_continuation_verified:
+                raise FailedPrecondition("a follower before version 0.9 may omit changes")
             taken_ms = last.taken_ms or backup_files.now_ms()
             is_followed = last.is_followed or bool(before and before.is_followed)
             ends = ends_before(before, last) if before else []
+            options = last.options
+            state: dict[str, Any] = {
+                "incarnation": last.incarnation.hex(),
+                "taken_ms": taken_ms,
+                "is_followed": is_followed,
+                "options": SavedOptions(
+                    options.history_retention_ms, options.quota_bytes, options.quota_keys
+                ),
+            }
             if before and before.index == last.index:
-                return replace(before, taken_ms=taken_ms, ends=ends, is_followed=is_followed)
+                return replace(before, ends=ends, **state)
             file = await asyncio.to_thread(new.keep)
         first = before or file
-        has_markers = bool(before and last.revision) and not self._target.rewrites
+        has_markers = bool(before and last.revision) and not self._writer.storage.rewrites
         end = FileEnd(file.file_name, last.revision, taken_ms, last.key_count, has_markers)
         return SavedTable(
-            *(name, first.file_name, first.md5, last.index, last.incarnation.hex()),
+            *(name, first.file_name, first.md5, last.index),
             key_count=last.key_count,
-            taken_ms=taken_ms,
             changes=[*before.changes, file] if before else [],
             ends=[*ends, end],
-            is_followed=is_followed,
+            **state,
         )
 
     async def _write(self, request: BackupRequest, name: str, file: NewFile) -> SnapshotChunk:
@@ -164,6 +216,11 @@ class AsyncBackup:
         if not last.index:
             raise Unimplemented("the backup stream has no end marker: incompatible node version")
         return last
+
+
+def shown(name: bytes) -> str:
+    """Return a table's name as nodes display it."""
+    return name.decode(errors="backslashreplace")
 
 
 def to_copied(table: SavedTable) -> CopiedTable:

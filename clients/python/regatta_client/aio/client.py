@@ -37,7 +37,8 @@ from regatta_client.settings import Settings, parse_addresses
 if TYPE_CHECKING:
     from datetime import datetime
 
-    from regatta_client.backup_storage import BackupSource, BackupTarget
+    from regatta_client.backup_reader import BackupReader
+    from regatta_client.backup_writer import BackupWriter
     from regatta_client.listener import BackupListener, CopiedTable
 
 hash_timeout_s = 60.0
@@ -268,7 +269,7 @@ class AsyncClient:
 
     async def backup(
         self,
-        directory: str | Path | BackupTarget,
+        directory: str | Path | BackupWriter,
         *,
         tables: Iterable[str] | None = None,
         incremental: bool = False,
@@ -278,25 +279,26 @@ class AsyncClient:
     ) -> list[CopiedTable]:
         """Back up tables, by default all, to a directory. Each table is a consistent snapshot.
 
-        The existing backup is replaced once all tables are written; if *tables* is given, its other
-        tables are kept. If *incremental*, only the changes since that backup are added. *rewrite*
-        is called with each new file before the file joins the backup, and may modify it. `regatta
-        restore` can read the backup, too. *watcher* is the old name of *listener*.
+        The cluster's previous backup is replaced once all tables are written; if *tables* is given,
+        its other tables are kept. If *incremental*, the changes since that backup are added, and
+        nothing is removed. *rewrite* is called with each new file before the file joins the backup,
+        and may modify it. `regatta restore` can read the backup, too. *watcher* is the old name of
+        *listener*.
 
-        Raises ValueError if there is no backup to add to, and OSError if a file cannot be written.
+        Raises ValueError if the directory cannot take the backup, and OSError if a file cannot be
+        written.
         """
         from regatta_client.aio.backup import AsyncBackup  # few programs need it
-        from regatta_client.backup_directory import target_at
+        from regatta_client.backup_locations import writer_at
         from regatta_client.listener import BackupListener
 
-        target = target_at(directory, rewrite)
-        backup = AsyncBackup(self._nodes, target, listener or watcher or BackupListener())
-        backup.is_incremental = incremental
-        return await backup.run(tables)
+        listener = listener or watcher or BackupListener()
+        writer = writer_at(directory, rewrite, listener, is_incremental=incremental)
+        return await AsyncBackup(self._nodes, writer, listener).run(tables)
 
     async def restore(
         self,
-        directory: str | Path | BackupSource,
+        directory: str | Path | BackupReader,
         *,
         tables: Iterable[str] | None = None,
         to: int | datetime | None = None,
@@ -317,17 +319,16 @@ class AsyncClient:
         table is changed.
         """
         from regatta_client.aio.restore import AsyncRestore
-        from regatta_client.backup_directory import source_at
+        from regatta_client.backup_locations import reader_at
         from regatta_client.listener import BackupListener
 
-        restore = AsyncRestore(
-            self._nodes, source_at(directory), listener or watcher or BackupListener()
-        )
+        listener = listener or watcher or BackupListener()
+        restore = AsyncRestore(self._nodes, reader_at(directory, listener), listener)
         return await restore.run(tables, to, as_name)
 
     async def give_up_restore(
         self,
-        directory: str | Path | BackupSource,
+        directory: str | Path | BackupReader,
         *,
         tables: Iterable[str] | None = None,
         as_name: str | None = None,
@@ -337,9 +338,9 @@ class AsyncClient:
         Raises the same errors as restore().
         """
         from regatta_client.aio.restore import give_up, restored_names
-        from regatta_client.backup_directory import source_at
+        from regatta_client.backup_locations import reader_at
 
-        names = restored_names(source_at(directory).names(tables, None), as_name)
+        names = restored_names(reader_at(directory).names(tables, None), as_name)
         for name in names:
             await give_up(self._nodes, name)
         return names

@@ -8,8 +8,8 @@ from functools import partial
 
 from regatta_client import clock
 from regatta_client.aio.nodes import AsyncNodes
-from regatta_client.backup_files import check_restorable, name_of
-from regatta_client.backup_storage import BackupSource
+from regatta_client.backup_files import NO_OPTIONS, check_restorable, name_of
+from regatta_client.backup_reader import BackupReader
 from regatta_client.errors import DeadlineExceeded, Unavailable, Unimplemented, about
 from regatta_client.features import RESTORED_TTLS
 from regatta_client.listener import BackupListener, CopiedTable
@@ -28,7 +28,7 @@ raised_revision_min = 10**15  # a restore raises revisions to the Unix time in m
 class AsyncRestore:
     """Uploads tables, and resumes where it stopped if the connection breaks."""
 
-    def __init__(self, nodes: AsyncNodes, source: BackupSource, listener: BackupListener) -> None:
+    def __init__(self, nodes: AsyncNodes, source: BackupReader, listener: BackupListener) -> None:
         self._nodes = nodes
         self._source = source
         self._listener = listener
@@ -65,6 +65,11 @@ class AsyncRestore:
             self._listener.note(
                 f"{name}: revisions and lock tokens may be lower than before the backup, "
                 "since a node is older than version 0.8: upgrade all nodes, and restore it again"
+            )
+        if point.options != NO_OPTIONS and not answer.supports_options:
+            self._listener.note(
+                f"{name}: the retention and the quotas in the backup were not restored, "
+                "since a node is older than version 0.9: set them with `regatta tables`"
             )
         done = CopiedTable(name, answer.key_count, answer.index)
         self._listener.finished(done)

@@ -38,7 +38,8 @@ from regatta_client.settings import Settings, parse_addresses
 if TYPE_CHECKING:
     from datetime import datetime
 
-    from regatta_client.backup_storage import BackupSource, BackupTarget
+    from regatta_client.backup_reader import BackupReader
+    from regatta_client.backup_writer import BackupWriter
     from regatta_client.listener import BackupListener, CopiedTable
 
 hash_timeout_s = 60.0
@@ -269,7 +270,7 @@ class Client:
 
     def backup(
         self,
-        directory: str | Path | BackupTarget,
+        directory: str | Path | BackupWriter,
         *,
         tables: Iterable[str] | None = None,
         incremental: bool = False,
@@ -279,25 +280,26 @@ class Client:
     ) -> list[CopiedTable]:
         """Back up tables, by default all, to a directory. Each table is a consistent snapshot.
 
-        The existing backup is replaced once all tables are written; if *tables* is given, its other
-        tables are kept. If *incremental*, only the changes since that backup are added. *rewrite*
-        is called with each new file before the file joins the backup, and may modify it. `regatta
-        restore` can read the backup, too. *watcher* is the old name of *listener*.
+        The cluster's previous backup is replaced once all tables are written; if *tables* is given,
+        its other tables are kept. If *incremental*, the changes since that backup are added, and
+        nothing is removed. *rewrite* is called with each new file before the file joins the backup,
+        and may modify it. `regatta restore` can read the backup, too. *watcher* is the old name of
+        *listener*.
 
-        Raises ValueError if there is no backup to add to, and OSError if a file cannot be written.
+        Raises ValueError if the directory cannot take the backup, and OSError if a file cannot be
+        written.
         """
-        from regatta_client.backup_directory import target_at
+        from regatta_client.backup_locations import writer_at
         from regatta_client.blocking.backup import Backup  # few programs need it
         from regatta_client.listener import BackupListener
 
-        target = target_at(directory, rewrite)
-        backup = Backup(self._nodes, target, listener or watcher or BackupListener())
-        backup.is_incremental = incremental
-        return backup.run(tables)
+        listener = listener or watcher or BackupListener()
+        writer = writer_at(directory, rewrite, listener, is_incremental=incremental)
+        return Backup(self._nodes, writer, listener).run(tables)
 
     def restore(
         self,
-        directory: str | Path | BackupSource,
+        directory: str | Path | BackupReader,
         *,
         tables: Iterable[str] | None = None,
         to: int | datetime | None = None,
@@ -317,18 +319,17 @@ class Client:
         ValueError if a file is damaged or the backup does not cover *to*, in each case before the
         table is changed.
         """
-        from regatta_client.backup_directory import source_at
+        from regatta_client.backup_locations import reader_at
         from regatta_client.blocking.restore import Restore
         from regatta_client.listener import BackupListener
 
-        restore = Restore(
-            self._nodes, source_at(directory), listener or watcher or BackupListener()
-        )
+        listener = listener or watcher or BackupListener()
+        restore = Restore(self._nodes, reader_at(directory, listener), listener)
         return restore.run(tables, to, as_name)
 
     def give_up_restore(
         self,
-        directory: str | Path | BackupSource,
+        directory: str | Path | BackupReader,
         *,
         tables: Iterable[str] | None = None,
         as_name: str | None = None,
@@ -337,10 +338,10 @@ class Client:
 
         Raises the same errors as restore().
         """
-        from regatta_client.backup_directory import source_at
+        from regatta_client.backup_locations import reader_at
         from regatta_client.blocking.restore import give_up, restored_names
 
-        names = restored_names(source_at(directory).names(tables, None), as_name)
+        names = restored_names(reader_at(directory).names(tables, None), as_name)
         for name in names:
             give_up(self._nodes, name)
         return names

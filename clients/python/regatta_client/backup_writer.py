@@ -1,0 +1,257 @@
+"""Adds a full or an incremental backup to a location, and deletes the backups that it displaces.
+
+No file is written twice, and only a full backup or `keep` makes a manifest drop one. So a run that
+fails or is killed cannot damage what an earlier one has stored.
+"""
+
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass, replace
+
+from regatta_client import backup_retention
+from regatta_client.backup_files import SavedTable, check_files, files_of, now_ms
+from regatta_client.backup_manifest import (
+    EndedTable,
+    StoredBackup,
+    added_files_max,
+    begun_s,
+    decode,
+    in_folder,
+    manifest_bytes_max,
+    new_name,
+    now,
+)
+from regatta_client.backup_reader import with_folder
+from regatta_client.backup_retention import Ownership
+from regatta_client.backup_storage import (
+    NewFile,
+    Storage,
+    StoredFile,
+    Upload,
+    location_of,
+    read_backup,
+)
+from regatta_client.listener import BackupListener
+
+UNVERIFIABLE = "cannot be verified, since a version before 0.9 took it"
+due_share = 0.99  # a run that starts a little earlier than the last period's is still on time
+
+
+@dataclass(frozen=True)
+class BackupPolicy:
+    """When a run begins a new backup, and how many are kept."""
+
+    is_incremental: bool = False
+    full_every_s: float | None = None  # begin a new backup once the newest has this age
+    keep: int | None = None  # delete all but this many backups of the cluster
+
+
+class BackupWriter:
+    """One run. Its methods raise OSError or ValueError."""
+
+    _upload: Upload  # set by `writing`
+
+    def __init__(
+        self,
+        storage: Storage,
+        policy: BackupPolicy,
+        listener: BackupListener,
+        verify: Callable[[StoredBackup], None] | None = None,
+    ) -> None:
+        """*verify* is called with the stored backup. If it raises, no other backup is deleted."""
+        self.storage, self.policy = storage, policy
+        self._listener, self._verify = listener, verify
+        self.location = ""  # of the backup, once the run has begun
+        self.deleted: list[str] = []  # the locations of the backups that the run has deleted
+        self._started, self._cluster = now(), ""
+        self._read: dict[str, StoredBackup | None] = {}  # by folder
+        self._base = StoredBackup("", "")  # the backup before this run
+        self._files: dict[str, StoredFile] = {}  # its files
+        self._stamps: dict[str, str] = {}
+        self._stored: StoredBackup | None = None  # the backup after this run
+        self._displaced: list[str] = []  # folders
+
+    @property
+    def _replaces(self) -> bool:
+        """Whether the run takes the place of the previous one."""
+        policy = self.policy
+        return not (policy.is_incremental or policy.keep or self.storage.keeps_all_by_default)
+
+    @contextmanager
+    def writing(self, names: list[str] | None, cluster: str) -> Iterator[dict[str, SavedTable]]:
+        """Begin a backup of some or all tables, and yield those of the backup that it adds to.
+
+        *cluster* is the cluster's id, or empty if the node does not tell it. Unless `commit` is
+        called inside the context, the location is left unchanged.
+        """
+        self._cluster, storage = cluster, self.storage
+        with storage.prepared(self._listener.note):
+            continued = self._continued(names)
+            name = continued.name if continued else self._new_name()
+            with storage.upload(name, is_new=continued is None) as self._upload:
+                folder, manifest = storage.folder_for(name), self._upload.manifest
+                self.location = location_of(storage, folder)
+                self._base = StoredBackup(name, folder)
+                if manifest is not None:
+                    self._base = decode(manifest, folder, storage)
+                    self._files = storage.stat(folder, self._base.file_names)
+                self._stamps = dict(self._base.stamps)
+                yield self._base.tables
+            if self._verify is not None and self._stored is not None:
+                self._verify(self._stored)
+            self._delete_displaced()
+
+    def _backups(self) -> Iterator[StoredBackup]:
+        """Yield the readable backups, newest first."""
+        for folder in self.storage.folders():
+            if folder not in self._read:
+                self._read[folder] = None
+                try:
+                    self._read[folder] = read_backup(self.storage, folder)
+                except ValueError as error:
+                    self._listener.note(f"{error}: that backup is ignored")
+            if backup := self._read[folder]:
+                yield backup
+
+    def _new_name(self) -> str:
+        folders = self.storage.folders()[:2]
+        return new_name(folder or next(self._backups()).name for folder in folders)
+
+    def _continued(self, names: list[str] | None) -> StoredBackup | None:
+        """Return the backup to add to, or None if the run begins a new one."""
+        policy = self.policy
+        if names is None and not policy.is_incremental:
+            return None
+        newest = next(self._backups(), None)
+        if newest is None or newest.folder != self.storage.folder_for(newest.name):
+            return None
+        if names is not None and {table.name for table in newest.chains} - {*names}:
+            return newest  # a new backup without the other tables would displace theirs
+        if not policy.is_incremental:
+            return None
+        clusters = {table.cluster for table in newest.chains} - {self._cluster}
+        if self._cluster and clusters:
+            reason = "is from another cluster" if any(clusters) else UNVERIFIABLE
+            location = location_of(self.storage, newest.folder)
+            self._listener.note(f"the backup in {location} {reason}: taking a full backup")
+            return None
+        age_s = now_ms() / 1000 - begun_s(newest.name)
+        is_due = policy.full_every_s is not None and age_s >= policy.full_every_s * due_share
+        is_full = len(newest.sizes) - len(newest.tables) >= added_files_max
+        return None if is_due or is_full else newest
+
+    def check(self, table: SavedTable) -> None:
+        """Raise unless a table's files are intact. Only those that may have changed are read."""
+        files = with_folder(self._base.folder, table).files
+        for file, located in zip(table.files, files, strict=True):
+            name = file.file_name
+            stored, problem = self._files.get(name), ""
+            if stored is None:
+                problem = "is missing"
+            elif stored.is_archived:
+                problem = "is in an archive storage class"
+            elif stored.size != self._base.sizes.get(name, stored.size):
+                problem = "has the wrong size"
+            elif stored.stamp != self._stamps.get(name):
+                check_files(self.storage, table.name, [located])
+                self._stamps[name] = stored.stamp
+            if problem:
+                raise ValueError(f"table '{table.name}' file '{name}' {problem}")
+
+    def new_file(
+        self, table: str, kind: str, expected_bytes: int
+    ) -> AbstractContextManager[NewFile]:
+        """Begin a file of a table. *kind* is the suffix of its name."""
+        return self._upload.new_file(table, kind, expected_bytes)
+
+    def commit(self, taken: dict[str, SavedTable], *, is_complete: bool) -> None:
+        """Store the tables that were *taken*, which are all of the cluster's if *is_complete*."""
+        taken = {name: replace(table, cluster=self._cluster) for name, table in taken.items()}
+        self._check_is_not_empty(taken)
+        backup = self._with_sizes(self._merged(taken, is_complete))
+        manifest = backup.encode(self._started)
+        if len(manifest) > manifest_bytes_max:
+            raise ValueError(f"the manifest in {self.location} would be too large: use a new path")
+        displaced = self._displaced_by(backup, taken)
+        keeps_top = self._verify is not None or "" not in displaced
+        self._upload.commit(manifest, keeps_top=keeps_top)
+        self._stored = backup
+        self._displaced = [name for folder, name in displaced.items() if folder or keeps_top]
+
+    def _check_is_not_empty(self, taken: dict[str, SavedTable]) -> None:
+        """Raise ValueError if an empty node would hide the newest backup of a lost cluster."""
+        if any(table.has_keys for table in taken.values()):
+            return
+        newest = next((backup for backup in self._backups() if backup.has_keys), None)
+        if newest is None:
+            return
+        ownership = Ownership(self._cluster, taken.values(), [newest])
+        if not any(ownership.has_chain(newest, table) for table in newest.chains):
+            raise ValueError(
+                f"the node has no keys, and {self.storage} has the backup of another cluster: "
+                "restore that backup first, or back up to another location"
+            )
+
+    def _merged(self, taken: dict[str, SavedTable], is_complete: bool) -> StoredBackup:
+        """Return the backup with the new tables. Those that they replace stay, as ended ones."""
+        base, ended_ms = self._base, now_ms()
+        tables = dict(sorted((taken if is_complete else base.tables | taken).items()))
+        listed = files_of(tables.values())
+        ended = base.ended + [
+            EndedTable(old, ended_ms) for old in base.tables.values() if old.file_name not in listed
+        ]
+        if self._replaces:
+            ownership = Ownership(self._cluster, taken.values(), [base])
+            ended = [
+                one
+                for one in ended
+                if (new := taken.get(one.table.name)) is None
+                or not ownership.has_chain(base, one.table)
+                or (one.table.has_keys and not new.has_keys)
+            ]
+        return replace(base, tables=tables, ended=ended)
+
+    def _with_sizes(self, backup: StoredBackup) -> StoredBackup:
+        """Return the backup with the sizes and stamps of its new files."""
+        names = backup.file_names
+        new_names = names - self._base.file_names
+        new = self.storage.stat(backup.folder, new_names)
+        if missing := new_names - new.keys():
+            name = in_folder(backup.folder, min(missing))
+            raise ValueError(f"{self.storage}/{name} was deleted during the backup: run it again")
+        sizes = {name: one.size for name, one in (self._files | new).items()} | self._base.sizes
+        stamps = self._stamps | {name: one.stamp for name, one in new.items()}
+        return replace(
+            backup,
+            sizes={name: sizes[name] for name in sorted(names & sizes.keys())},
+            stamps={name: stamps[name] for name in sorted(names & stamps.keys())},
+        )
+
+    def _displaced_by(self, backup: StoredBackup, taken: dict[str, SavedTable]) -> dict[str, str]:
+        """Return the names of the backups that are no longer needed, by their folders."""
+        keep, is_new = self.policy.keep, self._upload.manifest is None
+        if not (keep or (self._replaces and is_new)):
+            return {}
+        older = [
+            one for one in self._backups() if one.name < backup.name or (is_new and not one.folder)
+        ]
+        ownership = Ownership(self._cluster, taken.values(), [backup, *older])
+        own = list(filter(ownership.has_backup, older))
+        if keep:
+            return {one.folder: one.name for one in backup_retention.expired(backup, own, keep)}
+        found = backup_retention.replaced(backup, own)
+        if older and older[0] not in found:
+            reason = "the new one has no keys" if older[0] in own else "it is from another cluster"
+            self._listener.note(f"the previous backup is kept, since {reason}: see --list")
+        return {one.folder: one.name for one in found}
+
+    def _delete_displaced(self) -> None:
+        for folder in sorted(self._displaced):
+            location = location_of(self.storage, folder)
+            try:
+                if self.storage.remove(folder):
+                    self.deleted.append(location)
+                else:
+                    self._listener.note(f"{location} is kept, since another run may be using it")
+            except (OSError, ValueError) as error:
+                self._listener.note(f"the backup is complete, but the cleanup is not: {error}")
