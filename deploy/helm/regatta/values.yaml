@@ -108,6 +108,8 @@ backup:
   schedule: "17 * * * *"
   fullEvery: 24h  # the runs in between are incremental
   keep: 7  # full backups, each with its increments
+  verify: false  # replay each new backup, and compare it with the cluster, before older ones are deleted
+  tmpSize: 256Mi  # verify sorts the increments of a table there
   alertAfterHours: 3
   timeoutSeconds: 21600
   credentialsSecret: ""  # its keys become variables, such as AWS_ACCESS_KEY_ID and AWS_ENDPOINT_URL

@@ -56,7 +56,7 @@ def bar(what: str, total: int | None) -> Iterator[ProgressCallback]:
     from rich.progress import BarColumn, Progress as Bar, TextColumn, TimeRemainingColumn
 
     columns = (
-        TextColumn("{task.description}"),
+        TextColumn("{task.description}", markup=False),
         BarColumn(),
         TextColumn("{task.fields[pairs]:,} keys"),
         TimeRemainingColumn(),

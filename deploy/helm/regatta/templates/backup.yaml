@@ -72,6 +72,9 @@ spec:
                 - --incremental
                 - --full-every={{ $backup.fullEvery }}
                 - --keep={{ int $backup.keep }}
+                {{- if $backup.verify }}
+                - --verify
+                {{- end }}
               {{- with $backup.credentialsSecret }}
               envFrom:
                 - secretRef: {name: {{ quote . }}}
@@ -88,6 +91,6 @@ spec:
                 {{- include "regatta.secretMounts" $secrets | trim | nindent 16 }}
           volumes:
             - name: tmp
-              emptyDir: {sizeLimit: 256Mi}
+              emptyDir: {sizeLimit: {{ $backup.tmpSize | default "256Mi" }}}
             {{- include "regatta.secretVolumes" $secrets | trim | nindent 12 }}
 {{- end }}

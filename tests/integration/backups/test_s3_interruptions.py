@@ -6,29 +6,27 @@ import subprocess
 import pytest
 
 from regatta.base import limits
+from regatta.cli.backup_files import s3_bucket
 from regatta.cli.backup_files.s3_bucket import Bucket, BucketError
-from regatta.cli.backup_files.s3_cleanup import RunLease, clean_up
-from regatta.cli.backup_files.s3_source import BucketSource
+from regatta.cli.backup_files.s3_leases import RunLease
 from regatta_client import BackupListener
 from testing.network import Network
+from tests.integration.backups.sites import BUCKET, S3Site, needs_weed
 from tests.integration.daemon.backup_commands import LAST_BACKUP, fill
 from tests.integration.daemon.node_calls import metrics
-from tests.integration.daemon.s3_site import (
-    BUCKET,
-    S3Site,
-    folder_of,
-    needs_weed,
-    s3_server as s3_server,
-    site as site,
-)
 
 pytestmark = [pytest.mark.long, needs_weed]
 MIB = 1 << 20
 SAVED = {b"key": b"saved"}
 
 
+@pytest.fixture
+def site(s3_site: S3Site) -> S3Site:
+    return s3_site
+
+
 def prepare(site: S3Site) -> str:
-    """Take a backup, and add enough data that the next one takes seconds. Return its location."""
+    """Take a backup, and add enough data that the next one takes seconds. Return its name."""
     site.db.table("first").put("key", "saved")
     location = site.back_up()
     site.db.table("first").put("key", "later")
@@ -36,16 +34,8 @@ def prepare(site: S3Site) -> str:
     return location
 
 
-def clean_up_an_hour_later(site: S3Site) -> None:
-    failures = []
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(limits, "s3_lease_s", -5.0)
-        clean_up(Bucket(site.url), None, failures.append, failures.append)
-    assert failures == []
-
-
-def check_large_table_is_restored(site: S3Site, url: str = "") -> None:
-    site.succeed("restore", url or site.url, "--table=large", "--as=copy")
+def check_large_table_is_restored(site: S3Site, backup: str = "") -> None:
+    site.succeed("restore", f"{site.url}/{backup}", "--table=large", "--as=copy")
     assert dict(site.db.table("copy").items()) == dict(site.db.table("large").items())
     site.db.tables.delete("copy")
 
@@ -59,9 +49,9 @@ def test_killed_command_leaves_only_what_is_cleaned_up(site: S3Site, flags: tupl
     assert (site.listed(), site.restored("first")) == ([first], SAVED)
     assert metrics(site.node)[LAST_BACKUP] == recorded_s
     assert len(site.objects().keys() - before) == 2, "a lease, and the file of the first table"
-    foreign = f"{first.rpartition('/')[2]}/foreign"
+    foreign = f"{first}/foreign"
     site.server.client.create_multipart_upload(Bucket=BUCKET, Key=site.prefix + foreign)
-    clean_up_an_hour_later(site)
+    site.clean_up_an_hour_later()
     assert (site.objects(), site.uploads()) == (before, [foreign])
     site.back_up(*flags)
     check_large_table_is_restored(site)
@@ -76,7 +66,7 @@ def test_stopped_command_leaves_the_backup_unchanged(site: S3Site, number: int) 
         assert "Traceback" not in process.communicate()[0]
     assert process.returncode
     if number == signal.SIGTERM:
-        clean_up_an_hour_later(site)
+        site.clean_up_an_hour_later()
     assert (site.objects(), site.uploads()) == (before, [])
 
 
@@ -108,13 +98,14 @@ def test_backup_outlasts_restart_of_the_node(site: S3Site) -> None:
 def test_killed_server_keeps_the_earlier_backup(site: S3Site) -> None:
     first = prepare(site)
     before = site.objects()
+    site.user.variables["AWS_MAX_ATTEMPTS"] = "2"
     with site.uploading("--incremental", "--keep=1") as process:
         site.server.kill_9()
         output = process.communicate()[0]
     site.server.start()
     assert (process.returncode, "cannot connect to" in output) == (1, True), output
     assert (site.listed(), site.restored("first")) == ([first], SAVED)
-    clean_up_an_hour_later(site)
+    site.clean_up_an_hour_later()
     assert (site.objects(), site.uploads()) == (before, [])
     assert site.back_up("--incremental") == first
     check_large_table_is_restored(site)
@@ -154,7 +145,7 @@ def test_every_listed_backup_is_whole_after_concurrent_runs(site: S3Site) -> Non
             for flags in ([], ["--incremental"], ["--incremental"], [])
         ]
         assert [run.wait() for run in runs][::3] == [0, 0]
-        assert all(site.restored("t", url=url) for url in site.listed())
+        assert all(site.restored("t", backup=name) for name in site.listed())
         assert site.restored("t") == {b"key": b"%d" % number}
 
 
@@ -178,6 +169,7 @@ def test_restore_resumes_broken_download_and_reports_lost_object(
     network = Network({})
     port = network.add_line(1, 2, site.server.port, 0.0)
     monkeypatch.setenv("AWS_ENDPOINT_URL", f"http://127.0.0.1:{port}")
+    s3_bucket.client_for.cache_clear()
 
     class Breaker(BackupListener):
         deletes, count = False, 0
@@ -190,7 +182,7 @@ def test_restore_resumes_broken_download_and_reports_lost_object(
                 network.do(lambda line: line.cut(), (1, 2))
 
     try:
-        source, breaker = BucketSource(Bucket(site.url), BackupListener()), Breaker()
+        source, breaker = site.reader(), Breaker()
         site.db.restore(source, listener=breaker)
         assert site.db.hash("large") == expected
         site.db.table("large").put("key", "kept")
@@ -202,9 +194,13 @@ def test_restore_resumes_broken_download_and_reports_lost_object(
         network.close()
 
 
-def test_retention_spares_backup_that_slower_run_has_added_to(site: S3Site) -> None:
-    site.db.table("t").put("key", "value")
-    oldest, *kept = (site.back_up() for _ in range(3))
-    deleted = []
-    clean_up(Bucket(site.url), 1, deleted.append, deleted.append, spared=folder_of(kept[0]))
-    assert (deleted, site.listed()) == ([folder_of(oldest)], kept)
+def test_slower_run_deletes_neither_its_own_backup_nor_a_newer_one(site: S3Site) -> None:
+    site.db.table("first").put("key", "oldest")
+    site.back_up()
+    first = prepare(site)
+    with site.uploading("--incremental", "--keep=1") as process:
+        process.send_signal(signal.SIGSTOP)
+        second = site.back_up()
+        process.send_signal(signal.SIGCONT)
+        output = process.communicate()[0]
+    assert (process.returncode, site.listed()) == (0, [first, second]), output

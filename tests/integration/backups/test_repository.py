@@ -1,0 +1,293 @@
+"""What a directory and a bucket have in common: increments, retention and restore points."""
+
+import json
+
+import pytest
+
+from testing.daemon import Daemon, free_port
+from tests.integration.backups.sites import BackupSite, now_flag
+from tests.integration.cli.user import failure
+from tests.integration.daemon.backup_commands import LAST_BACKUP
+from tests.integration.daemon.node_calls import metrics
+from tests.integration.replication.clusters import Site, wait_until_equal
+
+pytestmark = pytest.mark.long
+
+
+def another_cluster(others: Site, name: str = "other", **options: object) -> Daemon:
+    others.start(node := others.node(name, **options))
+    return node
+
+
+def at(node: Daemon) -> str:
+    return f"--address=127.0.0.1:{node.port}"
+
+
+@pytest.mark.smoke
+def test_first_run_creates_what_is_missing(site: BackupSite) -> None:
+    table = site.db.table("users")
+    table.put("ada", "1")
+    first = site.back_up("--incremental")
+    table.put("bob", "2")
+    assert site.back_up("--incremental") == first
+    assert metrics(site.node)[LAST_BACKUP] > 0
+    site.db.tables.delete("users")
+    site.succeed("restore", f"--dir={site.url}/")
+    assert dict(table.items()) == {b"ada": b"1", b"bob": b"2"}
+    assert sorted(name.rpartition(".")[2] for name in site.names()) == ["bak", "changes", "json"]
+
+
+def test_retention_keeps_newest_backups_and_foreign_files(site: BackupSite) -> None:
+    table, kept = site.db.table("t"), []
+    foreign = {"notes.txt", "t.bak", "running/other", "old/0123456789ab-1.bak"}
+    for name in foreign:
+        site.put(name, b"not ours")
+    for number in range(3):
+        table.put("key", f"full {number}")
+        kept.append(site.back_up("--keep=5"))
+        table.put("key", f"added {number}")
+        site.back_up("--incremental")
+    assert site.listed() == kept
+    foreign.add(in_oldest := f"{kept[0]}/notes.bak")
+    site.put(in_oldest, b"not ours")
+    events = site.events("backup", site.url, "--incremental", "--keep=2")
+    assert {"event": "deleted", "location": f"{site.url}/{kept[0]}"} in events
+    assert (site.listed(), site.unlisted()) == (kept[1:], foreign)
+    assert set(map(site.get, foreign)) == {b"not ours"}
+    assert site.restored("t", backup=kept[1]) == {b"key": b"added 1"}
+    assert site.restored("t") == {b"key": b"added 2"}
+
+
+def test_full_backup_begins_once_it_is_due(site: BackupSite) -> None:
+    site.db.table("t").put("key", "1")
+    first = site.back_up("--incremental", "--full-every=24h")
+    assert site.back_up("--full-every=1d", "--keep=1") == first
+    second = site.back_up("--full-every=1ms")
+    assert site.listed() == [first, second], "only --keep deletes a backup"
+    third = site.back_up("--keep=1")
+    assert (site.listed(), site.unlisted()) == ([third], set())
+
+
+def test_backup_of_one_table_does_not_displace_the_others(site: BackupSite) -> None:
+    for name in "one", "two":
+        site.db.table(name).put("key", "old")
+    first = site.back_up()
+    site.db.table("one").put("key", "new")
+    assert site.back_up("--table=one", "--keep=1") == first
+    assert (site.restored("one"), site.restored("two")) == ({b"key": b"new"}, {b"key": b"old"})
+    site.db.tables.delete("two")
+    site.back_up("--incremental")
+    assert site.back_up("--table=one", "--keep=1") == site.back_up("--table=one") == first
+    site.succeed("restore", site.url, "--table=two")
+    assert site.db.table("two")["key"] == b"old"
+    assert site.back_up("--table=one", "--table=two", "--keep=1") != first
+
+
+def test_time_or_revision_selects_the_backup(site: BackupSite) -> None:
+    table, times, revisions = site.db.table("t"), {}, {}
+    too_early = now_flag()
+    table.put("key", "0")
+    for values in ("a", "b"), ("c", "d"):
+        site.back_up("--keep=2")
+        for value in values:
+            revisions[value] = table.put("key", value).revision
+            site.succeed("get", "t", "key")  # so that the next time is in a later millisecond
+            times[value] = now_flag()
+            site.succeed("get", "t", "key")
+        site.back_up("--incremental")
+        table.put("key", "never saved on its own")
+        times[f"after {value}"] = now_flag()
+    for value in "abcd":
+        assert site.restored("t", times[value]) == {b"key": value.encode()}
+    for value in "ac":
+        assert site.restored("t", f"--to={revisions[value]}") == {b"key": value.encode()}
+    assert "no backup covers" in site.succeed("restore", site.url, times["after b"]).err
+    assert table["key"] == b"b"
+    for flag, problem in (
+        (times["after d"], "covers only"),
+        (too_early, "is as old as"),
+        ("--to=999999", "covers only"),
+        ("--table=x", "has no table x"),
+    ):
+        assert problem in failure(site.run("restore", site.url, flag))[1]
+
+
+def test_listed_time_restores_its_backup(site: BackupSite) -> None:
+    for name in "one", "two":
+        site.db.table(name).put("key", "saved")
+    location = site.location(site.back_up())
+    site.db.table("two").put("key", "later")
+    header, line = site.succeed("backup", site.url, "--list").out.decode().splitlines()
+    row = dict(zip(header.split(), line.split("  "), strict=False))
+    assert row["BACKUP"] == location
+    site.succeed("restore", site.url, f"--to={row['TO']}")
+    assert site.db.table("two")["key"] == b"saved"
+
+
+def test_incremental_run_keeps_points_of_deleted_and_replaced_tables(site: BackupSite) -> None:
+    revisions = {name: site.db.table(name).put("key", "old").revision for name in ("gone", "reset")}
+    first = site.back_up()
+    before = now_flag()
+    site.back_up("--incremental")
+    for name in revisions:
+        site.db.tables.delete(name)
+    for name in "created", "reset":
+        site.db.table(name).put("key", "new")
+    for _ in range(2):
+        assert site.back_up("--incremental", "--keep=1") == first
+
+    def restored_names(*flags: str) -> list[str]:
+        return [event["table"] for event in site.events("restore", site.url, *flags)[:-1]]
+
+    for name, revision in revisions.items():
+        assert site.restored(name, f"--to={revision}") == {b"key": b"old"}
+    assert site.restored("gone") == {b"key": b"old"}
+    assert restored_names() == ["created", "reset"]
+    assert restored_names(before) == ["gone", "reset"]
+    assert [site.db.table(name)["key"] for name in revisions] == [b"old"] * 2
+    given_up = site.succeed("restore", site.url, before, "--give-up").out.decode()
+    assert given_up.startswith("gone: no restore is in progress")
+
+
+@pytest.mark.parametrize("harm", ["changed", "shortened", "deleted"])
+def test_damaged_file_is_neither_restored_nor_continued(site: BackupSite, harm: str) -> None:
+    table = site.db.table("t")
+    table.put("key", "saved")
+    site.back_up()
+    (name,) = [name for name in site.names() if name.endswith(".bak")]
+    table.put("key", "current")
+    if harm == "deleted":
+        site.delete(name)
+    else:
+        site.put(name, site.get(name)[:-1] + b"!" * (harm == "changed"))
+    assert name.rpartition("/")[2] in failure(site.run("restore", site.url))[1]
+    assert table["key"] == b"current"
+    assert "taking a full backup" in site.succeed("backup", site.url, "--incremental").err
+    assert site.restored("t") == {b"key": b"current"}
+    assert site.succeed("backup", site.url, "--incremental").err == ""
+
+
+def test_backup_with_invalid_manifest_is_neither_counted_nor_deleted(site: BackupSite) -> None:
+    site.db.table("t").put("key", "1")
+    good, damaged, _ = (site.back_up("--keep=3") for _ in range(3))
+    site.put(f"{damaged}/manifest.json", b"[")
+    files = {name for name in site.names() if name.startswith(damaged)}
+    assert "invalid manifest" in site.succeed("backup", site.url, "--incremental", "--keep=2").err
+    assert site.listed()[0] == good
+    site.back_up("--keep=1")
+    assert len(site.listed()) == 1
+    assert files < site.names()
+
+
+@pytest.mark.parametrize("flags", [(), ("--incremental",), ("--keep=1",), ("--table=users",)])
+def test_empty_node_changes_nothing(site: BackupSite, others: Site, flags: tuple[str]) -> None:
+    site.db.table("users").put("ada", "1")
+    site.back_up()
+    before = {name: site.get(name) for name in site.names()}
+    empty = another_cluster(others)
+    others.client(empty).tables.create("users")
+    done = site.run("backup", site.url, at(empty), *flags)
+    assert (done.code, "the node has no keys" in done.err) == (1, True), done.err
+    assert {name: site.get(name) for name in site.names()} == before
+    assert metrics(empty)[LAST_BACKUP] == 0
+
+
+def test_another_cluster_never_rotates_out_a_backup(site: BackupSite, others: Site) -> None:
+    site.db.table("users").put("ada", "lost cluster")
+    lost = site.back_up()
+    other = another_cluster(others)
+    others.client(other).table("users").put("ada", "other cluster")
+    for flags in ["--incremental", "--keep=1"], ["--keep=1"], [], ["--table=users", "--keep=1"]:
+        newest = site.back_up(*flags, node=other)
+        assert site.listed()[0] == lost
+    assert site.listed() == [lost, newest]
+    first, second = site.events("backup", site.url, "--list")
+    assert first["clusters"] != second["clusters"]
+    assert "is from another cluster" in site.succeed("restore", site.url, "--as=copy").err
+    assert site.restored("users", backup=lost) == {b"ada": b"lost cluster"}
+    assert site.listed()[0] == lost != site.back_up("--keep=1")
+    assert site.listed()[0] == newest, "each cluster rotates its own backups"
+
+
+def test_emptied_cluster_does_not_rotate_out_its_last_keys(site: BackupSite) -> None:
+    site.db.table("users").put("ada", "1")
+    good = site.back_up()
+    site.db.tables.delete("users")
+    for flags in [], ["--keep=1"]:
+        empty = site.back_up(*flags)
+    assert site.listed() == [good, empty]
+    site.succeed("restore", site.url, "--table=users")
+    assert site.db.table("users")["ada"] == b"1"
+    newest = site.back_up("--keep=1")
+    assert site.listed() == [newest]
+
+
+def test_follower_without_its_tables_is_not_backed_up(site: BackupSite, others: Site) -> None:
+    site.db.table("users").put("ada", "1")
+    unreachable = f"--replication.leader-address=127.0.0.1:{free_port()}"
+    follower = others.node("follower", unreachable)
+    follower.launch()
+    follower.wait_for_line("not following the leader cluster")
+    done = site.run("backup", site.url, at(follower))
+    assert (done.code, "lacks tables of its leader" in done.err) == (5, True), done.err
+    assert (site.names(), metrics(follower)[LAST_BACKUP]) == (set(), 0)
+    follower.kill_9()
+    follower.flags = others.following(site.node)
+    follower.start()
+    wait_until_equal(site.db, others.client(follower), "users")
+    site.back_up(node=follower)
+    assert site.restored("users") == {b"ada": b"1"}
+    assert metrics(follower)[LAST_BACKUP] > 0
+
+
+def test_new_table_gets_the_options_of_the_last_run(site: BackupSite, others: Site) -> None:
+    for name in "secrets", "created", "used":
+        site.db.table(name).put("password", "first")
+    site.back_up()
+    for name in "secrets", "created", "used":
+        site.db.table(name).set_retention(0)
+        site.db.tables.set_quota(name, max_bytes=1000, max_keys=1)
+    site.back_up("--incremental")
+    other = another_cluster(others)
+    db = others.client(other)
+    db.tables.create("created")
+    db.table("used").put("password", "its own")
+    assert site.succeed("restore", site.url, at(other)).err == ""
+    found = {
+        one.name: (db.table(one.name).history_status().retention_s, one.max_bytes, one.max_keys)
+        for one in map(lambda name: db.tables.quotas(name)[0], ("secrets", "created", "used"))
+    }
+    assert found["secrets"] == found["created"] == (0, 1000, 1)
+    assert found["used"][0] > 0
+    assert not any(found["used"][1:])
+
+
+def test_top_manifest_of_directory_describes_newest_backup(directory_site: BackupSite) -> None:
+    site = directory_site
+    for value in "12":
+        site.db.table("t").put("key", value)
+        name = site.back_up("--keep=2")
+        manifest = json.loads(site.get("manifest.json"))
+        (table,) = manifest["tables"]
+        assert (manifest["name"], table["index"]) == (name, site.db.table("t").revision)
+        assert table["file_name"] in site.names()
+
+
+def test_plain_run_replaces_only_previous_backup_in_directory(directory_site: BackupSite) -> None:
+    site = directory_site
+    for name in "one", "two":
+        site.db.table(name).put("key", "1")
+    kept, _ = (site.back_up("--keep=2") for _ in range(2))
+    for flags in [], ["--table=one"], [], ["--table=two"]:
+        newest = site.back_up(*flags)
+        assert (site.listed(), len(site.names())) == ([kept, newest], 6)
+
+
+def test_manifest_of_another_program_is_left_alone(directory_site: BackupSite) -> None:
+    site = directory_site
+    site.put("manifest.json", b'{"name": "a web page"}')
+    assert "invalid manifest" in failure(site.run("backup", site.url))[1]
+    assert (site.names(), site.get("manifest.json")) == (
+        {"manifest.json"},
+        b'{"name": "a web page"}',
+    )
