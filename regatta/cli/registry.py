@@ -33,7 +33,7 @@ GROUPS = {
         "members": "list, add and remove cluster members",
         "replicas": "create or scale a cluster whose nodes have numbered addresses",
         "replication": "show the lag of follower clusters, hold tables, or switch over",
-        "backup": "back up the tables of a running node to a directory",
+        "backup": "back up the tables of a running node to a directory or S3",
         "restore": "restore tables from a backup, to the same or another cluster",
         "migrate-etcd": "copy the keys and leases of a running etcd into a table",
         "check": "check a stopped node's directories for damage",

@@ -311,6 +311,16 @@ def test_only_listed_modules_use_wall_clock() -> None:
     assert found == GO_BY_IT
 
 
+def test_logs_of_tables_are_read_only_through_open_log() -> None:
+    def users(pattern: str) -> set[str]:
+        python = (path for path in MODULES if path.suffix == ".py")
+        return {path.stem for path in python if re.search(pattern, (ROOT / path).read_text())}
+
+    assert users(r"\b(encode_changes|read_changes|read_entries|encode_batches)\(") == {"log_reader"}
+    assert users(r"\bLogReader\(") == {"continuation", "lineage"}
+    assert users(r"\b(changes|outcomes)_after\b") == {"revisions"}
+
+
 def test_timeouts_use_injectable_clock() -> None:
     sources = [*MODULES, *CLIENT]
     found = {str(path) for path in sources if SYSTEM_CLOCK.search((ROOT / path).read_text())}

@@ -15,7 +15,7 @@ from regatta.base.wire._reader cimport Slice
 from regatta.storage._replay cimport Part, Sink
 from regatta.storage._snapshot_transfer cimport PAIR_FIELD, PIECE_MALFORMED, PieceHead, replay_piece
 
-from regatta.base.errors import DataLoss
+from regatta.base.errors import DataLoss, OutOfRange
 
 cdef struct Records:            # a sink that encodes changes as backup records
     Sink sink
@@ -53,7 +53,7 @@ cdef int _add_touch(Sink *sink, const Pair *pair, Slice range_end, bint adds_ttl
 
 
 def records_of(bytes table not None, bytes piece not None, bytes last not None,
-               bint has_markers=False):
+               bint has_markers=False, bint has_leases=False):
     cdef Buffer buffer = [NULL, 0, 0]
     cdef Records records = [[_add_put, _add_delete, _add_touch, False, 0, 0, 0], &buffer,
                             slice_of(table), has_markers, 0]
@@ -72,6 +72,8 @@ def records_of(bytes table not None, bytes piece not None, bytes last not None,
             raise MemoryError
         if code != 0:
             raise DataLoss("a chunk of the table is malformed")
+        if has_leases and part.was_emptied:
+            raise OutOfRange("all keys and leases of the table were deleted")
         return (PyBytes_FromStringAndSize(<char *>buffer.data, <Py_ssize_t>buffer.size),
                 PyBytes_FromStringAndSize(<char *>last_key.data, <Py_ssize_t>last_key.size))
     finally:

@@ -50,6 +50,7 @@ cdef struct Part:               # initialize with zeroes
     Slice guarded_key           # a write to this key or range sets has_conflict; empty for none
     Slice guarded_end
     bint has_conflict
+    bint was_emptied            # the sink got the deletes of the keys, but not those of the leases
 
 # Apply the entry with *revision*, whose command is *message*, using its *marks*
 # (`storage._outcomes`). A sink also needs the notes on its deleted keys (`storage._deletions`).

@@ -127,8 +127,10 @@ cdef int _execute(Run *run, Slice message, const Command *command, int mark,
         return run.part.change_table(run.part, run.txn, command)
     if is_of_key_space(command.type):
         return _run_in_key_space(run, command, mark, rest)
-    if run.part.sink == NULL and empties_table(command):
-        return _empty(run)
+    if empties_table(command):
+        if run.part.sink == NULL:
+            return _empty(run)
+        run.part.was_emptied = True
     if command.type == COMMAND_DELETE:
         return _drop(run, command.kv.key, rest if mark == MARK_PART else command.range_end)
     if command.type == COMMAND_TXN:

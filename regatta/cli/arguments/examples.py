@@ -135,7 +135,10 @@ EXAMPLES = {
     ),
     "backup": (
         ("back up all tables to a directory", "regatta backup --dir=backups"),
-        ("add the changes since the last backup", "regatta backup --dir=backups --incremental"),
+        (
+            "add the changes since the last backup, and verify it",
+            "regatta backup --dir=backups --incremental --verify",
+        ),
         (
             "add to a daily full backup in S3, and keep those of a week",
             "regatta backup s3://backups/prod --incremental --full-every=24h --keep=7",

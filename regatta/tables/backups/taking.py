@@ -44,7 +44,12 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
         yield chunk_of(data)
     end = None
     while end is None:
-        packed, end = await next_pieces(engine, piece_request, bool(request.since_index))
+        try:
+            packed, end = await next_pieces(engine, piece_request, bool(request.since_index))
+        except OutOfRange as error:
+            if request.since_index:
+                raise cannot_continue(request, error) from None
+            raise Aborted(f"{error}: take the backup again") from None
         for data in packed:
             yield chunk_of(data)
     index, incarnation = await end_of(engine, replica_of(engine, end), end)
@@ -89,7 +94,8 @@ async def next_pieces(
     # when the last reference is dropped.
     snapshot = engine.snapshot()
     answer = await next_piece(engine, piece_request, snapshot)
-    packed = await asyncio.to_thread(pack, piece_request, answer, has_markers)
+    table = readable(snapshot.find(piece_request.table))
+    packed = await asyncio.to_thread(pack, table, piece_request, answer, has_markers)
     for _ in range(limits.backup_pieces_together - 1):
         if answer.is_last:
             break
@@ -98,8 +104,8 @@ async def next_pieces(
         if following.problem or following.is_too_old:
             break  # the next call reads a newer snapshot
         answer = following
-        packed += await asyncio.to_thread(pack, piece_request, answer, has_markers)
-    return packed, readable(snapshot.find(piece_request.table)) if answer.is_last else None
+        packed += await asyncio.to_thread(pack, table, piece_request, answer, has_markers)
+    return packed, table if answer.is_last else None
 
 
 async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, TableState]:
@@ -129,10 +135,15 @@ async def continued_index(engine: Engine, table: TableState, request: BackupRequ
         with engine.snapshot() as snapshot:
             return open_log(snapshot, replica, table, position).index
     except (TableReplaced, Diverged, Unverifiable) as error:
-        reason = f" ({error})"
-    except OutOfRange:
-        reason = ""
-    raise FailedPrecondition(
+        raise cannot_continue(request, error) from None
+    except OutOfRange:  # its message is meant for watches
+        raise cannot_continue(request) from None
+
+
+def cannot_continue(request: BackupRequest, cause: OutOfRange | None = None) -> FailedPrecondition:
+    """Return the error that makes a client take a full backup instead of an incremental one."""
+    reason = f" ({cause})" if cause else ""
+    return FailedPrecondition(
         f"since_index: the changes since {request.since_index} are no longer available{reason}: "
         "take a full backup"
     )
@@ -162,14 +173,17 @@ async def next_piece(
         await asyncio.sleep(retry_s)
 
 
-def pack(piece_request: PieceRequest, answer: PieceAnswer, has_markers: bool) -> list[bytes]:
+def pack(
+    table: TableState, piece_request: PieceRequest, answer: PieceAnswer, has_markers: bool
+) -> list[bytes]:
     """Convert a transfer chunk to backup chunks.
 
-    Advances *piece_request* to the next transfer chunk.
+    Advances *piece_request* to the next transfer chunk. Raises OutOfRange if records cannot
+    express its changes.
     """
     piece = answer.piece
     _, piece_request.index, _, _, _, _, piece_request.incarnation, _, _ = HEAD.unpack_from(piece)
     records, piece_request.last_key = records_of(
-        piece_request.table, piece, piece_request.last_key, has_markers
+        table.name, piece, piece_request.last_key, has_markers, bool(table.meta.key_space.changed)
     )
     return snappy_frames.pack(records, limits.backup_chunk_bytes)

@@ -78,7 +78,7 @@ def test_killed_run_leaves_every_backup_whole(
         site.db.tables.delete(name)
     for name in "continued", "recreated":
         site.db.table(name).put("key", "new")
-    for number in range(9):  # enough for a multipart upload
+    for number in range(0 if earlier_count else 9):  # the first run has a multipart upload
         site.db.table("recreated").put(f"{number}", os.urandom(1 << 20))
     new = {("continued", b"new"), ("recreated", b"new")}
 

@@ -377,7 +377,7 @@ def test_failed_backup_or_restore_leaves_no_partial_table(daemon: Daemon, tmp_pa
     ):
         code, said = run(word, daemon, directory, flag)
         assert (code, problem[1] in said) == (problem[0], True), said
-    for word, *flags in (("restore",), ("restore", "--give-up"), ("backup", "--incremental")):
+    for word, *flags in (("restore",), ("restore", "--give-up"), ("backup", "--list")):
         code, said = run(word, daemon, tmp_path / "other", *flags)
         assert (code, "no backup in" in said) == (1, True), said
 

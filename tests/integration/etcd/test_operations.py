@@ -82,6 +82,22 @@ def test_restore_brings_back_versions_revisions_and_leases(site: EtcdSite, node:
     check_lease_ends_with_its_keys(client, lease)
 
 
+@pytest.mark.parametrize("key_count", [1, 1500])
+def test_backup_restores_after_leases_were_deleted_with_all_keys(
+    site: EtcdSite, node: Daemon, key_count: int
+) -> None:
+    client, operator, table = site.etcd(node), site.client(node), site.table(node)
+    grant(client, b"leased")
+    table.put_many({f"{number}": "1" for number in range(key_count)})
+    operator.backup(site.directory)
+    table.delete_range(everything=True)
+    grant(client, b"later")
+    saved = state_of(client)
+    operator.backup(site.directory, incremental=True)
+    operator.restore(site.directory)
+    assert once_available(state_of, client) == saved
+
+
 def test_incremental_backup_restores_into_another_cluster(site: EtcdSite, node: Daemon) -> None:
     client, operator = site.etcd(node), site.client(node)
     ended = grant(client, b"ended", b"a")

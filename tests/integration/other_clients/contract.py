@@ -303,6 +303,7 @@ def backups() -> list[Case]:
     )
     damaged = BAD, "the backup is damaged"
     return [
+        case("PrepareBackup", "all tables", FINE, maintenance_pb2.PrepareBackupRequest()),
         backup("a table", TABLE),
         backup("no table", b"", NO_TABLE),
         backup("unknown table", b"none", NO_TABLE),

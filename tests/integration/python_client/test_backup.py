@@ -77,7 +77,12 @@ def test_table_is_restored_from_full_and_incremental_backup(
     # The restore has replaced the table's log, so an incremental backup is not possible.
     db.backup(tmp_path, tables=[name], incremental=True, listener=notes)
     assert [note.endswith("taking a full backup") for note in notes.notes] == [True]
-    assert len(list(tmp_path.iterdir())) == 2
+    assert sorted(path.suffix for path in tmp_path.iterdir()) == [
+        ".bak",
+        ".bak",
+        ".changes",
+        ".json",
+    ]
 
 
 @pytest.mark.long
@@ -174,7 +179,7 @@ def test_tables_can_be_deleted_and_recreated_during_backup(db: Client, tmp_path:
 @pytest.mark.long
 def test_damaged_backup_changes_nothing(db: Client, filled: Table, tmp_path: Path) -> None:
     with pytest.raises(ValueError, match="no backup in"):
-        db.backup(tmp_path, incremental=True)
+        db.restore(tmp_path)
     db.backup(tmp_path, tables=[filled.name.decode()])
     (path,) = tmp_path.glob("*.bak")
     content = bytearray(path.read_bytes())

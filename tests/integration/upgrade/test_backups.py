@@ -1,26 +1,18 @@
 """Incremental backups and restore points, between this version and earlier releases."""
 
-import subprocess
-from pathlib import Path
+import json
 
 import pytest
 
-from testing.daemon import Daemon
-from testing.waiting import TIMEOUT_S
+from regatta_client import Unavailable
+from testing.daemon import free_port
 from tests.integration.daemon.backup_commands import LAST_BACKUP
 from tests.integration.daemon.node_calls import metrics
-from tests.integration.replication.clusters import Site
-from tests.integration.upgrade.nodes import start_cluster, start_node, upgrade
-from tests.integration.upgrade.releases import NEW, executable
+from tests.integration.replication.clusters import Site, wait_until_equal
+from tests.integration.upgrade.nodes import run_command as run, start_cluster, start_node, upgrade
+from tests.integration.upgrade.releases import NEW, Feature, for_releases, has
 
 pytestmark = pytest.mark.long
-
-
-def run(version: str, command: str, node: Daemon, directory: Path, *more: str) -> None:
-    flags = f"--address=https://localhost:{node.port}", f"--ca={node.certificate.certificate_path}"
-    words = [*executable(version), command, *flags, f"--dir={directory}", *more]
-    done = subprocess.run(words, capture_output=True, text=True, timeout=TIMEOUT_S)
-    assert done.returncode == 0, done.stderr
 
 
 def test_release_restores_new_backup_whole_or_up_to_a_revision(site: Site, release: str) -> None:
@@ -38,12 +30,15 @@ def test_release_restores_new_backup_whole_or_up_to_a_revision(site: Site, relea
     assert restored["key"] == b"2"
     table.put("key", "4")
     run(release, "backup", new, directory, "--incremental")
-    with pytest.raises(ValueError, match="can only be restored whole"):
-        site.client(new).restore(directory, to=right)
+    assert len(json.loads((directory / "manifest.json").read_text())["tables"][0]["changes"]) == 2
+    if not has(release, Feature.RESTORE_POINTS):
+        with pytest.raises(ValueError, match="can only be restored whole"):
+            site.client(new).restore(directory, to=right)
     run(NEW, "restore", old, directory)
     assert restored["key"] == b"4"
 
 
+@for_releases(lacking=Feature.RESTORE_POINTS)
 def test_backup_from_older_node_has_no_points(site: Site, release: str) -> None:
     node = start_node(site, "node", release)
     (directory := site.directory / "backup").mkdir()
@@ -63,12 +58,75 @@ def test_backup_from_older_node_has_no_points(site: Site, release: str) -> None:
     right = db.table("table").put("key", "4").revision
     db.table("table").put("key", "5")
     db.backup(directory, tables=["table"], incremental=True)
-    with pytest.raises(ValueError, match="covers only revisions"):
+    with pytest.raises(ValueError, match="can only be restored whole"):
         db.restore(directory, to=early)
     db.restore(directory, to=right)
     assert db.table("table")["key"] == b"4"
 
 
+def test_chain_of_release_is_kept_but_not_continued(site: Site, release: str) -> None:
+    node = start_node(site, "node", release)
+    (directory := site.directory / "backup").mkdir()
+    for value, flags in ("1", []), ("2", ["--incremental"]):
+        site.client(node).table("table").put("key", value)
+        run(release, "backup", node, directory, *flags)
+    upgrade(node)
+    db = site.client(node)
+    db.table("table").put("key", "3")
+    run(NEW, "backup", node, directory, "--verify")
+    run(NEW, "backup", node, directory, "--incremental")
+    (earlier,) = [path for path in directory.iterdir() if path.is_dir()]
+    assert [path.suffix for path in directory.glob("table*")] == [".bak"]
+    for version, place, value in (
+        (release, earlier, b"2"),
+        (NEW, earlier, b"2"),
+        (release, directory, b"3"),
+    ):
+        run(version, "restore", node, place)
+        assert db.table("table")["key"] == value
+
+
+def test_plain_backup_replaces_that_of_release_only_for_the_same_cluster(
+    site: Site, release: str
+) -> None:
+    old, other = start_node(site, "old", release), start_node(site, "other", NEW)
+    for node in old, other:
+        site.client(node).table("table").put("key", "1")
+    for name, node, count in ("same", old, 1), ("other", other, 2):
+        (directory := site.directory / f"backup at {name}").mkdir()
+        run(release, "backup", old, directory)
+        for _ in range(2):
+            run(NEW, "backup", node, directory)
+        assert len(list(directory.rglob("*.bak"))) == count
+
+
+@for_releases(having=Feature.DELAYS)
+def test_older_follower_gets_no_increments(site: Site, release: str) -> None:
+    hub = start_node(site, "hub", NEW)
+    at_hub, directory = site.client(hub), site.directory / "backup"
+    at_hub.table("table").put("key", "old")
+    region = site.client(start_node(site, "region", release, *site.following(hub)))
+    wait_until_equal(at_hub, region, "table")
+    region.backup(directory)
+    region.hold("table")
+    at_hub.table("table").put("key", "new")
+    region.release("table", net=True)
+    wait_until_equal(at_hub, region, "table")
+    region.backup(directory, incremental=True)
+    at_hub.restore(directory, as_name="copy")
+    assert at_hub.table("copy")["key"] == b"new"
+
+
+@for_releases(having=Feature.FOLLOWERS)
+def test_older_follower_without_tables_is_not_backed_up(site: Site, release: str) -> None:
+    node = start_node(
+        site, "region", release, f"--replication.leader-address=127.0.0.1:{free_port()}"
+    )
+    with pytest.raises(Unavailable, match="lacks tables of its leader"):
+        site.client(node).backup(site.directory / "backup")
+
+
+@for_releases(lacking=Feature.BACKUP_RECORD)
 def test_backup_is_recorded_only_once_all_nodes_are_upgraded(site: Site, release: str) -> None:
     old, *new = start_cluster(site, [release, NEW, NEW])
     site.client(old).table("table").put("key", "1")
