@@ -54,7 +54,7 @@ class Subject:
             sys.exit(f"the run was not incremental: {done.stderr.decode()}")
 
     def increment_s(self) -> float:
-        """Change some keys, and return the CPU time of the node and the command for their backup."""
+        """Change some keys, and return the CPU time of the node and the command to save them."""
         keys = random.sample(range(self._key_count), CHANGES)
         self._table.put_many({f"{number:09}": os.urandom(VALUE_BYTES) for number in keys})
         before_s = self._cpu_s()

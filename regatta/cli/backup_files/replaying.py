@@ -35,7 +35,7 @@ CREATE TABLE deleted_ranges (low BLOB PRIMARY KEY, high BLOB);
 CHANGE = "REPLACE INTO changes VALUES (?, ?)"
 
 
-class Changes:
+class NetChanges:
     """The net changes to the ascending keys of a full backup."""
 
     def __init__(self) -> None:
@@ -109,7 +109,7 @@ def replayed(folder: Folder, files: Sequence[File], on_read: OnRead) -> Iterator
     The first file is read twice. Raises ValueError if a file is damaged, and OSError.
     """
     try:
-        with closing(Changes()) as changes:
+        with closing(NetChanges()) as changes:
             for file in files:
                 for command in commands_in(folder, file, on_read):
                     changes.add(command)
