@@ -146,6 +146,19 @@ def test_pods_do_not_depend_on_replicas() -> None:
 
 
 @needs_helm
+@pytest.mark.parametrize(
+    ("values", "is_verified", "size"),
+    [({}, False, "256Mi"), ({"verify": True, "tmpSize": "20Gi"}, True, "20Gi")],
+)
+def test_scheduled_backup_is_verified_on_request(values, is_verified, size):
+    backup = {"enabled": True, "url": "s3://b/p", **values}
+    (job,) = rendered({**NAMED, "backup": backup}, "CronJob")
+    pod = job["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+    assert ("--verify" in pod["containers"][0]["args"]) == is_verified
+    assert {"name": "tmp", "emptyDir": {"sizeLimit": size}} in pod["volumes"]
+
+
+@needs_helm
 def test_network_policy_admits_only_named_pods() -> None:
     values = {**NAMED, "networkPolicy": {"clients": [], "monitoring": []}}
     admitted = {

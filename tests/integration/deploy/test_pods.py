@@ -239,7 +239,7 @@ def test_scheduled_backup_is_restored_into_new_release(hub: Release, tmp_path: P
         hub.regatta("put", "t", "key", "value")
         url = "s3://backups/hub"
         backup = {"enabled": True, "url": url, "schedule": "* * * * *", "credentialsSecret": "s3"}
-        hub.apply(backup=backup)
+        hub.apply(backup=backup | {"verify": True})
 
         def last_backup_s() -> float:
             _, text = hub.kubelet.network.get(hub.pod(0).address, 8079, "/metrics", 5)
