@@ -72,7 +72,7 @@ def continue_after(request: WatchRequest, event_id: str) -> None:
     position = parse_token(event_id, last_id_header)
     # Without a token the first response has no changes, so that pages get a progress event first.
     request.since_revision, request.incarnation = position.revision, position.incarnation
-    request.written_revision = request.written_ms = 0
+    request.written_revision, request.written_ms = position.last_write
     request.resume_token = event_id if position.sent_count or position.needs_state else ""
 
 

@@ -6,6 +6,7 @@
 | `REVISION-INCARNATION-COUNT` | all earlier revisions, and COUNT selected changes of this one |
 | `0` | part of its initial state |
 | `REVISION-INCARNATION-state` | part of a later state; the next state must not be older |
+| `REVISION-INCARNATION@REVISION.MS` | as the first, with its last write; only clients write this |
 
 The order of a revision's changes is determined by its log entry and the entry's outcome, so a count
 means the same on every node, also in follower clusters. `ending_write` in
@@ -17,8 +18,12 @@ from typing import NamedTuple
 
 from regatta.base.errors import InvalidArgument
 from regatta.pb.regatta_pb2 import WatchRequest
+from regatta.tables.history.lineage import LastWrite
 
-TOKEN = re.compile(r"0|([0-9]{1,20})-([0-9a-f]{32})(?:-([1-9][0-9]{0,17})|-(state))?")
+TOKEN = re.compile(
+    r"0|([0-9]{1,20})-([0-9a-f]{32})"
+    r"(?:-([1-9][0-9]{0,17})|-(state)|@([0-9]{1,19})\.([0-9]{1,19}))?"
+)
 
 
 class WatchPosition(NamedTuple):
@@ -28,6 +33,7 @@ class WatchPosition(NamedTuple):
     incarnation: bytes = b""  # empty if the client doesn't know it
     sent_count: int = 0  # changes already sent if the revision is incomplete, else 0
     needs_state: bool = False
+    last_write: LastWrite = LastWrite()
 
     @property
     def token(self) -> str:
@@ -44,7 +50,9 @@ def parse_token(token: str, field: str) -> WatchPosition:
         revision, count = int(match[1] or 0), int(match[3] or 0)
         # The first revision of a table has no changes.
         if revision < 2**64 and (revision > 1 or not count):
-            return WatchPosition(revision, bytes.fromhex(match[2] or ""), count, bool(match[4]))
+            incarnation = bytes.fromhex(match[2] or "")
+            last_write = LastWrite(int(match[5] or 0), int(match[6] or 0))
+            return WatchPosition(revision, incarnation, count, bool(match[4]), last_write)
     raise InvalidArgument(
         f"{field} must be the resume_token of an earlier response, unchanged; got {token!r:.80}"
     )
@@ -52,6 +60,9 @@ def parse_token(token: str, field: str) -> WatchPosition:
 
 def position_of(request: WatchRequest) -> WatchPosition:
     """Return the position after which a request begins. Raises InvalidArgument."""
+    position = WatchPosition(request.since_revision, request.incarnation)
     if request.resume_token:
-        return parse_token(request.resume_token, "resume_token")
-    return WatchPosition(request.since_revision, request.incarnation)
+        position = parse_token(request.resume_token, "resume_token")
+    if position.last_write.written_ms:
+        return position
+    return position._replace(last_write=LastWrite(request.written_revision, request.written_ms))

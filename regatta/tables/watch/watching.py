@@ -50,7 +50,7 @@ class TableWatch:
             self._revision -= 1
         # The matching log index, once it is known. It differs if the table is followed.
         self._index: int | None = None
-        self._last_write = LastWrite(request.written_revision, request.written_ms)
+        self._last_write = self._start.last_write
         # The last key sent, while the state is being sent; otherwise None.
         self._last_key: bytes | None = None
         self._listing = DeleteListing() if request.every_key else None

@@ -78,6 +78,26 @@ def test_token_takes_precedence_and_is_validated(channel: grpc.Channel, table: T
     assert (code, text.split()[0]) == ("INVALID_ARGUMENT", "resume_token")
 
 
+@on_both_paths
+def test_last_write_must_match_to_resume(channel, table, timeout):
+    table.put(b"a")
+    with Watch(channel, table.name, timeout=timeout) as watch:
+        head = watch.next()
+        (live,) = watch.until(table.put(b"b").header.revision)
+    last = table.put(b"c").header.revision
+    assert 0 < head.written_ms <= live.written_ms
+    token, revision = live.resume_token, live.revision
+    for written_ms, code in ((live.written_ms, ""), (live.written_ms - 1, "OUT_OF_RANGE")):
+        in_fields = {"resume_token": token, "written_revision": revision, "written_ms": written_ms}
+        in_token = {"resume_token": f"{token}@{revision}.{written_ms}"}  # a client's position
+        for fields in (in_fields, in_token):
+            with Watch(channel, table.name, timeout=timeout, **fields) as watch:
+                if code:
+                    assert watch.first_error()[0] == code
+                else:
+                    assert watch.changes(last) == [(last, b"c", b"")]
+
+
 @pytest.mark.parametrize("token", ["", f"2-{'0' * 32}"], ids=["first", "later"])
 def test_token_from_incomplete_state_restarts_state(
     channel: grpc.Channel, table: Table, token: str
