@@ -88,6 +88,7 @@ class Follower:
         self._logged: dict[str, str] = {}  # the last problem of each address, while disconnected
         self.connected = asyncio.Event()
         self.role_changed = asyncio.Event()  # cleared by the task that sends the reports
+        self.unverified: set[bytes] = set()  # tables whose stream began without their last write
         self._news = asyncio.Event()  # replaced after each heartbeat and each change of role
         self.heard_s = UNKNOWN  # when the revisions that the leader reported were current
         self.origin_offset_s: float | None = None  # the origin's time minus the monotonic clock
@@ -405,6 +406,7 @@ class Follower:
         asked = [(one, one.position) for one in self.tables.values() if one.position is not None]
         request = self._request()
         request.positions.extend(one.identify(position) for one, position in asked)
+        self.unverified = {one.table for one in request.positions if not one.last_write.written_ms}
         begun_s = clock.monotonic()
         call = asyncio.create_task(self._receive(request, begun_s))
         call.add_done_callback(lambda _: self._wake.set())

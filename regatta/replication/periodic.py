@@ -3,9 +3,10 @@
 import asyncio
 import logging
 import random
+from collections.abc import Iterable
 from contextlib import suppress
 
-from regatta.base import limits
+from regatta.base import clock, limits
 from regatta.base.errors import RegattaError
 from regatta.base.printable import table_name
 from regatta.pb.following_pb2 import ReportRequest
@@ -88,14 +89,32 @@ class Checks:
         )
 
     async def _compare_all(self, interval_s: float) -> None:
-        """Compare the tables that this node streams, unless the leader is Go Regatta."""
+        """Compare the tables that this node streams, in rounds.
+
+        A table whose position the leader could not verify does not wait for the next round, once.
+        """
+        follower = self._follower
         while True:
-            await asyncio.sleep(interval_s * random.uniform(0.5, 1.0))
-            for table in list(self._follower.tables.values()):
-                if table.position is not None and not self._follower.follows_original:
-                    with suppress(RegattaError):  # retried in the next round
-                        await self._compare(table, table.position.incarnation)
-                    await asyncio.sleep(limits.follower_compare_pause_s)
+            due_s = clock.monotonic() + interval_s * random.uniform(0.5, 1.0)
+            early: set[bytes] = set()
+            while (left_s := due_s - clock.monotonic()) > 0:
+                await asyncio.sleep(min(left_s, limits.follower_report_s))
+                if follower.connected.is_set():
+                    names, follower.unverified = follower.unverified - early, set()
+                    early |= await self._compare_tables(names)
+            await self._compare_tables(list(follower.tables))
+
+    async def _compare_tables(self, names: Iterable[bytes]) -> set[bytes]:
+        """Compare tables unless the leader is Go Regatta, and return those that were compared."""
+        compared = set()
+        for name in names:
+            table = self._follower.tables.get(name)
+            if table and table.position is not None and not self._follower.follows_original:
+                with suppress(RegattaError):  # retried in the next round
+                    await self._compare(table, table.position.incarnation)
+                    compared.add(name)
+                await asyncio.sleep(limits.follower_compare_pause_s)
+        return compared
 
     async def _compare(self, table: FollowedTable, incarnation: bytes) -> None:
         found = await compare(self._engine, self._follower.link.digests, table.name, incarnation)

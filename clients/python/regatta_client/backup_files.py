@@ -94,7 +94,7 @@ class SavedTable:
 
     @property
     def has_keys(self) -> bool:
-        """Whether the table may have had keys at any point that the files cover."""
+        """Whether the table had keys at any run, or the files do not tell."""
         return self.key_count != 0 or any(end.key_count != 0 for end in self.ends)
 
 

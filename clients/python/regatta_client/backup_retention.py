@@ -5,11 +5,14 @@ deleted, and a backup without keys does not count against one that has keys.
 """
 
 from collections.abc import Iterable, Sequence
+from typing import TypeVar
 
 from regatta_client.backup_files import SavedTable
 from regatta_client.backup_manifest import StoredBackup
 
 incarnation_digits = 32  # that identify a table; the rest identifies a position
+
+Saved = TypeVar("Saved", StoredBackup, SavedTable)
 
 
 class Ownership:
@@ -38,8 +41,8 @@ class Ownership:
         return (table.cluster or backup.name) in self._origins
 
     def has_backup(self, backup: StoredBackup) -> bool:
-        """Return whether no key in a backup belongs to another cluster."""
-        return all(self.has_chain(backup, table) for table in backup.chains if table.has_keys)
+        """Return whether no chain in a backup belongs to another cluster."""
+        return all(self.has_chain(backup, table) for table in backup.chains)
 
 
 def incarnation_of(table: SavedTable) -> str:
@@ -47,8 +50,8 @@ def incarnation_of(table: SavedTable) -> str:
     return table.incarnation[:incarnation_digits]
 
 
-def expired(current: StoredBackup, older: Iterable[StoredBackup], keep: int) -> list[StoredBackup]:
-    """Return those of the *older* backups, newest first, that *keep* newer ones displace."""
+def expired(current: Saved, older: Iterable[Saved], keep: int) -> list[Saved]:
+    """Return the *older* backups or chains, newest first, that *keep* newer ones displace."""
     found, count, count_with_keys = [], 1, int(current.has_keys)
     for backup in older:
         if (count_with_keys if backup.has_keys else count) >= keep:

@@ -68,7 +68,8 @@ class BackupWriter:
         self._base = StoredBackup("", "")  # the backup before this run
         self._files: dict[str, StoredFile] = {}  # its files
         self._stamps: dict[str, str] = {}
-        self._stored: StoredBackup | None = None  # the backup after this run
+        self._is_partial = False  # the backup also has tables that the run does not cover
+        self._unverified: StoredBackup | None = None  # the backup after this run
         self._displaced: list[str] = []  # folders
 
     @property
@@ -79,7 +80,7 @@ class BackupWriter:
 
     @contextmanager
     def writing(self, names: list[str] | None, cluster: str) -> Iterator[dict[str, SavedTable]]:
-        """Begin a backup of some or all tables, and yield those of the backup that it adds to.
+        """Begin a backup of some or all tables, and yield those that it may continue.
 
         *cluster* is the cluster's id, or empty if the node does not tell it. Unless `commit` is
         called inside the context, the location is left unchanged.
@@ -96,9 +97,14 @@ class BackupWriter:
                     self._base = decode(manifest, folder, storage)
                     self._files = storage.stat(folder, self._base.file_names)
                 self._stamps = dict(self._base.stamps)
-                yield self._base.tables
-            if self._verify is not None and self._stored is not None:
-                self._verify(self._stored)
+                yield {
+                    name: table
+                    for name, table in self._base.tables.items()
+                    if self.policy.is_incremental
+                    and not (self._is_partial and self._is_due(table.first_ms / 1000))
+                }
+            if self._verify is not None and self._unverified is not None:
+                self._verify(self._unverified)
             self._delete_displaced()
 
     def _backups(self) -> Iterator[StoredBackup]:
@@ -125,20 +131,26 @@ class BackupWriter:
         newest = next(self._backups(), None)
         if newest is None or newest.folder != self.storage.folder_for(newest.name):
             return None
+        clusters = {table.cluster for table in newest.chains} - {self._cluster}
+        location = location_of(self.storage, newest.folder)
         if names is not None and {table.name for table in newest.chains} - {*names}:
+            if self._cluster and any(clusters):
+                self._listener.note(f"the backup in {location} also has tables of another cluster")
+            self._is_partial = True
             return newest  # a new backup without the other tables would displace theirs
         if not policy.is_incremental:
             return None
-        clusters = {table.cluster for table in newest.chains} - {self._cluster}
         if self._cluster and clusters:
             reason = "is from another cluster" if any(clusters) else UNVERIFIABLE
-            location = location_of(self.storage, newest.folder)
             self._listener.note(f"the backup in {location} {reason}: taking a full backup")
             return None
-        age_s = now_ms() / 1000 - begun_s(newest.name)
-        is_due = policy.full_every_s is not None and age_s >= policy.full_every_s * due_share
         is_full = len(newest.sizes) - len(newest.tables) >= added_files_max
-        return None if is_due or is_full else newest
+        return None if is_full or self._is_due(begun_s(newest.name)) else newest
+
+    def _is_due(self, first_s: float) -> bool:
+        """Return whether a full backup of that Unix time is too old to be continued."""
+        period_s = self.policy.full_every_s
+        return period_s is not None and now_ms() / 1000 - first_s >= period_s * due_share
 
     def check(self, table: SavedTable) -> None:
         """Raise unless a table's files are intact. Only those that may have changed are read."""
@@ -174,8 +186,11 @@ class BackupWriter:
             raise ValueError(f"the manifest in {self.location} would be too large: use a new path")
         displaced = self._displaced_by(backup, taken)
         keeps_top = self._verify is not None or "" not in displaced
+        if self._verify is not None and self._base.file_names - backup.file_names:
+            self._verify(backup)  # before the manifest drops a chain
+        else:
+            self._unverified = backup
         self._upload.commit(manifest, keeps_top=keeps_top)
-        self._stored = backup
         self._displaced = [name for folder, name in displaced.items() if folder or keeps_top]
 
     def _check_is_not_empty(self, taken: dict[str, SavedTable]) -> None:
@@ -200,15 +215,16 @@ class BackupWriter:
         ended = base.ended + [
             EndedTable(old, ended_ms) for old in base.tables.values() if old.file_name not in listed
         ]
-        if self._replaces:
+        # A run that cannot begin a new backup rotates the chains of its tables instead.
+        if keep := 1 if self._replaces else self._is_partial and self.policy.keep:
             ownership = Ownership(self._cluster, taken.values(), [base])
-            ended = [
-                one
-                for one in ended
-                if (new := taken.get(one.table.name)) is None
-                or not ownership.has_chain(base, one.table)
-                or (one.table.has_keys and not new.has_keys)
-            ]
+            own = [one.table for one in reversed(ended) if ownership.has_chain(base, one.table)]
+            dropped = files_of(
+                old
+                for name, new in taken.items()
+                for old in backup_retention.expired(new, (t for t in own if t.name == name), keep)
+            )
+            ended = [one for one in ended if one.table.file_name not in dropped]
         return replace(base, tables=tables, ended=ended)
 
     def _with_sizes(self, backup: StoredBackup) -> StoredBackup:

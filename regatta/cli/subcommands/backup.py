@@ -26,6 +26,7 @@ from regatta_client.backup_manifest import StoredBackup
 from regatta_client.backup_reader import BackupReader
 from regatta_client.backup_storage import Storage
 from regatta_client.backup_writer import BackupPolicy, BackupWriter
+from regatta_client.blocking.backup import prepare
 
 if TYPE_CHECKING:
     from regatta.cli.backup_files.verifying import Verifier
@@ -113,7 +114,8 @@ def verify_all(storage: Storage, options: argparse.Namespace, report: ResultPrin
             reader.newest()  # raises
         if options.table and not reader.invalid_count:
             reader.names(options.table, None)  # raises for a table that no backup has
-        verifier = verifier_for(storage, options, client_if_any(options, report, stack), report)
+        client = client_if_any(options, backups[:1], report, stack)
+        verifier = verifier_for(storage, options, client, report)
         verifier.failed_count += reader.invalid_count
         for backup in reversed(backups):
             verifier.verify(backup, is_newest=backup is backups[0])
@@ -123,11 +125,14 @@ def verify_all(storage: Storage, options: argparse.Namespace, report: ResultPrin
 
 
 def client_if_any(
-    options: argparse.Namespace, report: ResultPrinter, stack: ExitStack
+    options: argparse.Namespace,
+    backups: list[StoredBackup],
+    report: ResultPrinter,
+    stack: ExitStack,
 ) -> "Client | None":
-    """Return a client if the user has named a cluster.
+    """Return a client if the user has named a cluster to compare *backups* with.
 
-    One that only a variable or a context names may be the lost cluster, and need not respond.
+    One that only a variable or a context names may be the lost cluster, or an unrelated one.
     """
     is_required = options.address is not None or options.context is not None
     if not (is_required or target.has_default_address()):
@@ -135,11 +140,16 @@ def client_if_any(
     found = target.find(options)
     try:
         with connected(options, found) as client:
+            cluster = "" if is_required else prepare(client._nodes).cluster.hex()
             client.status()
     except CommandError as error:
         if is_required:
             raise
         report.note(f"the backup is not compared with the cluster: {error}")
+        return None
+    saved = {table.cluster for backup in backups for table in backup.tables.values()}
+    if cluster and saved - {"", cluster}:
+        report.note("the backup is not compared with the cluster: it is from another one")
         return None
     return stack.enter_context(connected(options, found))
 

@@ -9,6 +9,7 @@ from regatta.base import clock, limits
 from regatta.base.errors import (
     TABLE_NOT_FOUND,
     TABLE_READ_ONLY,
+    Aborted,
     FailedPrecondition,
     InvalidArgument,
     NotFound,
@@ -97,9 +98,22 @@ class Backups:
         self, request: BackupRequest, context: Context
     ) -> AsyncGenerator[SnapshotChunk]:
         """Stream a backup of a table in chunks."""
+        await self._check_cluster(request.cluster)
         with self._slot():
             async for chunk in take(self._engine, request):
                 yield chunk
+
+    async def _check_cluster(self, expected: bytes) -> None:
+        """Raise Aborted unless this is the cluster at which a backup has begun, if it is given."""
+        tables = self._engine.tables
+        if expected not in (b"", tables.cluster_id):
+            try:
+                async with asyncio.timeout(limits.backup_timeout_s):
+                    await tables.refresh()  # the id may have just been created
+            except TimeoutError:
+                raise Unavailable("cannot identify the cluster: it has no leader") from None
+            if expected != tables.cluster_id:
+                raise Aborted("cluster: the backup began at another cluster: take it again")
 
     async def record_backup(
         self, request: RecordBackupRequest, context: Context
@@ -107,6 +121,7 @@ class Backups:
         """Record that the caller has stored a backup of all tables."""
         if not self._engine.peers.all_have(LAST_BACKUP):
             raise FailedPrecondition("backups are only recorded once all nodes are upgraded")
+        await self._check_cluster(request.cluster)
         if lack := self._lack():
             raise Unavailable(f"the backup is incomplete: {lack}")
         context.proposed = True

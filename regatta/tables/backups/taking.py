@@ -48,7 +48,7 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
             packed, end = await next_pieces(engine, piece_request, bool(request.since_index))
         except OutOfRange as error:
             if request.since_index:
-                raise cannot_continue(request, error) from None
+                raise cannot_continue(request, str(error)) from None
             raise Aborted(f"{error}: take the backup again") from None
         for data in packed:
             yield chunk_of(data)
@@ -134,13 +134,16 @@ async def continued_index(engine: Engine, table: TableState, request: BackupRequ
         position = await position_in(engine, replica, table, request)
         with engine.snapshot() as snapshot:
             return open_log(snapshot, replica, table, position).index
-    except (TableReplaced, Diverged, Unverifiable) as error:
-        raise cannot_continue(request, error) from None
+    except TableReplaced:
+        cause = "the table was restored, reset or copied, or has begun or ceased to follow"
+        raise cannot_continue(request, cause) from None
+    except (Diverged, Unverifiable) as error:
+        raise cannot_continue(request, str(error)) from None
     except OutOfRange:  # its message is meant for watches
         raise cannot_continue(request) from None
 
 
-def cannot_continue(request: BackupRequest, cause: OutOfRange | None = None) -> FailedPrecondition:
+def cannot_continue(request: BackupRequest, cause: str = "") -> FailedPrecondition:
     """Return the error that makes a client take a full backup instead of an incremental one."""
     reason = f" ({cause})" if cause else ""
     return FailedPrecondition(

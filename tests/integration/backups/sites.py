@@ -21,6 +21,7 @@ from testing.daemon import Daemon
 from testing.s3 import S3Server
 from testing.waiting import wait_until
 from tests.integration.cli.user import Done, User, variables_of
+from tests.integration.replication.directories import put_back
 
 needs_weed = pytest.mark.skipif(shutil.which("weed") is None, reason="needs SeaweedFS (weed)")
 BUCKET = "backups"
@@ -169,6 +170,20 @@ class S3Site(BackupSite):
                 yield process
             finally:
                 process.kill()
+
+
+class ReplacingListener(BackupListener):
+    """Restarts a node without its directories after the first table, and gives it other tables."""
+
+    def __init__(self, node: Daemon, db: Client, names: str = "") -> None:
+        self._node, self._db, self._names = node, db, names
+
+    def finished(self, table: object) -> None:
+        if node := self._node:
+            self._node = None
+            put_back(node, None)
+            for name in self._names:
+                self._db.table(name).put("key", "of another cluster")
 
 
 def now_flag() -> str:

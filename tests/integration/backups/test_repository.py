@@ -4,8 +4,11 @@ import json
 
 import pytest
 
+from regatta_client import Aborted
+from regatta_client.backup_writer import BackupPolicy, BackupWriter
+from regatta_client.blocking import backup
 from testing.daemon import Daemon, free_port
-from tests.integration.backups.sites import BackupSite, now_flag
+from tests.integration.backups.sites import BackupSite, ReplacingListener, now_flag
 from tests.integration.cli.user import failure
 from tests.integration.daemon.backup_commands import LAST_BACKUP
 from tests.integration.daemon.node_calls import metrics
@@ -81,6 +84,22 @@ def test_backup_of_one_table_does_not_displace_the_others(site: BackupSite) -> N
     site.succeed("restore", site.url, "--table=two")
     assert site.db.table("two")["key"] == b"old"
     assert site.back_up("--table=one", "--table=two", "--keep=1") != first
+
+
+def test_backup_of_one_table_rotates_its_own_chains(site: BackupSite) -> None:
+    site.db.table("other").put("key", "1")
+    site.back_up()
+    revisions = []
+    for flags in ["--keep=2"], ["--full-every=1ms"], ["--full-every=1ms", "--keep=2", "--verify"]:
+        revisions.append(site.db.table("t").put("key", str(len(revisions))).revision)
+        site.back_up("--table=t", *flags)
+    assert (len(site.names()), site.unlisted()) == (4, set())
+    assert site.restored("t", f"--to={revisions[1]}") == {b"key": b"1"}
+    site.db.tables.delete("t")
+    site.db.tables.create("t")
+    site.back_up("--table=t", "--keep=1")
+    assert len(site.names()) == 4, "an empty table does not displace its last keys"
+    assert site.restored("other") == {b"key": b"1"}
 
 
 def test_time_or_revision_selects_the_backup(site: BackupSite) -> None:
@@ -207,6 +226,44 @@ def test_another_cluster_never_rotates_out_a_backup(site: BackupSite, others: Si
     assert site.restored("users", backup=lost) == {b"ada": b"lost cluster"}
     assert site.listed()[0] == lost != site.back_up("--keep=1")
     assert site.listed()[0] == newest, "each cluster rotates its own backups"
+
+
+def test_another_cluster_keeps_points_between_runs_without_keys(site, others):
+    queue = site.db.table("queue")
+    queue.put("job", "0")
+    queue.delete("job")
+    first = site.back_up()
+    revision = queue.put("job", "1").revision
+    queue.delete("job")
+    site.back_up("--incremental")
+    others.client(other := another_cluster(others)).table("users").put("ada", "1")
+    for flags in [], ["--keep=1"]:
+        site.back_up(*flags, node=other)
+    assert site.restored("queue", f"--to={revision}", backup=first) == {b"job": b"1"}
+
+
+def test_table_of_another_cluster_is_added_with_a_warning(site, others):
+    site.db.table("a").put("key", "1")
+    site.back_up()
+    others.client(other := another_cluster(others)).table("b").put("key", "2")
+    assert "another cluster" in site.succeed("backup", site.url, "--table=b", at(other)).err
+    assert (site.restored("a"), site.restored("b")) == ({b"key": b"1"}, {b"key": b"2"})
+
+
+@pytest.mark.parametrize("names", ["", "ab"], ids=["empty", "same tables"])
+def test_run_fails_if_the_node_is_replaced_meanwhile(site, monkeypatch, names):
+    monkeypatch.setattr(backup, "retry_s", 0.01)
+    for name in "ab":
+        site.db.table(name).put("key", "saved")
+    site.back_up()
+    before = {name: site.get(name) for name in site.names()}
+    listener = ReplacingListener(site.node, site.db, names)
+    with pytest.raises(Aborted, match="another cluster"):
+        site.db.backup(
+            BackupWriter(site.storage(), BackupPolicy(keep=1), listener), listener=listener
+        )
+    assert {name: site.get(name) for name in site.names()} == before
+    assert metrics(site.node)[LAST_BACKUP] == 0
 
 
 def test_emptied_cluster_does_not_rotate_out_its_last_keys(site: BackupSite) -> None:

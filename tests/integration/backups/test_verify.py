@@ -99,6 +99,10 @@ def test_comparison_names_the_key_that_differs(site: BackupSite, others: Site) -
     table.put_many({"a": "1", "b": "2"})
     done = site.run("backup", "--verify", site.url, address)
     assert (done.code, b"the key b differs" in done.out) == (1, True), done.out
+    variables = dict(site.user.variables)
+    site.user.variables["REGATTA_CLIENT_ADDRESS"] = f"127.0.0.1:{other.port}"
+    assert "it is from another one" in site.succeed("backup", "--verify", site.url).err
+    site.user.variables |= variables
     table.compact(table.put("c", "3").revision)
     assert b"history does not have" in site.succeed("backup", "--verify", site.url, address).out
 

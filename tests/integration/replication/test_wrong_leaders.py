@@ -155,6 +155,20 @@ def test_comparison_detects_divergence_long_before_equal_entries(two: Two, tmp_p
     assert two.keys() == [b"first", b"other"]
 
 
+def test_copy_without_later_writes_is_compared_after_restart(two: Two, tmp_path: Path) -> None:
+    copy_directories(two.core, tmp_path / "copy")
+    two.write("lost")
+    two.core.restart()
+    two.site.start(late := two.site.node("late", leaders=(two.core,)))
+    wait_until_equal(two.there(), here := two.site.client(late), "table")
+    late.kill_9()
+    put_back(two.core, tmp_path / "copy")
+    two.write("other")
+    two.core.restart()
+    late.start()
+    wait_for_state(here, "table", "the key lost is different or missing at the leader")
+
+
 def test_differing_key_is_shown_only_to_readers_of_table(two: Two, tmp_path: Path) -> None:
     diverge_before_equal_entries(two, tmp_path / "copy", "secret", limits.searched_entries_max)
     subjects = {one: files.subject([{"rights": one}], one) for one in ("read", "write")}

@@ -4,8 +4,9 @@ import json
 
 import pytest
 
-from regatta_client import Unavailable
+from regatta_client import Aborted, Unavailable
 from testing.daemon import free_port
+from tests.integration.backups.sites import ReplacingListener
 from tests.integration.daemon.backup_commands import LAST_BACKUP
 from tests.integration.daemon.node_calls import metrics
 from tests.integration.replication.clusters import Site, wait_until_equal
@@ -98,6 +99,18 @@ def test_plain_backup_replaces_that_of_release_only_for_the_same_cluster(
         for _ in range(2):
             run(NEW, "backup", node, directory)
         assert len(list(directory.rglob("*.bak"))) == count
+
+
+def test_run_fails_if_older_node_comes_back_empty(site: Site, release: str) -> None:
+    node = start_node(site, "node", release)
+    db, directory = site.client(node), site.directory / "backup"
+    for name in "ab":
+        db.table(name).put("key", "saved")
+    db.backup(directory)
+    with pytest.raises(Aborted, match="another cluster"):
+        db.backup(directory, listener=ReplacingListener(node, db))
+    db.restore(directory)
+    assert db.table("b")["key"] == b"saved"
 
 
 @for_releases(having=Feature.DELAYS)

@@ -41,6 +41,7 @@ from regatta_client.settings import endless_s
 
 tries_max = 5  # attempts per table, if the node stops or the table is reset during the backup
 retry_s = 1.0
+BACKUP = "/maintenance.v1.Maintenance/Backup"
 record_timeout_s = 5.0  # a cluster without a majority can still be backed up
 
 
@@ -51,8 +52,10 @@ class Backup:
         self._nodes = nodes
         self._writer = writer
         self._listener = listener
-        self._before: dict[str, SavedTable] = {}  # the tables of the backup that the run adds to
+        self._before: dict[str, SavedTable] = {}  # the tables that the run continues
         self._sizes: dict[str, int] = {}  # of the cluster's tables
+        self._cluster = b""  # its id, if the node tells it
+        self._was_disturbed = False  # a table was retried or skipped
 
     def run(self, names: Iterable[str] | None) -> list[CopiedTable]:
         """Back up the named tables and keep the backup's other tables, or back up all tables.
@@ -62,8 +65,11 @@ class Backup:
         chosen = None if names is None else listed_names(names)
         cluster = self._prepare(needs_all=chosen is None)
         self._sizes = {shown(table.name): table.data_bytes for table in cluster.tables}
-        with self._writer.writing(chosen, cluster.cluster.hex()) as self._before:
+        self._cluster = cluster.cluster
+        with self._writer.writing(chosen, self._cluster.hex()) as self._before:
             taken = self._take_all(chosen)
+            if self._was_disturbed and taken and not self._cluster:
+                self._check_continues(taken[min(taken)])
             # Not in a thread, which would keep running if this task is cancelled.
             self._writer.commit(taken, is_complete=chosen is None)
         if chosen is None:
@@ -73,14 +79,7 @@ class Backup:
     def _prepare(self, *, needs_all: bool) -> PrepareBackupResponse:
         """Return the cluster's id and tables. Raises Unavailable if it lacks some that it needs."""
         for _ in range(tries_max):
-            try:
-                found = self._nodes.call(
-                    "/maintenance.v1.Maintenance/PrepareBackup",
-                    *(PrepareBackupRequest(), PrepareBackupResponse),
-                    is_read=True,
-                )
-            except Unimplemented:
-                found = self._prepare_older_node()
+            found = prepare(self._nodes)
             if not (found.lack and needs_all):
                 return found
             clock.sleep(retry_s)  # the leader may have just created a table
@@ -89,30 +88,23 @@ class Backup:
             remedy="Wait until `regatta replication status` succeeds, or back up the leader.",
         )
 
-    def _prepare_older_node(self) -> PrepareBackupResponse:
-        """Return what a node before version 0.9 can tell."""
-        status = self._nodes.call(
-            "/regatta.v1.Cluster/Status", StatusRequest(), StatusResponse, is_read=True
-        )
-        found = PrepareBackupResponse()
-        for name, table in status.tables.items():
-            found.tables.add(name=backup_files.name_of(name), data_bytes=table.dbSize)
-        with suppress(Unimplemented, PermissionDenied):
-            following = self._nodes.call(
-                "/regatta.v1.Replication/Status",
-                *(ReplicationStatusRequest(), ReplicationStatusResponse),
-                is_read=True,
-            )
-            if following.leader and not (following.is_promoted or following.tables):
-                found.lack = following.problem
-        return found
+    def _check_continues(self, first: SavedTable) -> None:
+        """Raise Aborted unless a node without a cluster id still has the first table of the run."""
+        request = request_for(first.name, first)
+        try:
+            for _ in self._nodes.stream(BACKUP, request, SnapshotChunk, timeout_s=endless_s):
+                pass
+        except (FailedPrecondition, NotFound):
+            raise Aborted(
+                "the backup may have begun at another cluster", remedy="Take it again."
+            ) from None
 
     def _record(self) -> None:
         """Tell the cluster that it has a complete backup. The backup is valid regardless."""
         try:
             self._nodes.call(
                 "/maintenance.v1.Maintenance/RecordBackup",
-                RecordBackupRequest(),
+                RecordBackupRequest(cluster=self._cluster),
                 RecordBackupResponse,
                 is_read=True,  # it is safe to repeat
                 timeout_s=record_timeout_s,
@@ -137,7 +129,7 @@ class Backup:
 
     def _take(self, name: str, *, was_there: bool) -> SavedTable | None:
         """Back up one table. Return None if it was deleted in the meantime."""
-        before = self._before.get(name) if self._writer.policy.is_incremental else None
+        before = self._before.get(name)
         if before is not None and not (before.index and self._is_whole(before)):
             before = None  # backups by other tools do not record a revision
         tries_left = tries_max
@@ -149,9 +141,12 @@ class Backup:
                 if before is None:
                     raise
                 before = None
-                reason = error.text.removesuffix(": take a full backup")
+                reason = error.text.removeprefix("since_index: ").removesuffix(
+                    ": take a full backup"
+                )
                 self._listener.note(f"{name}: {reason}: taking a full backup")
             except (NotFound, Unavailable, Aborted) as error:
+                self._was_disturbed = True
                 is_gone = isinstance(error, NotFound) and "deleted" not in error.text
                 if is_gone and was_there:
                     self._listener.note(f"{name} was deleted during the backup, and is skipped")
@@ -208,14 +203,43 @@ class Backup:
     def _write(self, request: BackupRequest, name: str, file: NewFile) -> SnapshotChunk:
         """Write a node's stream to a file, and return the last message."""
         size, last = 0, SnapshotChunk()
-        method = "/maintenance.v1.Maintenance/Backup"
-        for last in self._nodes.stream(method, request, SnapshotChunk, timeout_s=endless_s):
+        request.cluster = self._cluster
+        for last in self._nodes.stream(BACKUP, request, SnapshotChunk, timeout_s=endless_s):
             file.write(last.data)
             size += len(last.data)
             self._listener.progress(name, size, 0)
         if not last.index:
             raise Unimplemented("the backup stream has no end marker: incompatible node version")
         return last
+
+
+def prepare(nodes: Nodes) -> PrepareBackupResponse:
+    """Return the id and the tables of a cluster."""
+    try:
+        return nodes.call(
+            "/maintenance.v1.Maintenance/PrepareBackup",
+            *(PrepareBackupRequest(), PrepareBackupResponse),
+            is_read=True,
+        )
+    except Unimplemented:
+        return prepare_older_node(nodes)
+
+
+def prepare_older_node(nodes: Nodes) -> PrepareBackupResponse:
+    """Return what a node before version 0.9 can tell."""
+    status = nodes.call("/regatta.v1.Cluster/Status", StatusRequest(), StatusResponse, is_read=True)
+    found = PrepareBackupResponse()
+    for name, table in status.tables.items():
+        found.tables.add(name=backup_files.name_of(name), data_bytes=table.dbSize)
+    with suppress(Unimplemented, PermissionDenied):
+        following = nodes.call(
+            "/regatta.v1.Replication/Status",
+            *(ReplicationStatusRequest(), ReplicationStatusResponse),
+            is_read=True,
+        )
+        if following.leader and not (following.is_promoted or following.tables):
+            found.lack = following.problem
+    return found
 
 
 def shown(name: bytes) -> str:

@@ -30,18 +30,22 @@ class PrepareBackupResponse(_message.Message):
     def __init__(self, cluster: _Optional[bytes] = ..., tables: _Optional[_Iterable[_Union[PrepareBackupResponse.Table, _Mapping]]] = ..., lack: _Optional[str] = ...) -> None: ...
 
 class BackupRequest(_message.Message):
-    __slots__ = ("table", "since_index", "incarnation")
+    __slots__ = ("table", "since_index", "incarnation", "cluster")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     SINCE_INDEX_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     since_index: int
     incarnation: bytes
-    def __init__(self, table: _Optional[bytes] = ..., since_index: _Optional[int] = ..., incarnation: _Optional[bytes] = ...) -> None: ...
+    cluster: bytes
+    def __init__(self, table: _Optional[bytes] = ..., since_index: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., cluster: _Optional[bytes] = ...) -> None: ...
 
 class RecordBackupRequest(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("cluster",)
+    CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    cluster: bytes
+    def __init__(self, cluster: _Optional[bytes] = ...) -> None: ...
 
 class RecordBackupResponse(_message.Message):
     __slots__ = ()
