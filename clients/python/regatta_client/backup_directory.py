@@ -34,6 +34,7 @@ from regatta_client.backup_storage import StoredFile, Warn, read_backup
 
 Rewrite = Callable[[Path], None]  # called with each new file, and may modify it
 LOCK = "backup.lock"
+STREAM_HEAD = b"\xff\x06\x00\x00"
 name_bytes_max = 200  # in a file name; a longer table name is replaced by its hash
 day_ms = 86_400_000
 
@@ -70,6 +71,13 @@ class DirectoryStorage:
                 return file.read(min(os.fstat(file.fileno()).st_size, manifest_bytes_max))
         except FileNotFoundError:
             return None
+
+    def has_orphans(self, folder: str) -> bool:
+        """Return whether a folder has full backups that the lock does not list."""
+        names = {path.name for path in (self / folder).glob("*.bak") if is_snappy(path)}
+        with suppress(FileNotFoundError):
+            names -= self._announced().get(folder, set())
+        return bool(names)
 
     def stat(self, folder: str, names: Iterable[str]) -> dict[str, StoredFile]:
         """Return the named files that exist.
@@ -252,6 +260,15 @@ def is_at(path: Path, descriptor: int) -> bool:
     try:
         return os.path.samestat(path.stat(), os.fstat(descriptor))
     except FileNotFoundError:
+        return False
+
+
+def is_snappy(path: Path) -> bool:
+    """Return whether a file begins as those of a backup do."""
+    try:
+        with path.open("rb") as file:
+            return file.read(len(STREAM_HEAD)) == STREAM_HEAD
+    except OSError:
         return False
 
 

@@ -11,7 +11,9 @@ from pathlib import Path
 from typing import Any, BinaryIO, Literal, Protocol
 
 piece_bytes = 256 << 10
-SHOWN_BYTE = re.compile(rb"\\x([89a-f][0-9a-f])")
+LIKE_AN_ESCAPE = rb"(?=x(?:5cx)*[89a-f][0-9a-f])"  # after a backslash that is part of a name
+SHOWN_BYTE = re.compile(rb"\\x([89a-f][0-9a-f]|5c" + LIKE_AN_ESCAPE + rb")")
+AMBIGUOUS_BACKSLASH = re.compile(rb"\\" + LIKE_AN_ESCAPE)
 
 
 class ReadableFile(Protocol):
@@ -97,6 +99,21 @@ class SavedTable:
         """Whether the table had keys at any run, or the files do not tell."""
         return self.key_count != 0 or any(end.key_count != 0 for end in self.ends)
 
+    def check_entry(self) -> None:
+        """Raise ValueError if the entry was edited, so that it contradicts itself."""
+        names = iter(file.file_name for file in self.files)
+        if not all(end.file_name in names for end in self.ends):  # consumes the names in order
+            raise ValueError(
+                f"table '{self.name}' has files missing or out of order in the manifest"
+            )
+        if not re.fullmatch("(?:[0-9a-fA-F]{2})*", self.incarnation):
+            raise ValueError(f"table '{self.name}' has an invalid incarnation in the manifest")
+
+
+def shown(name: bytes) -> str:
+    """Return a table's name as text, from which `name_of` recovers it."""
+    return AMBIGUOUS_BACKSLASH.sub(rb"\\x5c", name).decode(errors="backslashreplace")
+
 
 def name_of(shown: str) -> bytes:
     r"""Return a table's raw name. Nodes display bytes that are not UTF-8 as escapes like \xff."""
@@ -128,6 +145,10 @@ def to_table(found: dict[str, Any]) -> SavedTable:
     ]
     if {*map(type, texts)} != {str} or {*map(type, numbers)} != {int}:
         raise TypeError(f"in table {table.name!r}: a field has the wrong type")
+    if not all(
+        0 <= one < 2**bits for one, bits in zip(astuple(options), (64, 64, 32), strict=True)
+    ):
+        raise ValueError(f"in table {table.name!r}: an option is out of range")
     for file in table.files:
         if Path(file.file_name).name != file.file_name:
             raise ValueError(f"the file {file.file_name!r} is outside the backup directory")

@@ -28,4 +28,6 @@ def reader_at(
     """Return the reader for a directory, or *place* itself if it is one already."""
     if isinstance(place, BackupReader):
         return place
-    return BackupReader(DirectoryStorage(Path(place)), listener or BackupListener())
+    return BackupReader(
+        DirectoryStorage(Path(place)), listener or BackupListener(), skips_later=False
+    )

@@ -47,6 +47,11 @@ class StoredBackup:
         return [*self.tables.values(), *(one.table for one in reversed(self.ended))]
 
     @property
+    def clusters(self) -> set[str]:
+        """The known ids of the clusters that the chains were taken at."""
+        return {table.cluster for table in self.chains} - {""}
+
+    @property
     def file_names(self) -> set[str]:
         """The names of all files that the backup needs."""
         return files_of(self.chains)
@@ -75,9 +80,9 @@ def decode(manifest: bytes, folder: str, location: object) -> StoredBackup:
     try:
         content = json.loads(manifest)
         tables = {table.name: table for table in map(to_table, content["tables"])}
-        name = folder or content.get("name") or name_for(tables.values())
+        name = folder or str(content.get("name"))
         if not is_name(name):
-            raise ValueError(f"{name!r:.80} is not the name of a backup")
+            name = name_for(tables.values())
         return StoredBackup(
             *(name, folder, tables),
             [

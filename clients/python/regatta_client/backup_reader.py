@@ -1,9 +1,11 @@
 """Finds the files that restore tables, among the backups at a location."""
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from itertools import chain, islice
+from typing import BinaryIO, Literal, NamedTuple
 
 from regatta_client.arguments import listed_names
 from regatta_client.backup_files import File, ReadableFile, SavedTable
@@ -22,25 +24,62 @@ from regatta_client.restore_points import (
 Choice = tuple[StoredBackup, SavedTable]
 
 
+class TopFile(NamedTuple):
+    """A file of the backup at the top, which moves into a folder when a new backup begins."""
+
+    storage: Storage
+    backup_name: str
+    file_name: str
+
+    def __str__(self) -> str:
+        return f"{self.storage}/{self.file_name}"
+
+    def open(self, mode: Literal["rb"], /) -> BinaryIO:
+        """Open the file at either place."""
+        try:
+            return (self.storage / self.file_name).open(mode)
+        except FileNotFoundError:
+            with suppress(FileNotFoundError):
+                return (self.storage / in_folder(self.backup_name, self.file_name)).open(mode)
+            raise
+
+
 class BackupReader:
     """Reads a location. Methods raise OSError, ValueError, or LookupError for a missing table."""
 
-    def __init__(self, storage: Storage, listener: BackupListener) -> None:
-        self.storage, self._listener = storage, listener
+    def __init__(
+        self, storage: Storage, listener: BackupListener, *, skips_later: bool = True
+    ) -> None:
+        """Unless *skips_later* is set, a table that was first saved after a time is an error."""
+        self.storage, self._listener, self._skips_later = storage, listener, skips_later
         self._folders = storage.folders()
+        if self._folders and self._folders[0] and storage.has_orphans(""):
+            self._folders.insert(0, "")
         # Each manifest is read once, so that a concurrent backup cannot change the selection.
         self._backups: dict[str, StoredBackup | None] = {}
         self.invalid_count = 0  # manifests that were skipped
 
     def __truediv__(self, file_name: str) -> ReadableFile:
+        if (top := self._backups.get("")) and "/" not in file_name:
+            return TopFile(self.storage, top.name, file_name)
         return self.storage / file_name
+
+    def _read(self, folder: str) -> StoredBackup | None:
+        """Return the backup in a folder, or None if it is being written or deleted."""
+        if backup := read_backup(self.storage, folder):
+            return backup
+        is_orphaned = self.storage.has_orphans(folder)
+        backup = read_backup(self.storage, folder)  # a run may have just finished
+        if backup is None and is_orphaned and self.storage.has_orphans(folder):
+            raise ValueError(f"{location_of(self.storage, folder)} has files, but no {MANIFEST}")
+        return backup
 
     def backups(self, *, skips_invalid: bool = False) -> Iterator[StoredBackup]:
         """Yield the backups, newest first. Raises ValueError for an invalid manifest."""
         for folder in self._folders:
             try:
                 if folder not in self._backups:
-                    self._backups[folder] = read_backup(self.storage, folder)
+                    self._backups[folder] = self._read(folder)
             except ValueError as error:
                 if not skips_invalid:
                     raise ValueError(f"{error}: restore another backup; see --list") from None
@@ -68,12 +107,12 @@ class BackupReader:
     def points(self, names: Iterable[str] | None, to: int | datetime | None) -> list[RestorePoint]:
         """Return the points of the named tables, or of all, at *to* or at the end of the backup."""
         chosen = self.names(names, to)
+        self._note_other_cluster(is_newest=to is None)
         if isinstance(to, datetime):
             for name in sorted(self._names_at(to)[1]) if names is None else ():
                 self._listener.note(f"{name} had not been backed up by that time, and is skipped")
             return [self._at_time(name, to) for name in chosen]
         if to is None:
-            self._note_other_cluster()
             return [self._at_end(name) for name in chosen]
         if not isinstance(to, int) or isinstance(to, bool):
             raise TypeError(f"to must be a revision (int) or a datetime, not {type(to).__name__}")
@@ -84,15 +123,16 @@ class BackupReader:
             )
         return [self._at_revision(chosen[0], to)]
 
-    def _note_other_cluster(self) -> None:
-        """Warn if the newest backup may be that of a cluster that has replaced the wanted one."""
-        pair = list(islice(self.backups(skips_invalid=True), 2))
-        newer, older = (
-            {one.cluster for one in backup.chains} - {""} for backup in (pair[0], pair[-1])
-        )
-        if newer and older - newer:
-            location = location_of(self.storage, pair[-1].folder)
-            self._listener.note(f"using the newest backup; {location} is from another cluster")
+    def _note_other_cluster(self, *, is_newest: bool) -> None:
+        """Warn if the selected backup may not be that of the wanted cluster."""
+        newest, *older = islice(self.backups(skips_invalid=True), 2 if is_newest else None)
+        if clusters := newest.clusters:
+            for other in older:
+                if other.clusters - clusters:
+                    using = "using the newest backup; " if is_newest else ""
+                    location = location_of(self.storage, other.folder)
+                    self._listener.note(f"{using}{location} is from another cluster")
+                    return
 
     def _names_at(self, time: datetime) -> tuple[set[str], set[str]]:
         """Return the tables of the backup at a time: those that were saved by then, and others."""
@@ -108,7 +148,7 @@ class BackupReader:
         # The full backup may not have reached all tables by that time.
         if (later := {table.name for table in tables} - names) and (older := next(backups, None)):
             names |= later & older.tables.keys()
-        return names, later - names
+        return (names, later - names) if self._skips_later else (names | later, set())
 
     def _too_early(self, time: datetime) -> ValueError:
         problem = f"no backup in {self.storage} is as old as"

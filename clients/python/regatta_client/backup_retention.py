@@ -4,13 +4,14 @@ A run only displaces what it is a newer version of. So the backups of another cl
 deleted, and a backup without keys does not count against one that has keys.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
 
 from regatta_client.backup_files import SavedTable
 from regatta_client.backup_manifest import StoredBackup
 
 incarnation_digits = 32  # that identify a table; the rest identifies a position
+revision_block = 10**13  # a promotion keeps the incarnation, but continues in a later block
 
 Saved = TypeVar("Saved", StoredBackup, SavedTable)
 
@@ -45,18 +46,20 @@ class Ownership:
         return all(self.has_chain(backup, table) for table in backup.chains)
 
 
-def incarnation_of(table: SavedTable) -> str:
-    """Return what identifies a table in its cluster until it is reset or restored."""
-    return table.incarnation[:incarnation_digits]
+def incarnation_of(table: SavedTable) -> tuple[str, int]:
+    """Return what identifies a table in its cluster until it is reset, restored or promoted."""
+    return table.incarnation[:incarnation_digits], table.index // revision_block
 
 
-def expired(current: Saved, older: Iterable[Saved], keep: int) -> list[Saved]:
-    """Return the *older* backups or chains, newest first, that *keep* newer ones displace."""
+def expired(
+    current: Saved, older: Iterable[Saved], keep: int, is_whole: Callable[[Saved], bool]
+) -> list[Saved]:
+    """Return the *older* backups or chains, newest first, that *keep* whole ones displace."""
     found, count, count_with_keys = [], 1, int(current.has_keys)
     for backup in older:
         if (count_with_keys if backup.has_keys else count) >= keep:
             found.append(backup)
-        else:
+        elif is_whole(backup):
             count, count_with_keys = count + 1, count_with_keys + backup.has_keys
     return found
 

@@ -14,6 +14,12 @@ from regatta_client.backup_manifest import StoredBackup, decode
 Warn = Callable[[str], None]  # reports a problem that does not fail the backup
 
 
+class StorageError(OSError):
+    """A remote storage has failed a request."""
+
+    is_transient = False  # the failure says nothing about the stored files
+
+
 class StoredFile(NamedTuple):
     """What the storage knows about a file without reading it."""
 
@@ -75,6 +81,10 @@ class Storage(Protocol):
 
     def read_manifest(self, folder: str) -> bytes | None:
         """Return the manifest of a folder, or None. Raises ValueError if it is archived."""
+        ...
+
+    def has_orphans(self, folder: str) -> bool:
+        """Return whether a folder without a manifest has files that no run is responsible for."""
         ...
 
     def stat(self, folder: str, names: Iterable[str]) -> dict[str, StoredFile]:

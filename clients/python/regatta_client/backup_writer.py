@@ -34,6 +34,7 @@ from regatta_client.backup_storage import (
 from regatta_client.listener import BackupListener
 
 UNVERIFIABLE = "cannot be verified, since a version before 0.9 took it"
+UNIDENTIFIED = "a node before version 0.9 cannot be matched with all earlier backups"
 due_share = 0.99  # a run that starts a little earlier than the last period's is still on time
 
 
@@ -79,33 +80,41 @@ class BackupWriter:
         return not (policy.is_incremental or policy.keep or self.storage.keeps_all_by_default)
 
     @contextmanager
-    def writing(self, names: list[str] | None, cluster: str) -> Iterator[dict[str, SavedTable]]:
+    def prepared(self, cluster: str) -> Iterator[set[str]]:
+        """Prepare the location, and yield the cluster's tables in its newest backup.
+
+        *cluster* is the cluster's id, or empty if the node does not tell it.
+        """
+        self._cluster = cluster
+        with self.storage.prepared(self._listener.note):
+            newest = next(self._backups(), self._base)
+            yield {one.name for one in newest.tables.values() if one.cluster in ("", cluster)}
+
+    @contextmanager
+    def writing(self, names: list[str] | None) -> Iterator[dict[str, SavedTable]]:
         """Begin a backup of some or all tables, and yield those that it may continue.
 
-        *cluster* is the cluster's id, or empty if the node does not tell it. Unless `commit` is
-        called inside the context, the location is left unchanged.
+        Unless `commit` is called inside the context, the prepared location is left unchanged.
         """
-        self._cluster, storage = cluster, self.storage
-        with storage.prepared(self._listener.note):
-            continued = self._continued(names)
-            name = continued.name if continued else self._new_name()
-            with storage.upload(name, is_new=continued is None) as self._upload:
-                folder, manifest = storage.folder_for(name), self._upload.manifest
-                self.location = location_of(storage, folder)
-                self._base = StoredBackup(name, folder)
-                if manifest is not None:
-                    self._base = decode(manifest, folder, storage)
-                    self._files = storage.stat(folder, self._base.file_names)
-                self._stamps = dict(self._base.stamps)
-                yield {
-                    name: table
-                    for name, table in self._base.tables.items()
-                    if self.policy.is_incremental
-                    and not (self._is_partial and self._is_due(table.first_ms / 1000))
-                }
-            if self._verify is not None and self._unverified is not None:
-                self._verify(self._unverified)
-            self._delete_displaced()
+        storage, continued = self.storage, self._continued(names)
+        name = continued.name if continued else self._new_name()
+        with storage.upload(name, is_new=continued is None) as self._upload:
+            folder, manifest = storage.folder_for(name), self._upload.manifest
+            self.location = location_of(storage, folder)
+            self._base = StoredBackup(name, folder)
+            if manifest is not None:
+                self._base = decode(manifest, folder, storage)
+                self._files = storage.stat(folder, self._base.file_names)
+            self._stamps = dict(self._base.stamps)
+            yield {
+                name: table
+                for name, table in self._base.tables.items()
+                if self.policy.is_incremental
+                and not (self._is_partial and self._is_due(table.first_ms / 1000))
+            }
+        if self._verify is not None and self._unverified is not None:
+            self._verify(self._unverified)
+        self._delete_displaced()
 
     def _backups(self) -> Iterator[StoredBackup]:
         """Yield the readable backups, newest first."""
@@ -145,15 +154,19 @@ class BackupWriter:
             self._listener.note(f"the backup in {location} {reason}: taking a full backup")
             return None
         is_full = len(newest.sizes) - len(newest.tables) >= added_files_max
-        return None if is_full or self._is_due(begun_s(newest.name)) else newest
+        first_s = begun_s(newest.name)
+        if first_s * 1000 > now_ms():  # names inherit the time of a clock that was ahead
+            first_s = min((one.first_ms / 1000 for one in newest.chains), default=first_s)
+        return None if is_full or self._is_due(first_s) else newest
 
     def _is_due(self, first_s: float) -> bool:
         """Return whether a full backup of that Unix time is too old to be continued."""
         period_s = self.policy.full_every_s
-        return period_s is not None and now_ms() / 1000 - first_s >= period_s * due_share
+        return period_s is not None and abs(now_ms() / 1000 - first_s) >= period_s * due_share
 
     def check(self, table: SavedTable) -> None:
         """Raise unless a table's files are intact. Only those that may have changed are read."""
+        table.check_entry()
         files = with_folder(self._base.folder, table).files
         for file, located in zip(table.files, files, strict=True):
             name = file.file_name
@@ -219,13 +232,27 @@ class BackupWriter:
         if keep := 1 if self._replaces else self._is_partial and self.policy.keep:
             ownership = Ownership(self._cluster, taken.values(), [base])
             own = [one.table for one in reversed(ended) if ownership.has_chain(base, one.table)]
-            dropped = files_of(
-                old
-                for name, new in taken.items()
-                for old in backup_retention.expired(new, (t for t in own if t.name == name), keep)
-            )
+            dropped: set[str] = set()
+            for name, new in taken.items():
+                older = (table for table in own if table.name == name)
+                dropped |= files_of(backup_retention.expired(new, older, keep, self._has_files))
             ended = [one for one in ended if one.table.file_name not in dropped]
         return replace(base, tables=tables, ended=ended)
+
+    def _has_files(self, table: SavedTable) -> bool:
+        """Return whether the files of a chain exist in the backup that the run adds to."""
+        return files_of([table]) <= self._files.keys()
+
+    def _is_whole(self, backup: StoredBackup) -> bool:
+        """Return whether the files of a backup's current tables exist, and have their sizes."""
+        names = files_of(backup.tables.values())
+        found = self.storage.stat(backup.folder, names)
+        if all(
+            name in found and backup.sizes.get(name) in (None, found[name].size) for name in names
+        ):
+            return True
+        self._listener.note(f"the backup {backup.name} is damaged, and does not count for --keep")
+        return False
 
     def _with_sizes(self, backup: StoredBackup) -> StoredBackup:
         """Return the backup with the sizes and stamps of its new files."""
@@ -254,7 +281,14 @@ class BackupWriter:
         ownership = Ownership(self._cluster, taken.values(), [backup, *older])
         own = list(filter(ownership.has_backup, older))
         if keep:
-            return {one.folder: one.name for one in backup_retention.expired(backup, own, keep)}
+            if not self._cluster and len(own) < len(older):
+                self._listener.note(f"{UNIDENTIFIED}: {len(older) - len(own)} are kept; see --list")
+            if len(own) < keep:
+                return {}
+            found = backup_retention.expired(backup, own, keep, self._is_whole)
+            return {one.folder: one.name for one in found}
+        if older and older[0].folder:  # the previous one is lost, and the others were to be kept
+            return {}
         found = backup_retention.replaced(backup, own)
         if older and older[0] not in found:
             reason = "the new one has no keys" if older[0] in own else "it is from another cluster"

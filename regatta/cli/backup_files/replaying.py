@@ -106,7 +106,7 @@ class NetChanges:
 def replayed(folder: Folder, files: Sequence[File], on_read: OnRead) -> Iterator[Iterator[Record]]:
     """Read all files of a chain, and yield an iterator over the records of the restored table.
 
-    The first file is read twice. Raises ValueError if a file is damaged, and OSError.
+    The first file is read twice. Raises ValueError if a file is damaged, OSError and StartError.
     """
     try:
         with closing(NetChanges()) as changes:
@@ -116,9 +116,9 @@ def replayed(folder: Folder, files: Sequence[File], on_read: OnRead) -> Iterator
                 changes.end_first_file()
             yield changes.applied_to(ascending_records(commands_in(folder, files[0], on_read)))
     except sqlite3.Error as error:
-        remedy = "set TMPDIR to a directory with space for the increments"
-        raise ValueError(
-            f"cannot sort the changes in a temporary file ({error}): {remedy}"
+        raise StartError(
+            f"cannot sort the changes in a temporary file: {error}",
+            "Set TMPDIR to a directory with space for the increments.",
         ) from None
 
 

@@ -21,6 +21,7 @@ from regatta.base import clock, limits
 from regatta.base.errors import StartError
 from regatta.base.printable import printable
 from regatta_client.backup_files import md5
+from regatta_client.backup_storage import StorageError
 
 try:
     import boto3
@@ -73,7 +74,7 @@ first_pause_s, pause_s_max = 0.1, 5.0  # between two attempts; the pause doubles
 Result = TypeVar("Result")
 
 
-class BucketError(OSError):
+class BucketError(StorageError):
     """A request has failed. str() is one line; *remedy* says what to do, and may be empty."""
 
     def __init__(
@@ -308,7 +309,11 @@ def server_time_s(response: Any) -> float:
 
 def configured_attempts() -> int | None:
     """Return the number of attempts in AWS_MAX_ATTEMPTS or the AWS configuration file, if any."""
-    attempts: int | None = botocore.session.Session().get_config_variable("max_attempts")
+    try:
+        attempts: int | None = botocore.session.Session().get_config_variable("max_attempts")
+    except ValueError:
+        problem = "AWS_MAX_ATTEMPTS, or max_attempts in the AWS configuration, is not a number"
+        raise BucketError(problem, "Correct or remove it.") from None
     return attempts
 
 

@@ -15,6 +15,7 @@ from contextlib import closing, contextmanager, suppress
 from regatta.cli.backup_files.s3_bucket import Bucket, BucketError, StoredObject
 from regatta.cli.backup_files.s3_leases import (
     DELETING,
+    FILE,
     LEASES,
     RunLease,
     abort_uploads,
@@ -71,6 +72,13 @@ class BucketStorage:
                 raise ValueError(f"{self}/{name} is in an archive storage class") from None
             raise
         return None if found is None else found[0]
+
+    def has_orphans(self, folder: str) -> bool:
+        """Return whether a folder has files, but no lease."""
+        if not folder or not any(map(FILE.fullmatch, self.bucket.objects(folder))):
+            return False
+        live, abandoned = leases(self.bucket)
+        return folder not in live and folder not in abandoned
 
     def stat(self, folder: str, names: Iterable[str]) -> dict[str, StoredFile]:
         """Return the named objects that exist."""

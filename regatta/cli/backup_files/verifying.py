@@ -13,16 +13,19 @@ from regatta.cli.output.progress_bar import shown
 from regatta.cli.output.text import counted
 from regatta.storage import leases
 from regatta.storage._reads import extend_hash
-from regatta_client import NotFound, OutOfRange, Unimplemented
-from regatta_client.backup_files import SavedTable, name_of
+from regatta.tables.engine import is_table_name
+from regatta_client import NotFound, OutOfRange, PermissionDenied, Unavailable, Unimplemented
+from regatta_client.backup_files import Folder, SavedTable, name_of
 from regatta_client.backup_manifest import StoredBackup
 from regatta_client.backup_reader import with_folder
-from regatta_client.backup_storage import Storage, location_of
+from regatta_client.backup_storage import Storage, StorageError, location_of
+from regatta_client.blocking.backup import prepare
 
 if TYPE_CHECKING:
     from regatta_client import Client
 
 EQUAL = "equal to the table"
+watch_wait_s = 10.0  # for the first response
 hashed_bytes = 1 << 20  # of records at once
 
 
@@ -41,16 +44,21 @@ class Verifier:
     def __init__(
         self,
         storage: Storage,
+        folder: Folder,
         names: list[str] | None,
         client: "Client | None",
         report: ResultPrinter,
     ) -> None:
-        """*names* selects tables. The current ones are compared with those of *client*."""
+        """*folder* opens the storage's files, and *names* selects tables.
+
+        The current ones are compared with those of *client*.
+        """
+        self._folder = folder
         self._storage, self._names, self._client, self._report = storage, names, client, report
         self.verified_count = self.failed_count = 0  # chains
 
     def verify(self, backup: StoredBackup, *, is_newest: bool) -> None:
-        """Verify the chains of a backup. Raises RegattaError if the cluster does not respond."""
+        """Verify the chains of a backup. Raises an error if that cannot be done."""
         for table in sorted(reversed(backup.chains), key=lambda one: one.name):
             if self._names is None or table.name in self._names:
                 # The revisions of a chain that has ended may belong to other writes by now.
@@ -65,8 +73,13 @@ class Verifier:
         try:
             replay, comparison = self._replay(backup, table, self._client if is_current else None)
         except (ValueError, OSError) as error:
+            if isinstance(error, StorageError) and error.is_transient:
+                raise
+            problem = str(error)
+            if isinstance(error, OSError) and error.filename:
+                problem = f"cannot read {error.filename}: {error.strerror}"
             self.failed_count += 1
-            self._report.result("failed", f"{label}: FAILED: {error}", **facts, problem=str(error))
+            self._report.result("failed", f"{label}: FAILED: {problem}", **facts, problem=problem)
             return
         self.verified_count += 1
         as_of = f" as of revision {revision}" if revision else ""
@@ -85,6 +98,9 @@ class Verifier:
     ) -> tuple[Replay, str]:
         """Return what a chain restores, and how it compares. Raises ValueError or OSError."""
         replay, name = Replay(), name_of(table.name)
+        table.check_entry()
+        if not is_table_name(name):
+            raise ValueError("that is not a valid name for a table")
         sizes = [backup.sizes.get(file.file_name, 0) for file in table.files]
         files = with_folder(backup.folder, table).files
         with shown(f"verifying {table_name(name)}", sizes[0] + sum(sizes) or None) as progress:
@@ -93,7 +109,7 @@ class Verifier:
                 replay.read_bytes += size
                 progress(replay.key_count, replay.read_bytes)
 
-            with replayed(self._storage, files, on_read) as records:
+            with replayed(self._folder, files, on_read) as records:
                 counted_records = hashed(name, records, replay)
                 comparison = compare(client, table, counted_records) if client else ""
                 deque(counted_records, maxlen=0)
@@ -137,6 +153,8 @@ def compare(client: "Client", table: SavedTable, records: Iterator[Record]) -> s
         stored = ((one.key, one.value) for one in client.table(name).scan(at=revision))
         for ours, theirs in zip_longest(saved, stored):
             if ours != theirs:
+                if is_unrelated(client, table, revision):
+                    return "not compared: the table has not continued from that revision"
                 key = min(record[0] for record in (ours, theirs) if record)
                 raise ValueError(
                     f"the key {table_name(key[:100])} differs from the table's at revision "
@@ -144,4 +162,17 @@ def compare(client: "Client", table: SavedTable, records: Iterator[Record]) -> s
                 )
     except (NotFound, OutOfRange, Unimplemented):
         return "not compared: the cluster's history does not have that revision"
+    except (PermissionDenied, Unavailable) as error:
+        return f"not compared: {error.text}"
     return EQUAL
+
+
+def is_unrelated(client: "Client", table: SavedTable, revision: int) -> bool:
+    """Return whether a promotion has lost a revision, or another cluster has restored the table."""
+    try:
+        with client.table(name_of(table.name)).watch(since=revision) as watch:
+            watch.next_update(watch_wait_s)
+    except OutOfRange as error:
+        cluster = prepare(client._nodes).cluster.hex()
+        return error.oldest is None or table.cluster not in ("", cluster)
+    return False

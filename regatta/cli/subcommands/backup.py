@@ -3,6 +3,7 @@
 import argparse
 from collections.abc import Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from regatta.base.errors import StartError
@@ -91,8 +92,8 @@ def back_up(
     """Take a backup, verify it if that was requested, and delete what is no longer needed."""
 
     def verify(backup: StoredBackup) -> None:
-        verifier = verifier_for(storage, options, client, report)
-        verifier.verify(backup, is_newest=True)
+        verifier = verifier_for(BackupReader(storage, report), options, client, report)
+        verifier.verify(replace(backup, ended=[]), is_newest=True)
         check_outcome(verifier, "No earlier backup was deleted. Take a full backup.")
 
     writer = BackupWriter(storage, policy, report, verify if options.verify else None)
@@ -115,13 +116,14 @@ def verify_all(storage: Storage, options: argparse.Namespace, report: ResultPrin
         if options.table and not reader.invalid_count:
             reader.names(options.table, None)  # raises for a table that no backup has
         client = client_if_any(options, backups[:1], report, stack)
-        verifier = verifier_for(storage, options, client, report)
+        verifier = verifier_for(reader, options, client, report)
         verifier.failed_count += reader.invalid_count
         for backup in reversed(backups):
             verifier.verify(backup, is_newest=backup is backups[0])
     check_outcome(verifier, "Take a full backup, and keep the earlier ones until it is verified.")
     count = verifier.verified_count
-    report.result("finished", f"verified {counted(count, 'table')}", tables=count)
+    within = f" in {len(backups)} backups" if len(backups) > 1 else ""
+    report.result("finished", f"verified {counted(count, 'table')}{within}", tables=count)
 
 
 def client_if_any(
@@ -155,18 +157,21 @@ def client_if_any(
 
 
 def verifier_for(
-    storage: Storage, options: argparse.Namespace, client: "Client | None", report: ResultPrinter
+    reader: BackupReader,
+    options: argparse.Namespace,
+    client: "Client | None",
+    report: ResultPrinter,
 ) -> "Verifier":
     """Return a verifier. Its modules take a while to load."""
     from regatta.cli.backup_files.verifying import Verifier
 
-    return Verifier(storage, options.table, client, report)
+    return Verifier(reader.storage, reader, options.table, client, report)
 
 
 def check_outcome(verifier: "Verifier", remedy: str) -> None:
     """Raise StartError unless all chains were sound."""
     if verifier.failed_count:
-        total = verifier.failed_count + verifier.verified_count
+        total = counted(verifier.failed_count + verifier.verified_count, "table")
         raise StartError(f"the verification failed for {verifier.failed_count} of {total}", remedy)
 
 

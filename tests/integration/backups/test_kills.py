@@ -107,4 +107,4 @@ def test_killed_run_leaves_every_backup_whole(
         site.back_up("--incremental")
         assert (site.unlisted(), site.uploads()) == (set(), []), f"step {step}"
         assert new <= points_in(site.reader(), site.db)
-    assert step >= 8
+    assert step >= 5

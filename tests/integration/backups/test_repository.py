@@ -4,10 +4,11 @@ import json
 
 import pytest
 
-from regatta_client import Aborted
+from regatta_client import Aborted, BackupListener, backup_manifest
 from regatta_client.backup_writer import BackupPolicy, BackupWriter
 from regatta_client.blocking import backup
 from testing.daemon import Daemon, free_port
+from tests.integration.auth import files
 from tests.integration.backups.sites import BackupSite, ReplacingListener, now_flag
 from tests.integration.cli.user import failure
 from tests.integration.daemon.backup_commands import LAST_BACKUP
@@ -183,7 +184,7 @@ def test_damaged_file_is_neither_restored_nor_continued(site: BackupSite, harm: 
     assert table["key"] == b"current"
     assert "taking a full backup" in site.succeed("backup", site.url, "--incremental").err
     assert site.restored("t") == {b"key": b"current"}
-    assert site.succeed("backup", site.url, "--incremental").err == ""
+    assert site.succeed("backup", site.url, "--incremental", "--verify").err == ""
 
 
 def test_backup_with_invalid_manifest_is_neither_counted_nor_deleted(site: BackupSite) -> None:
@@ -317,6 +318,74 @@ def test_new_table_gets_the_options_of_the_last_run(site: BackupSite, others: Si
     assert found["secrets"] == found["created"] == (0, 1000, 1)
     assert found["used"][0] > 0
     assert not any(found["used"][1:])
+
+
+def test_table_name_that_looks_like_an_escape_is_backed_up(directory_site):
+    site, names = directory_site, [b"x\xff", rb"x\xff", rb"x\x5cxff", rb"x\x5c"]
+    for name in names:
+        site.db.table(name).put("key", name)
+    site.back_up()
+    for name in names:
+        site.db.table(name).delete("key")
+    site.succeed("restore", site.url)
+    assert [site.db.table(name)["key"] for name in names] == names
+
+
+def test_caller_with_fewer_permissions_drops_no_table(site, others, tmp_path):
+    rules = {"all": {"rights": ["read", "write", "admin"]}, "one": {"rights": "read", "table": "t"}}
+    subjects = {name: files.subject([rule], name) for name, rule in rules.items()}
+    node = others.node("other", f"--api.access-filename={files.write(tmp_path / 'acl', subjects)}")
+    node.start()
+    db = others.client(node, token="all")
+    for name in "t", "u":
+        db.table(name).put("key", "old")
+    db.backup(BackupWriter(site.storage(), BackupPolicy(), BackupListener()))
+    db.table("t").put("key", "new")
+    for policy in BackupPolicy(), BackupPolicy(keep=1), BackupPolicy(is_incremental=True):
+        others.client(node, token="one").backup(
+            BackupWriter(site.storage(), policy, BackupListener())
+        )
+    site.succeed("restore", site.url)
+    assert [site.db.table(name)["key"] for name in "tu"] == [b"new", b"old"]
+
+
+def test_backup_with_missing_file_does_not_count(site):
+    site.db.table("t").put("key", "1")
+    good, damaged = (site.back_up("--keep=2") for _ in range(2))
+    (table,) = site.reader().newest().chains
+    site.delete(site.folder(damaged) + table.file_name)
+    newest = site.back_up("--keep=2")
+    assert site.listed() == [good, damaged, newest]
+    assert [newest, site.back_up("--keep=2")] == site.listed()
+
+
+def test_lost_manifest_is_reported_and_displaces_nothing(site):
+    site.db.table("t").put("key", "1")
+    kept, lost = (site.back_up("--keep=2") for _ in range(2))
+    site.delete(f"{site.folder(lost)}manifest.json")
+    for command in ["restore"], ["backup", "--verify"]:
+        done = site.run(*command, site.url)
+        assert (done.code, "has files, but no manifest.json" in done.err) == (1, True), done.err
+    assert [kept, site.back_up()] == site.listed()
+
+
+def test_clock_that_was_ahead_does_not_stop_full_backups(site, monkeypatch):
+    site.db.table("t").put("key", "1")
+    with monkeypatch.context() as patch:
+        patch.setattr(backup_manifest, "now_ms", lambda: 4_000_000_000_000)
+        site.db.backup(BackupWriter(site.storage(), BackupPolicy(), BackupListener()))
+    assert site.listed() == [site.back_up("--full-every=1h")]
+    assert site.listed() != [site.back_up("--full-every=1ms", "--keep=1")]
+
+
+def test_restore_outlasts_the_beginning_of_a_new_backup(site):
+    site.db.table("t").put("key", "selected")
+    site.back_up()
+    (reader := site.reader()).newest()
+    site.db.table("t").put("key", "later")
+    site.back_up("--keep=2")
+    site.db.restore(reader)
+    assert site.db.table("t")["key"] == b"selected"
 
 
 def test_top_manifest_of_directory_describes_newest_backup(directory_site: BackupSite) -> None:

@@ -5,7 +5,9 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+import boto3
 import pytest
+from botocore.config import Config
 
 from regatta.base import limits
 from regatta.cli.backup_files import s3_bucket
@@ -223,8 +225,13 @@ def test_server_needs_no_conditional_writes(site: S3Site, refusal: tuple[int, st
 
 
 def test_directory_bucket_gets_no_content_md5(site: S3Site) -> None:
-    site.server.client.create_bucket(Bucket=(bucket := "backups--zone--x-s3"))
-    headers = []
+    bucket, headers = "backups--zone--x-s3", []
+    # With an IP address, the bucket is not put into the host name.
+    boto3.client(
+        "s3",
+        endpoint_url=f"http://127.0.0.1:{site.server.port}",
+        config=Config(s3={"disable_s3_express_session_auth": True}),
+    ).create_bucket(Bucket=bucket)
 
     def records(request, forward):
         headers.extend([request.headers] * (request.method == "PUT"))

@@ -3,6 +3,7 @@
 import json
 import random
 from contextlib import suppress
+from dataclasses import asdict
 
 import pytest
 
@@ -12,7 +13,7 @@ from tests.integration.backups.sites import BackupSite
 from tests.integration.cli.user import failure
 from tests.integration.daemon.backup_commands import LAST_BACKUP
 from tests.integration.daemon.node_calls import metrics
-from tests.integration.replication.clusters import Site, write_anything
+from tests.integration.replication.clusters import Site, wait_until_equal, write_anything
 
 pytestmark = pytest.mark.long
 
@@ -90,6 +91,33 @@ def test_sound_files_that_cannot_be_restored_are_found(site: BackupSite) -> None
     assert site.run("backup", "--verify", site.url).code == 1
 
 
+@pytest.mark.parametrize("order", [[0], [1], [1, 0]])
+def test_chain_with_a_hole_is_neither_verified_nor_continued(site, order):
+    for value in "012":
+        site.db.table("t").put("key", value)
+        site.back_up("--incremental")
+    changes = site.reader().newest().tables["t"].changes
+    edit_manifest(site, changes=[asdict(changes[number]) for number in order])
+    assert b"missing or out of order" in site.run("backup", "--verify", site.url).out
+    site.back_up("--incremental")
+    assert site.restored("t") == {b"key": b"2"}
+
+
+def test_backup_with_writes_that_a_follower_lacks_is_sound(directory_site, others):
+    site = directory_site
+    site.db.table("t").put("key", "1")
+    others.start(follower := others.node("follower", leaders=(site.node,)))
+    wait_until_equal(site.db, region := others.client(follower), "t")
+    region.hold("t")
+    site.db.table("t").put("key", "2")
+    site.back_up()
+    address = f"--address=127.0.0.1:{follower.port}"
+    assert [event["compared"] for event in verified(site, address)] == [False]
+    site.node.kill_9()
+    region.promote(force=True)
+    assert [event["compared"] for event in verified(site, address)] == [False]
+
+
 def test_comparison_names_the_key_that_differs(site: BackupSite, others: Site) -> None:
     site.db.table("t").put_many({"a": "1", "b": "1"})
     site.back_up()
@@ -103,6 +131,8 @@ def test_comparison_names_the_key_that_differs(site: BackupSite, others: Site) -
     site.user.variables["REGATTA_CLIENT_ADDRESS"] = f"127.0.0.1:{other.port}"
     assert "it is from another one" in site.succeed("backup", "--verify", site.url).err
     site.user.variables |= variables
+    site.succeed("restore", site.url, address)
+    assert [event["compared"] for event in verified(site, address)] == [False]
     table.compact(table.put("c", "3").revision)
     assert b"history does not have" in site.succeed("backup", "--verify", site.url, address).out
 

@@ -113,6 +113,19 @@ def test_run_fails_if_older_node_comes_back_empty(site: Site, release: str) -> N
     assert db.table("b")["key"] == b"saved"
 
 
+@for_releases(having=Feature.FOLLOWERS)
+def test_promoted_cluster_keeps_backup_of_older_leader(site: Site, release: str) -> None:
+    hub = start_node(site, "hub", release)
+    site.client(hub).table("table").put("key", "1")
+    region = site.client(start_node(site, "region", NEW, *site.following(hub)))
+    wait_until_equal(site.client(hub), region, "table")
+    site.client(hub).backup(directory := site.directory / "backup")
+    hub.kill_9()
+    region.promote()
+    region.backup(directory)
+    assert len(list(directory.rglob("*.bak"))) == 2
+
+
 @for_releases(having=Feature.DELAYS)
 def test_older_follower_gets_no_increments(site: Site, release: str) -> None:
     hub = start_node(site, "hub", NEW)

@@ -8,13 +8,14 @@ from typing import Any
 
 from regatta_client import backup_files, clock
 from regatta_client.arguments import listed_names
-from regatta_client.backup_files import FileEnd, SavedOptions, SavedTable
+from regatta_client.backup_files import FileEnd, SavedOptions, SavedTable, shown
 from regatta_client.backup_storage import NewFile
 from regatta_client.backup_writer import BackupWriter
 from regatta_client.blocking.nodes import Nodes
 from regatta_client.errors import (
     Aborted,
     FailedPrecondition,
+    InvalidArgument,
     NotFound,
     PermissionDenied,
     RegattaError,
@@ -41,6 +42,7 @@ from regatta_client.settings import endless_s
 
 tries_max = 5  # attempts per table, if the node stops or the table is reset during the backup
 retry_s = 1.0
+unreached_index = 2**62
 BACKUP = "/maintenance.v1.Maintenance/Backup"
 record_timeout_s = 5.0  # a cluster without a majority can still be backed up
 
@@ -66,12 +68,15 @@ class Backup:
         cluster = self._prepare(needs_all=chosen is None)
         self._sizes = {shown(table.name): table.data_bytes for table in cluster.tables}
         self._cluster = cluster.cluster
-        with self._writer.writing(chosen, self._cluster.hex()) as self._before:
-            taken = self._take_all(chosen)
-            if self._was_disturbed and taken and not self._cluster:
-                self._check_continues(taken[min(taken)])
-            # Not in a thread, which would keep running if this task is cancelled.
-            self._writer.commit(taken, is_complete=chosen is None)
+        with self._writer.prepared(self._cluster.hex()) as saved:
+            if chosen is None and self._has_hidden(saved - self._sizes.keys()):
+                chosen = list(self._sizes)
+            with self._writer.writing(chosen) as self._before:
+                taken = self._take_all(chosen)
+                if self._was_disturbed and taken and not self._cluster:
+                    self._check_continues(taken[min(taken)])
+                # Not in a thread, which would keep running if this task is cancelled.
+                self._writer.commit(taken, is_complete=chosen is None)
         if chosen is None:
             self._record()
         return [to_copied(table) for table in taken.values()]
@@ -88,16 +93,35 @@ class Backup:
             remedy="Wait until `regatta replication status` succeeds, or back up the leader.",
         )
 
+    def _has_hidden(self, unlisted: set[str]) -> bool:
+        """Return whether a table is only *unlisted* because the caller may not read it."""
+        for name in sorted(unlisted):
+            request = BackupRequest(table=backup_files.name_of(name), since_index=unreached_index)
+            try:
+                with suppress(NotFound, FailedPrecondition, InvalidArgument):
+                    self._probe(request)
+            except PermissionDenied:
+                self._listener.note(f"no permission to read {name}: its earlier backup is kept")
+                return True
+        return False
+
     def _check_continues(self, first: SavedTable) -> None:
         """Raise Aborted unless a node without a cluster id still has the first table of the run."""
-        request = request_for(first.name, first)
         try:
-            for _ in self._nodes.stream(BACKUP, request, SnapshotChunk, timeout_s=endless_s):
-                pass
+            self._probe(request_for(first.name, first))
         except (FailedPrecondition, NotFound):
             raise Aborted(
                 "the backup may have begun at another cluster", remedy="Take it again."
             ) from None
+
+    def _probe(self, request: BackupRequest) -> None:
+        """Request an increment only to see whether it fails."""
+        for _ in self._nodes.stream(BACKUP, request, SnapshotChunk, timeout_s=endless_s):
+            pass
+
+    def _is_listed(self, name: str) -> bool:
+        """Return whether the cluster has a table now."""
+        return any(shown(table.name) == name for table in (prepare(self._nodes)).tables)
 
     def _record(self) -> None:
         """Tell the cluster that it has a complete backup. The backup is valid regardless."""
@@ -148,6 +172,8 @@ class Backup:
             except (NotFound, Unavailable, Aborted) as error:
                 self._was_disturbed = True
                 is_gone = isinstance(error, NotFound) and "deleted" not in error.text
+                if is_gone and was_there and self._is_listed(name):
+                    is_gone = False  # it was recreated, or an older node has garbled its name
                 if is_gone and was_there:
                     self._listener.note(f"{name} was deleted during the backup, and is skipped")
                     return None
@@ -240,11 +266,6 @@ def prepare_older_node(nodes: Nodes) -> PrepareBackupResponse:
         if following.leader and not (following.is_promoted or following.tables):
             found.lack = following.problem
     return found
-
-
-def shown(name: bytes) -> str:
-    """Return a table's name as nodes display it."""
-    return name.decode(errors="backslashreplace")
 
 
 def to_copied(table: SavedTable) -> CopiedTable:
