@@ -38,11 +38,15 @@ ROWS = (
 
 
 class EtcdNode(Server):
-    """A node of a three-node etcd cluster."""
+    """An etcd node with TLS.
+
+    HTTP has its own port, because etcd serves gRPC much faster on a port without it.
+    """
 
     def __init__(self, directory: Path, certificate: Certificate, program: Path) -> None:
         super().__init__(directory, certificate)
         self.program, self.peer_port, self.members = program, free_port(), ""
+        self.http_port = free_port()
 
     def command(self) -> list[str]:
         """Return the node's command line."""
@@ -50,6 +54,7 @@ class EtcdNode(Server):
         return [
             *(str(self.program), f"--name=n{self.peer_port}", f"--data-dir={self.directory}/data"),
             *(f"--listen-client-urls={client}", f"--advertise-client-urls={client}"),
+            f"--listen-client-http-urls=https://127.0.0.1:{self.http_port}",
             *(f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"),
             f"--initial-cluster={self.members}",
             f"--cert-file={self.certificate.certificate_path}",
@@ -59,7 +64,7 @@ class EtcdNode(Server):
     def leads(self) -> bool:
         """Return whether the node is the leader, according to its metrics."""
         context = create_default_context(cafile=str(self.certificate.certificate_path))
-        url = f"https://localhost:{self.port}/metrics"
+        url = f"https://localhost:{self.http_port}/metrics"
         try:
             with urllib.request.urlopen(url, context=context, timeout=5) as answer:
                 return b"\netcd_server_is_leader 1" in answer.read()

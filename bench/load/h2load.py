@@ -96,7 +96,7 @@ def drive(
     the responses had a different size. The CPU times include connection setup.
     """
     load = Load(PATH, request_for(family), GRPC_OPTIONS, message_bytes)
-    return measure(target, load, shape, f"--duration={seconds:g}", cpus)
+    return measure(target, load, shape, f"--duration={seconds * 1000:.0f}ms", cpus)
 
 
 def measure(target: Target, load: Load, shape: str, limit: str, cpus: str) -> Result:

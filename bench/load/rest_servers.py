@@ -4,6 +4,7 @@ import subprocess
 import sys
 from collections.abc import Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 
 from bench.cluster.table import EtcdNode
@@ -89,7 +90,7 @@ def start_etcd(
     (directory / "etcd").mkdir()
     node = EtcdNode(directory / "etcd", certificate, program)
     node.members = f"n{node.peer_port}=http://127.0.0.1:{node.peer_port}"
-    target = start(stack, "etcd", node)
+    target = replace(start(stack, "etcd", node), url=f"https://127.0.0.1:{node.http_port}")
     wait_until(node.leads, "an etcd leader")
     ETCD_PUT.send(target)
     return target
