@@ -192,7 +192,7 @@ class DirectoryUpload:
             if name not in self._taken and not os.path.lexists(self._storage / name)
         )
 
-    def commit(self, manifest: bytes, *, keeps_top: bool) -> None:
+    def commit(self, manifest: bytes, *, keeps_top: bool, drops_files: bool) -> None:
         """Replace the manifest at the top."""
         self._storage.announce(self._taken)
         if self._top is not None and self._is_new and keeps_top:

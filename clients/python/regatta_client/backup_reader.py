@@ -186,7 +186,9 @@ class BackupReader:
         """Return the point at a time, or the last one before it if no backup covers the time."""
         time_ms, last_ms = unix_ms(time), end_ms(self.newest())
         is_past = time_ms <= last_ms or time_ms == rounded_up(last_ms)  # no later run can cover it
-        for backup, table in self._chains(name):
+        oldest = next(self._chains(name))
+        for oldest in self._chains(name):
+            backup, table = oldest
             if table.first_ms > time_ms:
                 continue
             if 0 < table.taken_ms < time_ms and is_past:
@@ -196,11 +198,12 @@ class BackupReader:
                 )
                 time = EPOCH + table.taken_ms * MILLISECOND
             return self._point((backup, table), time)
-        return self._point((backup, table), time)  # fails, and tells what the oldest one covers
+        return self._point(oldest, time)  # fails, and tells what it covers
 
     def _at_revision(self, name: str, revision: int) -> RestorePoint:
         """Return the point in the newest chain that covers a revision."""
         nearest = None  # the newest chain that begins at or before the revision
+        choice = next(self._chains(name))
         for choice in self._chains(name):
             ends = [end.revision for end in choice[1].ends if end.revision]
             if ends and ends[0] <= revision:

@@ -54,10 +54,11 @@ class Upload(Protocol):
         """Begin a file of a table. *kind* is the suffix of its name."""
         ...
 
-    def commit(self, manifest: bytes, *, keeps_top: bool) -> None:
+    def commit(self, manifest: bytes, *, keeps_top: bool, drops_files: bool) -> None:
         """Store the manifest atomically and durably. Raises ValueError if another run was faster.
 
         If a new backup takes the top of the location, *keeps_top* gives the previous one a folder.
+        *drops_files* says that the replaced manifest has files that must be deleted.
         """
         ...
 

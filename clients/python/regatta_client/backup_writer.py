@@ -199,11 +199,12 @@ class BackupWriter:
             raise ValueError(f"the manifest in {self.location} would be too large: use a new path")
         displaced = self._displaced_by(backup, taken)
         keeps_top = self._verify is not None or "" not in displaced
-        if self._verify is not None and self._base.file_names - backup.file_names:
+        drops_files = bool(self._base.file_names - backup.file_names)
+        if self._verify is not None and drops_files:
             self._verify(backup)  # before the manifest drops a chain
         else:
             self._unverified = backup
-        self._upload.commit(manifest, keeps_top=keeps_top)
+        self._upload.commit(manifest, keeps_top=keeps_top, drops_files=drops_files)
         self._displaced = [name for folder, name in displaced.items() if folder or keeps_top]
 
     def _check_is_not_empty(self, taken: dict[str, SavedTable]) -> None:

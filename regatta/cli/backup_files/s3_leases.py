@@ -70,6 +70,11 @@ def leases(bucket: Bucket) -> tuple[set[str], dict[str, list[str]]]:
     return live, abandoned
 
 
+def request_sweep(bucket: Bucket, folder: str) -> None:
+    """Make the end of this or a later run sweep a folder."""
+    bucket.call("put_object", f"{LEASES}/{folder}.{DELETING}", Body=b"")
+
+
 def sweep(bucket: Bucket, folder: str, listed_names: Callable[[str], set[str]]) -> None:
     """Delete the files and uploads that a folder's manifest does not list, unless it is in use."""
     names = list(bucket.objects(folder))

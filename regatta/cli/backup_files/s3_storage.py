@@ -14,12 +14,11 @@ from contextlib import closing, contextmanager, suppress
 
 from regatta.cli.backup_files.s3_bucket import Bucket, BucketError, StoredObject
 from regatta.cli.backup_files.s3_leases import (
-    DELETING,
     FILE,
-    LEASES,
     RunLease,
     abort_uploads,
     leases,
+    request_sweep,
     sweep,
 )
 from regatta.cli.backup_files.s3_streams import ObjectPath, ObjectWriter
@@ -141,7 +140,7 @@ class BucketStorage:
         """Delete the manifest of a folder. The end of this or a later run deletes its files."""
         if folder in leases(self.bucket)[0]:
             return False
-        self.bucket.call("put_object", f"{LEASES}/{folder}.{DELETING}", Body=b"")
+        request_sweep(self.bucket, folder)
         self.bucket.call("delete_object", f"{folder}/{MANIFEST}")
         return True
 
@@ -173,9 +172,11 @@ class BucketUpload:
             self._has_dropped_file = True
             raise
 
-    def commit(self, manifest: bytes, *, keeps_top: bool) -> None:
+    def commit(self, manifest: bytes, *, keeps_top: bool, drops_files: bool) -> None:
         """Store the manifest, unless another run has changed it."""
         self._lease.renew()
+        if drops_files:
+            request_sweep(self._bucket, self._folder)
         path, etag = f"{self._folder}/{MANIFEST}", self._unchanged_etag(manifest)
         self._may_be_committed = True  # a manifest may arrive although its request has failed
         try:

@@ -83,6 +83,7 @@ class AsyncBackup:
 
     async def _prepare(self, *, needs_all: bool) -> PrepareBackupResponse:
         """Return the cluster's id and tables. Raises Unavailable if it lacks some that it needs."""
+        found = PrepareBackupResponse()
         for _ in range(tries_max):
             found = await prepare(self._nodes)
             if not (found.lack and needs_all):
