@@ -47,7 +47,9 @@ def apicurio_jar() -> Path:
                 artifact = f"-Dartifact=io.apicurio:{APICURIO}:{APICURIO_VERSION}:tar.gz:all"
                 maven("-f", POM_PATH, "dependency:copy", artifact, f"-DoutputDirectory={name}")
                 with tarfile.open(next(Path(name).iterdir())) as archive:
-                    archive.extractall(Path(name, "files"), filter="data")
+                    # Python has filters from 3.11.4 on.
+                    archive.extraction_filter = getattr(tarfile, "data_filter", None)
+                    archive.extractall(Path(name, "files"))
                 Path(name, "files").rename(home)
     return home / f"{APICURIO}-{APICURIO_VERSION}-runner.jar"
 

@@ -26,7 +26,6 @@ from testing.nodes import make_nodes
 from testing.waiting import wait_until
 
 PAIRS = 10_000
-HTTP_FLAG = "--listen-client-http-urls"
 LINEARIZABLE = ("--linearizable",)
 # Row name, options of bench.load.drive, shape, and whether requests go to the leader.
 ROWS = (
@@ -48,11 +47,6 @@ class EtcdNode(Server):
         super().__init__(directory, certificate)
         self.program, self.peer_port, self.members = program, free_port(), ""
         self.http_port = free_port()
-        usage = subprocess.run([program, "--help"], capture_output=True, text=True)
-        self._flags = [f"{HTTP_FLAG}=https://127.0.0.1:{self.http_port}"]
-        if HTTP_FLAG not in usage.stdout + usage.stderr:
-            print(f"WARNING: {program} lacks {HTTP_FLAG}, which makes it slower", file=sys.stderr)
-            self.http_port, self._flags = self.port, []
 
     def command(self) -> list[str]:
         """Return the node's command line."""
@@ -60,7 +54,7 @@ class EtcdNode(Server):
         return [
             *(str(self.program), f"--name=n{self.peer_port}", f"--data-dir={self.directory}/data"),
             *(f"--listen-client-urls={client}", f"--advertise-client-urls={client}"),
-            *self._flags,
+            f"--listen-client-http-urls=https://127.0.0.1:{self.http_port}",
             *(f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"),
             f"--initial-cluster={self.members}",
             f"--cert-file={self.certificate.certificate_path}",

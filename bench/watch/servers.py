@@ -13,6 +13,7 @@ from regatta.pb.regatta_pb2 import WatchRequest
 from testing import processes
 from testing.compiled import ROOT, compiled
 from testing.daemon import CHANNEL_OPTIONS, Certificate, Server, free_port
+from testing.etcd import find_etcd
 from testing.h2peer import frame
 
 TABLE = b"watched"
@@ -162,5 +163,5 @@ def varint(value: int) -> bytes:
 
 
 def etcd_program(given: str | None) -> str | None:
-    """Return the given etcd binary, or else the one in build/bin or PATH."""
-    return given or shutil.which("etcd", path=f"{ROOT / 'build/bin'}") or shutil.which("etcd")
+    """Return the given etcd binary, or else the one in build/bin, or a current one in PATH."""
+    return given or shutil.which("etcd", path=f"{ROOT / 'build/bin'}") or find_etcd()

@@ -92,7 +92,8 @@ def test_removed_node_finishes_requests_before_exiting(nodes: list[Daemon]) -> N
         change(nodes[0], "remove", 3)
         assert removed.wait_for_end() == 0
         ends = {call.result() for call in calls}
-    assert all("failed to connect" in end for end in ends), ends  # no request was cut off
+    # No request was cut off. A GOAWAY only fails those that the node has not accepted.
+    assert all("failed to connect" in end or "GOAWAY received" in end for end in ends), ends
     assert removed.stderr.count("stopping the node permanently") == 1
     # If it is restarted, for example by a service manager, it again exits with success.
     removed.launch()
