@@ -424,7 +424,10 @@ class Driver:
                 self._ticker.on_keepalive(message)
             return
         if not replica.has_members and message.type in LEADING:
-            message = self._follow_without_log(replica, message)
+            heartbeat = self._follow_without_log(replica, message)
+            if heartbeat is None:
+                return
+            message = heartbeat
         if (
             replica.is_asleep
             and message.type == MessageType.HEARTBEAT_RESP
@@ -448,13 +451,15 @@ class Driver:
         self.handler.step(replica, message)
         self._run_soon()
 
-    def _follow_without_log(self, replica: Replica, message: Message) -> Message:
-        """Request a snapshot, and return a heartbeat so that the core learns who the leader is.
+    def _follow_without_log(self, replica: Replica, message: Message) -> Message | None:
+        """Request a snapshot, and return a heartbeat if the core needs one to know the leader.
 
         The replica cannot follow the log, because the membership at its first entry is unknown.
         """
         if message.type == MessageType.APP and self._on_behind is not None:
             self._on_behind(replica)
+            if replica.core.leader and message.term == replica.core.term:
+                return None  # a response would make the leader send the entries again at once
         return Message(
             MessageType.HEARTBEAT, to=message.to, sender=message.sender, term=message.term
         )

@@ -3,6 +3,7 @@
 import asyncio
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from regatta.cluster.members.members_record import Record
@@ -41,7 +42,8 @@ class Neighbours:
         place = self._root / str(node)
         stores = open_stores(place / "raft", place / f"state-machine-1-{node}")
         self._stores.append(stores)
-        engine = Engine(stores, node, self.failures.append, cluster=self._cluster)
+        cluster = replace(self._cluster, joins=node not in self._cluster.nodes)
+        engine = Engine(stores, node, self.failures.append, cluster=cluster)
         engine.attach(asyncio.get_running_loop())
         own = Member(id=node, directory_id=stores.node_id, features=identity.features)
 

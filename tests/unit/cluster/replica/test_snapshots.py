@@ -6,7 +6,9 @@ from pathlib import Path
 import pytest
 
 from regatta.base import limits
+from regatta.cluster.members import member_changes
 from regatta.pb.peer_pb2 import PieceAnswer
+from regatta.raft import MessageType
 from regatta.tables.engine import Engine
 from testing import virtual_time
 from testing.waiting import wait_until_async
@@ -124,6 +126,34 @@ def test_unavailable_tables_do_not_block_other_transfers(tmp_path: Path) -> None
         await nodes.engines[2].peers.copy_tables(only=TABLE)
         nodes.on_question = None
         await asyncio.gather(*copying)
+        await nodes.close()
+
+    virtual_time.run(run())
+
+
+def test_new_member_is_probed_once_per_heartbeat_during_its_transfer(tmp_path: Path) -> None:
+    async def run() -> None:
+        nodes, resumed = Wire(tmp_path), asyncio.Event()
+        await nodes.start(1, 2)
+        await write_all(nodes.engines[1], 0, 5)
+
+        async def answer(node: int, question: bytes, ask: Ask) -> bytes:
+            await resumed.wait()
+            return await ask(node, question)
+
+        nodes.on_question = answer
+        await nodes.engines[1].peers.reconciler.change(
+            lambda members: member_changes.add(members, 3, "127.0.0.1:5012")
+        )
+        joining = asyncio.create_task(nodes.start(3))
+        await wait_until_async(lambda: nodes.asked, "the transfer begins")
+        nodes.sent.clear()
+        await asyncio.sleep(1)
+        assert 0 < nodes.sent[MessageType.APP] <= nodes.sent[MessageType.HEARTBEAT]
+        resumed.set()
+        await joining
+        await nodes.engines[3].catch_up(TABLE)
+        assert pairs(nodes.engines[3]) == pairs(nodes.engines[1])
         await nodes.close()
 
     virtual_time.run(run())
