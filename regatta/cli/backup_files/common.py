@@ -82,7 +82,7 @@ def storage_of(
         from regatta.cli.backup_files.s3_bucket import Bucket  # needs the extra
         from regatta.cli.backup_files.s3_storage import BucketStorage
 
-        return BucketStorage(Bucket(text, listener.note))
+        return BucketStorage(Bucket(text, listener.note, waits_for_server=not options.list))
     # Path.is_dir() raises for a name that is too long.
     if os.path.isdir(text) or (may_create and ":/" not in text and not os.path.lexists(text)):
         return DirectoryStorage(Path(text), rewrite)

@@ -105,7 +105,7 @@ class Contact:
     """What a command has seen of the server."""
 
     warn: Callable[[str], None]
-    has_responded: bool = False  # until then, a failure is probably due to a wrong setting
+    has_responded: bool = False  # until then, a failure may be due to a wrong setting
     has_failed: bool = False  # a request may have taken effect without a response
     warned_s: float = -limits.s3_outage_s_max
 
@@ -113,15 +113,24 @@ class Contact:
 class Bucket:
     """The objects under a path of a bucket, by their relative names. Methods raise BucketError."""
 
-    def __init__(self, url: str, warn: Callable[[str], None] = lambda _: None) -> None:
-        """*warn* reports an outage. Raises StartError unless *url* is like s3://bucket/path."""
+    def __init__(
+        self,
+        url: str,
+        warn: Callable[[str], None] = lambda _: None,
+        *,
+        waits_for_server: bool = True,
+    ) -> None:
+        """*warn* reports an outage. Raises StartError unless *url* is like s3://bucket/path.
+
+        Without *waits_for_server*, a server that has not responded yet is tried only twice.
+        """
         match = URL.fullmatch(url)
         parts = [part for part in (match[2] or "").split("/") if part] if match else []
         if match is None or not url.isprintable() or {".", ".."} & {*parts}:
             problem = f"invalid S3 URL: {printable(url)}"
             raise StartError(problem, "Write it as s3://bucket/path.", usage=True)
         self._name, self._prefix = match[1], "".join(f"{part}/" for part in parts)
-        self.contact = Contact(warn)
+        self.contact, self._waits_for_server = Contact(warn), waits_for_server
         self._stopped = threading.Event()
 
     def __str__(self) -> str:
@@ -175,11 +184,12 @@ class Bucket:
                 if not error.is_transient or configured_attempts():
                     raise
                 now_s = clock.monotonic()
+                waits = contact.has_responded or self._waits_for_server
                 if failed_s is None:
                     failed_s = now_s
-                elif not contact.has_responded or now_s - failed_s > limits.s3_outage_s_max:
+                elif not waits or now_s - failed_s > limits.s3_outage_s_max:
                     raise
-                elif pause_s > 1 and now_s - contact.warned_s > limits.s3_outage_s_max:
+                elif now_s - failed_s > 1 and now_s - contact.warned_s > limits.s3_outage_s_max:
                     contact.warned_s = now_s
                     contact.warn(f"{error}; retrying for {limits.s3_outage_s_max:.0f} s")
                 if self._stopped.wait(random.uniform(pause_s / 2, pause_s)):
@@ -276,6 +286,8 @@ class Bucket:
         except Exception as error:  # boto3 also passes on the errors of its libraries
             problem, remedy = explain(error)
             is_transient = isinstance(error, BROKEN_CONNECTION)
+            if isinstance(error, exceptions.SSLError) and not self.contact.has_responded:
+                is_transient = False  # the scheme or the CA is wrong
             raise BucketError(f"{self}: {problem}", remedy, is_transient=is_transient) from None
 
 

@@ -78,6 +78,7 @@ def test_downloaded_folder_is_a_backup_directory(site: S3Site, tmp_path: Path) -
 def test_errors_name_their_cause(site: S3Site) -> None:
     usual = site.user.variables
     no_keys = {"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": ""}
+    closed_port = {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{free_port()}"}
     for url, variables, cause in (
         ("s3://missing/path", {}, "the bucket does not exist"),
         (site.url, dict(zip(no_keys, READER, strict=True)), "access denied (PutObject)"),
@@ -85,7 +86,7 @@ def test_errors_name_their_cause(site: S3Site) -> None:
         (site.url, {"AWS_SECRET_ACCESS_KEY": "wrong"}, "the signature was rejected"),
         (site.url, no_keys, "no credentials were found"),
         (site.url, {"AWS_PROFILE": "missing"}, "(missing) could not be found"),
-        (site.url, {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{free_port()}"}, "cannot connect to"),
+        (site.url, closed_port | {"AWS_MAX_ATTEMPTS": "2"}, "cannot connect to"),
         (site.url, {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{site.node.rest_port}"}, "404"),
         (site.url, {"AWS_ENDPOINT_URL": site.server.tls_url}, "certificate verify failed"),
     ):
@@ -93,6 +94,9 @@ def test_errors_name_their_cause(site: S3Site) -> None:
         done = site.run("backup", url)
         assert (done.code, cause in done.err) == (1, True), done.err
         assert len(done.err.splitlines()) <= 2
+    site.user.variables = usual | closed_port
+    done = site.run("backup", site.url, "--list")
+    assert (done.code, "cannot connect to" in done.err, "retrying" in done.err) == (1, True, False)
     site.user.variables = usual
     assert "no backup in" in failure(site.run("restore", site.url))[1]
     for words in (

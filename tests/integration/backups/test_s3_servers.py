@@ -1,6 +1,7 @@
 """Backups to S3 servers that are down for a while, lose responses, or differ from SeaweedFS."""
 
 import re
+import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -67,6 +68,20 @@ def test_backup_outlasts_restart_of_the_server(site: S3Site) -> None:
         assert "retrying" in process.stdout.readline()
         site.server.start()
         output = process.communicate()[0]
+    assert process.returncode == 0, output
+    check_is_whole(site)
+
+
+@pytest.mark.parametrize("command", ["backup", "restore", "backup --verify"])
+def test_command_may_begin_during_an_outage(site: S3Site, command: str) -> None:
+    site.back_up()
+    site.server.kill_9()
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+    with site.user.start(*command.split(), site.url, **pipes) as process:
+        warning = process.stdout.readline()
+        site.server.start()
+        output = process.communicate()[0]
+    assert re.search("cannot connect to .*; retrying", warning)
     assert process.returncode == 0, output
     check_is_whole(site)
 
