@@ -83,6 +83,7 @@ class SavedTable:
     is_followed: bool = False  # the backup was taken at a follower cluster
     cluster: str = ""  # the id of that cluster; empty before version 0.9
     options: SavedOptions = NO_OPTIONS  # as of the last run
+    is_rewritten: bool = False  # the files may lack what the node has sent, such as TTLs
 
     @property
     def files(self) -> list[File]:
@@ -98,6 +99,10 @@ class SavedTable:
     def has_keys(self) -> bool:
         """Whether the table had keys at any run, or the files do not tell."""
         return self.key_count != 0 or any(end.key_count != 0 for end in self.ends)
+
+    def may_be_from(self, cluster: str) -> bool:
+        """Return False if the chain is known to be from another cluster. An id may be empty."""
+        return not cluster or self.cluster in ("", cluster)
 
     def check_entry(self) -> None:
         """Raise ValueError if the entry was edited, so that it contradicts itself."""

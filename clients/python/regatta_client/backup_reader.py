@@ -171,6 +171,9 @@ class BackupReader:
             raise LookupError(f"the backup in {self.storage} has no table {name}")
         return chain([newest], found)
 
+    def _oldest(self, name: str) -> Choice:
+        return list(self._chains(name))[-1]
+
     def _at_end(self, name: str) -> RestorePoint:
         """Return the last point of a table, which may have been deleted since."""
         backup, table = next(self._chains(name))
@@ -186,9 +189,7 @@ class BackupReader:
         """Return the point at a time, or the last one before it if no backup covers the time."""
         time_ms, last_ms = unix_ms(time), end_ms(self.newest())
         is_past = time_ms <= last_ms or time_ms == rounded_up(last_ms)  # no later run can cover it
-        oldest = next(self._chains(name))
-        for oldest in self._chains(name):
-            backup, table = oldest
+        for backup, table in self._chains(name):
             if table.first_ms > time_ms:
                 continue
             if 0 < table.taken_ms < time_ms and is_past:
@@ -198,19 +199,19 @@ class BackupReader:
                 )
                 time = EPOCH + table.taken_ms * MILLISECOND
             return self._point((backup, table), time)
-        return self._point(oldest, time)  # fails, and tells what it covers
+        return self._point(self._oldest(name), time)  # fails, and tells what it covers
 
     def _at_revision(self, name: str, revision: int) -> RestorePoint:
         """Return the point in the newest chain that covers a revision."""
         nearest = None  # the newest chain that begins at or before the revision
-        choice = next(self._chains(name))
         for choice in self._chains(name):
             ends = [end.revision for end in choice[1].ends if end.revision]
             if ends and ends[0] <= revision:
                 if revision <= ends[-1]:
                     return self._point(choice, revision)
                 nearest = nearest or choice
-        return self._point(nearest or choice, revision)  # fails, and tells what it covers
+        # This fails, and tells what the chain covers.
+        return self._point(nearest or self._oldest(name), revision)
 
     def _point(self, choice: Choice, to: int | datetime | None) -> RestorePoint:
         backup, table = choice

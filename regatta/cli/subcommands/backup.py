@@ -23,6 +23,7 @@ from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS, CommandError
 from regatta.cli.output.text import counted
 from regatta_client.backup_directory import DirectoryStorage
+from regatta_client.backup_files import Folder
 from regatta_client.backup_manifest import StoredBackup
 from regatta_client.backup_reader import BackupReader
 from regatta_client.backup_storage import Storage
@@ -92,7 +93,7 @@ def back_up(
     """Take a backup, verify it if that was requested, and delete what is no longer needed."""
 
     def verify(backup: StoredBackup) -> None:
-        verifier = verifier_for(BackupReader(storage, report), options, client, report)
+        verifier = verifier_for(storage, storage, options, client, report)
         verifier.verify(replace(backup, ended=[]), is_newest=True)
         check_outcome(verifier, "No earlier backup was deleted. Take a full backup.")
 
@@ -116,7 +117,7 @@ def verify_all(storage: Storage, options: argparse.Namespace, report: ResultPrin
         if options.table and not reader.invalid_count:
             reader.names(options.table, None)  # raises for a table that no backup has
         client = client_if_any(options, backups[:1], report, stack)
-        verifier = verifier_for(reader, options, client, report)
+        verifier = verifier_for(storage, reader, options, client, report)
         verifier.failed_count += reader.invalid_count
         for backup in reversed(backups):
             verifier.verify(backup, is_newest=backup is backups[0])
@@ -136,28 +137,28 @@ def client_if_any(
 
     One that only a variable or a context names may be the lost cluster, or an unrelated one.
     """
-    is_required = options.address is not None or options.context is not None
-    if not (is_required or target.has_default_address()):
+    if options.address is not None or options.context is not None:
+        client = stack.enter_context(connected(options))
+        client.status()  # fail before the files are read
+        return client
+    if not target.has_default_address():
         return None
     found = target.find(options)
     try:
         with connected(options, found) as client:
-            cluster = "" if is_required else prepare(client._nodes).cluster.hex()
-            client.status()
+            cluster = prepare(client._nodes).cluster.hex()
     except CommandError as error:
-        if is_required:
-            raise
         report.note(f"the backup is not compared with the cluster: {error}")
         return None
-    saved = {table.cluster for backup in backups for table in backup.tables.values()}
-    if cluster and saved - {"", cluster}:
+    if not all(one.may_be_from(cluster) for backup in backups for one in backup.tables.values()):
         report.note("the backup is not compared with the cluster: it is from another one")
         return None
     return stack.enter_context(connected(options, found))
 
 
 def verifier_for(
-    reader: BackupReader,
+    storage: Storage,
+    folder: Folder,
     options: argparse.Namespace,
     client: "Client | None",
     report: ResultPrinter,
@@ -165,7 +166,7 @@ def verifier_for(
     """Return a verifier. Its modules take a while to load."""
     from regatta.cli.backup_files.verifying import Verifier
 
-    return Verifier(reader.storage, reader, options.table, client, report)
+    return Verifier(storage, folder, options.table, client, report)
 
 
 def check_outcome(verifier: "Verifier", remedy: str) -> None:
@@ -215,7 +216,7 @@ def parser() -> Parser:
         "--verify",
         action="store_true",
         help="replay the stored backups, and compare them with the cluster if an address is given; "
-        "with --incremental or --full-every, take a backup first and verify that one",
+        "with --incremental or --full-every, take a backup first and verify only that backup",
     )
     add_flags(found)
     return found
