@@ -52,6 +52,11 @@ class StoredBackup:
         return {table.cluster for table in self.chains} - {""}
 
     @property
+    def table_names(self) -> set[str]:
+        """The names of the current and the ended tables."""
+        return {table.name for table in self.chains}
+
+    @property
     def file_names(self) -> set[str]:
         """The names of all files that the backup needs."""
         return files_of(self.chains)

@@ -88,7 +88,13 @@ class BackupWriter:
         self._cluster = cluster
         with self.storage.prepared(self._listener.note):
             newest = next(self._backups(), self._base)
-            yield {one.name for one in newest.tables.values() if one.cluster in ("", cluster)}
+            yield {one.name for one in newest.tables.values() if one.may_be_from(cluster)}
+
+    def displaceable_names(self) -> set[str]:
+        """Return the cluster's tables in all backups that the run may delete."""
+        backups = self._backups() if self.policy.keep or self._replaces else ()
+        chains = (table for backup in backups for table in backup.chains)
+        return {table.name for table in chains if table.may_be_from(self._cluster)}
 
     @contextmanager
     def writing(self, names: list[str] | None) -> Iterator[dict[str, SavedTable]]:
@@ -142,7 +148,7 @@ class BackupWriter:
             return None
         clusters = {table.cluster for table in newest.chains} - {self._cluster}
         location = location_of(self.storage, newest.folder)
-        if names is not None and {table.name for table in newest.chains} - {*names}:
+        if names is not None and newest.table_names - {*names}:
             if self._cluster and any(clusters):
                 self._listener.note(f"the backup in {location} also has tables of another cluster")
             self._is_partial = True
@@ -167,6 +173,8 @@ class BackupWriter:
     def check(self, table: SavedTable) -> None:
         """Raise unless a table's files are intact. Only those that may have changed are read."""
         table.check_entry()
+        if table.is_rewritten and not self.storage.rewrites:
+            raise ValueError(f"table '{table.name}' was saved for another program")
         files = with_folder(self._base.folder, table).files
         for file, located in zip(table.files, files, strict=True):
             name = file.file_name
@@ -189,15 +197,22 @@ class BackupWriter:
         """Begin a file of a table. *kind* is the suffix of its name."""
         return self._upload.new_file(table, kind, expected_bytes)
 
-    def commit(self, taken: dict[str, SavedTable], *, is_complete: bool) -> None:
-        """Store the tables that were *taken*, which are all of the cluster's if *is_complete*."""
+    def commit(self, taken: dict[str, SavedTable], *, is_complete: bool, sees_all: bool) -> None:
+        """Store the tables that were *taken*, which are all that are listed if *is_complete*.
+
+        Backups that have other tables are only displaced if the run *sees_all* of the cluster's.
+        """
         taken = {name: replace(table, cluster=self._cluster) for name, table in taken.items()}
         self._check_is_not_empty(taken)
         backup = self._with_sizes(self._merged(taken, is_complete))
         manifest = backup.encode(self._started)
         if len(manifest) > manifest_bytes_max:
             raise ValueError(f"the manifest in {self.location} would be too large: use a new path")
-        displaced = self._displaced_by(backup, taken)
+        displaced = {
+            one.folder: one.name
+            for one in self._displaced_by(backup, taken)
+            if sees_all or one.table_names <= taken.keys()
+        }
         keeps_top = self._verify is not None or "" not in displaced
         drops_files = bool(self._base.file_names - backup.file_names)
         if self._verify is not None and drops_files:
@@ -206,6 +221,8 @@ class BackupWriter:
             self._unverified = backup
         self._upload.commit(manifest, keeps_top=keeps_top, drops_files=drops_files)
         self._displaced = [name for folder, name in displaced.items() if folder or keeps_top]
+        if self.policy.keep and not keeps_top:
+            self.deleted.append(location_of(self.storage, displaced[""]))
 
     def _check_is_not_empty(self, taken: dict[str, SavedTable]) -> None:
         """Raise ValueError if an empty node would hide the newest backup of a lost cluster."""
@@ -271,11 +288,13 @@ class BackupWriter:
             stamps={name: stamps[name] for name in sorted(names & stamps.keys())},
         )
 
-    def _displaced_by(self, backup: StoredBackup, taken: dict[str, SavedTable]) -> dict[str, str]:
-        """Return the names of the backups that are no longer needed, by their folders."""
+    def _displaced_by(
+        self, backup: StoredBackup, taken: dict[str, SavedTable]
+    ) -> list[StoredBackup]:
+        """Return the backups that are no longer needed."""
         keep, is_new = self.policy.keep, self._upload.manifest is None
         if not (keep or (self._replaces and is_new)):
-            return {}
+            return []
         older = [
             one for one in self._backups() if one.name < backup.name or (is_new and not one.folder)
         ]
@@ -285,16 +304,15 @@ class BackupWriter:
             if not self._cluster and len(own) < len(older):
                 self._listener.note(f"{UNIDENTIFIED}: {len(older) - len(own)} are kept; see --list")
             if len(own) < keep:
-                return {}
-            found = backup_retention.expired(backup, own, keep, self._is_whole)
-            return {one.folder: one.name for one in found}
+                return []
+            return backup_retention.expired(backup, own, keep, self._is_whole)
         if older and older[0].folder:  # the previous one is lost, and the others were to be kept
-            return {}
+            return []
         found = backup_retention.replaced(backup, own)
         if older and older[0] not in found:
             reason = "the new one has no keys" if older[0] in own else "it is from another cluster"
             self._listener.note(f"the previous backup is kept, since {reason}: see --list")
-        return {one.folder: one.name for one in found}
+        return found
 
     def _delete_displaced(self) -> None:
         for folder in sorted(self._displaced):

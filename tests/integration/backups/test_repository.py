@@ -4,14 +4,14 @@ import json
 
 import pytest
 
-from regatta_client import Aborted, BackupListener, backup_manifest
+from regatta_client import Aborted, BackupListener, NotFound, backup_manifest
 from regatta_client.backup_writer import BackupPolicy, BackupWriter
 from regatta_client.blocking import backup
 from testing.daemon import Daemon, free_port
 from tests.integration.auth import files
 from tests.integration.backups.sites import BackupSite, ReplacingListener, now_flag
 from tests.integration.cli.user import failure
-from tests.integration.daemon.backup_commands import LAST_BACKUP
+from tests.integration.daemon.backup_commands import LAST_BACKUP, fill
 from tests.integration.daemon.node_calls import metrics
 from tests.integration.replication.clusters import Site, wait_until_equal
 
@@ -68,8 +68,11 @@ def test_full_backup_begins_once_it_is_due(site: BackupSite) -> None:
     assert site.back_up("--full-every=1d", "--keep=1") == first
     second = site.back_up("--full-every=1ms")
     assert site.listed() == [first, second], "only --keep deletes a backup"
-    third = site.back_up("--keep=1")
-    assert (site.listed(), site.unlisted()) == ([third], set())
+    events = site.events("backup", site.url, "--keep=1")
+    deleted = {event["location"] for event in events if event["event"] == "deleted"}
+    assert deleted == {f"{site.url}/{name}" for name in (first, second)}
+    (third,) = site.listed()
+    assert (third > second, site.unlisted()) == (True, set())
 
 
 def test_backup_of_one_table_does_not_displace_the_others(site: BackupSite) -> None:
@@ -85,6 +88,43 @@ def test_backup_of_one_table_does_not_displace_the_others(site: BackupSite) -> N
     site.succeed("restore", site.url, "--table=two")
     assert site.db.table("two")["key"] == b"old"
     assert site.back_up("--table=one", "--table=two", "--keep=1") != first
+
+
+def test_backup_of_one_table_does_not_displace_older_backups_of_others(site):
+    for name in "t", "gone":
+        site.db.table(name).put("key", "1")
+    first = site.back_up()
+    site.db.tables.delete("gone")
+    site.back_up("--keep=2")
+    assert [first, site.back_up("--table=t", "--keep=1")] == site.listed()
+    assert site.restored("gone") == {b"key": b"1"}
+
+
+def test_run_fails_if_a_named_table_is_deleted_meanwhile(site):
+    fill(site.node, b"large", 80, 1 << 19)
+    site.db.table("small").put("key", "1")
+    site.back_up()
+    before, doomed = site.names(), ["large"]
+
+    class Deleting(BackupListener):
+        def progress(self, table, done_bytes, all_bytes):
+            while doomed:
+                site.db.tables.delete(doomed.pop())
+
+    writer = BackupWriter(site.storage(), BackupPolicy(keep=1), BackupListener())
+    with pytest.raises(NotFound, match="large: the table was deleted"):
+        site.db.backup(writer, tables=["large", "small"], listener=Deleting())
+    assert site.names() == before
+
+
+def test_increment_does_not_build_on_a_backup_without_ttls(directory_site):
+    site, table = directory_site, directory_site.db.table("t")
+    table.put("key", "1", ttl_s=3600)
+    site.back_up("--for-regatta")
+    assert "taking a full backup" in site.succeed("backup", site.url, "--incremental").err
+    assert site.succeed("backup", site.url, "--incremental").err == ""
+    site.succeed("restore", site.url)
+    assert next(table.scan()).deadline_ms
 
 
 def test_backup_of_one_table_rotates_its_own_chains(site: BackupSite) -> None:
@@ -347,6 +387,13 @@ def test_caller_with_fewer_permissions_drops_no_table(site, others, tmp_path):
         )
     site.succeed("restore", site.url)
     assert [site.db.table(name)["key"] for name in "tu"] == [b"new", b"old"]
+    own = site.listed()[-1]
+    site.back_up()  # of another cluster
+    for policy in BackupPolicy(), BackupPolicy(keep=1):
+        others.client(node, token="one").backup(
+            BackupWriter(site.storage(), policy, BackupListener())
+        )
+    assert site.restored("u", backup=own) == {b"key": b"old"}
 
 
 def test_backup_with_missing_file_does_not_count(site):

@@ -42,7 +42,6 @@ from regatta_client.settings import endless_s
 
 tries_max = 5  # attempts per table, if the node stops or the table is reset during the backup
 retry_s = 1.0
-unreached_index = 2**62
 BACKUP = "/maintenance.v1.Maintenance/Backup"
 record_timeout_s = 5.0  # a cluster without a majority can still be backed up
 
@@ -71,12 +70,15 @@ class Backup:
         with self._writer.prepared(self._cluster.hex()) as saved:
             if chosen is None and self._has_hidden(saved - self._sizes.keys()):
                 chosen = list(self._sizes)
+            sees_all = chosen is None and not self._has_hidden(
+                self._writer.displaceable_names() - saved - self._sizes.keys()
+            )
             with self._writer.writing(chosen) as self._before:
-                taken = self._take_all(chosen)
+                taken = self._take_all(chosen, are_required=names is not None)
                 if self._was_disturbed and taken and not self._cluster:
                     self._check_continues(taken[min(taken)])
                 # Not in a thread, which would keep running if this task is cancelled.
-                self._writer.commit(taken, is_complete=chosen is None)
+                self._writer.commit(taken, is_complete=chosen is None, sees_all=sees_all)
         if chosen is None:
             self._record()
         return [to_copied(table) for table in taken.values()]
@@ -97,10 +99,9 @@ class Backup:
     def _has_hidden(self, unlisted: set[str]) -> bool:
         """Return whether a table is only *unlisted* because the caller may not read it."""
         for name in sorted(unlisted):
-            request = BackupRequest(table=backup_files.name_of(name), since_index=unreached_index)
             try:
-                with suppress(NotFound, FailedPrecondition, InvalidArgument):
-                    self._probe(request)
+                with suppress(NotFound, InvalidArgument):
+                    self._probe(request_for(name, None))
             except PermissionDenied:
                 self._listener.note(f"no permission to read {name}: its earlier backup is kept")
                 return True
@@ -116,7 +117,7 @@ class Backup:
             ) from None
 
     def _probe(self, request: BackupRequest) -> None:
-        """Request an increment only to see whether it fails."""
+        """Send a request only to see whether it fails."""
         for _ in self._nodes.stream(BACKUP, request, SnapshotChunk, timeout_s=endless_s):
             pass
 
@@ -141,25 +142,25 @@ class Backup:
                 f"the backup is complete, but not recorded in the metrics: {error.text}"
             )
 
-    def _take_all(self, names: Iterable[str] | None) -> dict[str, SavedTable]:
-        there = self._sizes if names is None else {}
+    def _take_all(
+        self, names: Iterable[str] | None, *, are_required: bool
+    ) -> dict[str, SavedTable]:
         taken = {}
-        for name in sorted(set(there if names is None else names)):
+        for name in sorted(set(self._sizes if names is None else names)):
             with about(name):
-                table = self._take(name, was_there=name in there)
+                table = self._take(name, is_required=are_required)
             if table is not None:
                 taken[name] = table
                 self._listener.finished(to_copied(table))
         return taken
 
-    def _take(self, name: str, *, was_there: bool) -> SavedTable | None:
-        """Back up one table. Return None if it was deleted in the meantime."""
+    def _take(self, name: str, *, is_required: bool) -> SavedTable | None:
+        """Back up one table. Return None if it was deleted meanwhile, unless it *is_required*."""
         before = self._before.get(name)
         if before is not None and not (before.index and self._is_whole(before)):
             before = None  # backups by other tools do not record a revision
         tries_left = tries_max
         while True:
-            tries_left -= 1
             try:
                 return self._download(name, before)
             except FailedPrecondition as error:
@@ -172,20 +173,19 @@ class Backup:
                 self._listener.note(f"{name}: {reason}: taking a full backup")
             except (NotFound, Unavailable, Aborted) as error:
                 self._was_disturbed = True
-                is_gone = isinstance(error, NotFound) and "deleted" not in error.text
-                if is_gone and was_there and self._is_listed(name):
-                    is_gone = False  # it was recreated, or an older node has garbled its name
-                if is_gone and was_there:
+                tries_left -= 1
+                # If it is listed, it was recreated, or an older node has garbled its name.
+                is_gone = isinstance(error, NotFound) and not self._is_listed(name)
+                if is_gone and not is_required:
                     self._listener.note(f"{name} was deleted during the backup, and is skipped")
                     return None
                 if is_gone or not tries_left:
                     raise
-                was_there = True  # a deleted table may have been recreated under the same name
                 self._listener.note(f"{name}: {error.text}; retrying")
                 clock.sleep(retry_s)
 
     def _is_whole(self, table: SavedTable) -> bool:
-        """Return whether all files of a table exist and are intact."""
+        """Return whether the files of a table can be continued."""
         try:
             self._writer.check(table)
         except (ValueError, OSError) as error:
@@ -224,6 +224,7 @@ class Backup:
             key_count=last.key_count,
             changes=[*before.changes, file] if before else [],
             ends=[*ends, end],
+            is_rewritten=self._writer.storage.rewrites,
             **state,
         )
 
