@@ -34,6 +34,7 @@ WARM_SHARE = 0.2  # the part of a block that runs before the baseline memory is 
 LEAK_BYTES_AN_INPUT_MAX = 2
 # Shared buffers, caches and hash tables grow in occasional steps, but not without limit.
 STEPS_BYTES_MAX = 256 << 10
+INTERNED_SLOTS_MAX = 200_000
 
 fork = multiprocessing.get_context("fork")
 
@@ -53,6 +54,16 @@ def heap_meter() -> Callable[[], int] | None:
     return measure
 
 
+def resize_interned_strings() -> None:
+    """Give CPython's table of interned strings its steady size.
+
+    Short-lived strings, such as the parts of a Path, use up its slots. The first rebuild can double
+    the table, by a megabyte, although it has no more strings than before.
+    """
+    for number in range(INTERNED_SLOTS_MAX):
+        sys.intern(f"slot {number}")
+
+
 def work(name: str, first: int, last: int, seed: int, directory: Path, current: c_uint64) -> None:
     """Run the inputs in [first, last), then exit. This is the body of a child process."""
     measure, warm, before = heap_meter(), first + int((last - first) * WARM_SHARE), 0
@@ -61,6 +72,7 @@ def work(name: str, first: int, last: int, seed: int, directory: Path, current: 
             for number in range(first, last):
                 current.value = number
                 if number == warm and measure:
+                    resize_interned_strings()
                     before = measure()
                 run(Random(seed << 40 | number))
             if measure:
