@@ -13,6 +13,7 @@ from regatta.pb.regatta_pb2 import WatchRequest
 from regatta.storage import TableState
 from regatta.tables.engine import TableWatch, Timeline, newest_revision
 from regatta.tables.history import wait_for_revision
+from regatta.tables.history.continuation import has_line_ended
 from regatta.tables.history.epochs import block_of
 from regatta.tables.history.revisions import history_begin, segment_after
 
@@ -133,9 +134,14 @@ class WatchHub:
         Raises EventsLost.
         """
         await self._space.open()
-        table = self._space.state()
+        with self._space.engine.snapshot() as snapshot:
+            table = self._space.state(snapshot)
+            has_ended = has_line_ended(snapshot, table, watcher.index)
+        watcher.index = table.applied_index
         changed, newest = table.meta.key_space.changed, newest_revision(table)
         if watcher.start - 1 != watcher.revision > newest:  # the table has lost revisions
+            raise EventsLost(changed + 1)
+        if has_ended and watcher.revision <= newest:
             raise EventsLost(changed + 1)
         is_doubtful = may_be_lost(table, watcher.revision)
         if watcher.revision >= changed and not is_doubtful:
@@ -178,8 +184,9 @@ class WatchHub:
 class LaggingWatcher(EtcdWatcher):
     """A watcher with the state that it needs whenever it is behind."""
 
-    __slots__ = ("compacted", "start", "watch")
+    __slots__ = ("compacted", "index", "start", "watch")
 
     start: int  # as in its request
     compacted: int  # as of its creation
+    index: int  # the table's, when the watcher was created or last behind
     watch: TableWatch | None  # its own reader of the log

@@ -35,18 +35,20 @@ class ForwardResponse(_message.Message):
     def __init__(self, response: _Optional[bytes] = ..., revision: _Optional[int] = ..., code: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class TablePosition(_message.Message):
-    __slots__ = ("table", "incarnation", "revision", "checksum", "last_write")
+    __slots__ = ("table", "incarnation", "revision", "checksum", "last_write", "unchanged_since")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     CHECKSUM_FIELD_NUMBER: _ClassVar[int]
     LAST_WRITE_FIELD_NUMBER: _ClassVar[int]
+    UNCHANGED_SINCE_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     incarnation: bytes
     revision: int
     checksum: int
     last_write: LastWrite
-    def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., last_write: _Optional[_Union[LastWrite, _Mapping]] = ...) -> None: ...
+    unchanged_since: int
+    def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., last_write: _Optional[_Union[LastWrite, _Mapping]] = ..., unchanged_since: _Optional[int] = ...) -> None: ...
 
 class LastWrite(_message.Message):
     __slots__ = ("revision", "written_ms")

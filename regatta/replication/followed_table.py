@@ -77,8 +77,7 @@ class FollowedTable:
         self.position: TablePosition | None = None  # last proposed entry; set only in STREAMING
         self._job: asyncio.Task[None] | None = None  # set only in CREATING, COPYING and DELETING
         self._replica: Replica | None = None  # that the state refers to
-        self.copied_write = LastWrite()  # as of the last chunk of a copy, which is not in the log
-        self._copied_id = 0  # the table id that this node's last copy has filled
+        self.copied_write = LastWrite()  # as of the last chunk of a copy, for resuming it
 
         self.lag = Lag()
         self.above = Shortfall()  # of the table on the leader's node
@@ -125,8 +124,6 @@ class FollowedTable:
             found = last_write(snapshot, self._replica, table, revision)
             if found.written_ms:
                 position.last_write.revision, position.last_write.written_ms = found
-            elif table.table_id == self._copied_id:
-                position.last_write.CopyFrom(self.copied_write)
         return position
 
     def hear(self, revision: int, before_s: float) -> None:
@@ -375,12 +372,8 @@ class FollowedTable:
 
     async def _copy(self, copy: Copy, replica: Replica, upstream: Upstream) -> None:
         try:
-            self._copied_id = 0
             await copy(replica, self.name)
             self.difference = ""
-            with self._engine.snapshot() as snapshot:
-                table = snapshot.find(self.name)
-            self._copied_id = table.table_id if table else 0
         except HistoryMismatch as error:
             self._log_divergence(str(error))
             await self._engine.change(replica, divergence_command(upstream, checksum=0))

@@ -30,7 +30,7 @@ from regatta.replication.offers import IS_OUTDATED
 from regatta.replication.promotion import followed_names, step_down
 from regatta.replication.proposals import Proposals
 from regatta.replication.reports import name_characters_max
-from regatta.replication.rewinding import rewind_from_history, shared_position
+from regatta.replication.rewinding import rewind_from_history, rewind_position, shared_position
 from regatta.replication.roles import identity_of, mark_replaced
 from regatta.replication.selection import TablePatterns
 from regatta.replication.table_states import Availability
@@ -454,7 +454,6 @@ class Follower:
             await self.connected.wait()
             received = self.tables[name].copied_write
             if not self.follows_original and await self._check_or_rewind(replica, name):
-                received.Clear()
                 log.warning("rewound table %s with its history", table_name(name))
                 return
             source = self.poller.copy if self.follows_original else self.link.copy
@@ -475,9 +474,12 @@ class Follower:
         upstream = self.tables[name].origin()[0]
         if upstream is None or not upstream.revision:
             return False
+        if upstream.has_diverged:
+            shared = await rewind_position(self._engine, self.link, name)
+            return bool(shared.revision) and await rewind_from_history(
+                self._engine, replica, self.path[0], shared
+            )
         shared = await shared_position(self._engine, self.link, name)
-        if shared.revision and upstream.has_diverged:
-            return await rewind_from_history(self._engine, replica, self.path[0], shared)
         if 0 < shared.revision < upstream.revision:
             raise HistoryMismatch(f"the leader has lost the writes after {shared.revision}")
         return False

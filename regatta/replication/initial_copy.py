@@ -162,6 +162,10 @@ class TableCopy:
             compact = Command(type=Command.COMPACT_HISTORY, compact_revision=last.oldest_revision)
             changes.append(self._engine.change(self._replica, compact))
         await asyncio.gather(*changes)
+        with self._engine.snapshot() as snapshot:
+            index = snapshot.history(self._replica.id).changes_after
+        written = index, last.position.last_write.written_ms
+        self._replica.last_write = self._replica.copied_write = written
 
     def _check(self) -> None:
         if self._errors:

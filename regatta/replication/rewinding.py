@@ -23,7 +23,7 @@ from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
 from regatta.pb.members_pb2 import SWITCHOVERS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.regatta_pb2 import DivergedTable
-from regatta.replication.initial_copy import TableCopy
+from regatta.replication.initial_copy import HistoryMismatch, TableCopy
 from regatta.replication.known_values import PAIRS_FIELD
 from regatta.replication.leader_connection import LeaderConnection
 from regatta.replication.throttle import Throttle
@@ -49,7 +49,8 @@ def position_up_to(
 async def shared_position(engine: Engine, link: LeaderConnection, name: bytes) -> TablePosition:
     """Return the last position that a table shares with the leader's, or revision 0 if unknown.
 
-    Raises NotFound if the leader cluster does not have the table, and other RegattaErrors.
+    Raises NotFound if the leader cluster does not have the table, HistoryMismatch if it has other
+    writes under the same revisions, and other RegattaErrors.
     """
     with engine.snapshot() as snapshot:
         table = readable(snapshot.find(name))
@@ -67,18 +68,34 @@ async def shared_position(engine: Engine, link: LeaderConnection, name: bytes) -
             try:
                 own = position_up_to(snapshot, replica, table, theirs.revision)
                 if own.revision == theirs.revision:
-                    is_shared = has_same_writes(snapshot, replica, table, position_in(theirs))
-                    return theirs if is_shared else TablePosition()
+                    if has_same_writes(snapshot, replica, table, position_in(theirs)):
+                        return theirs
+                    raise HistoryMismatch(
+                        f"the leader has different writes up to revision {own.revision}"
+                    )
             except OutOfRange:  # the log no longer has the revision, so nothing contradicts it
                 return theirs
     return TablePosition()
+
+
+async def rewind_position(engine: Engine, link: LeaderConnection, name: bytes) -> TablePosition:
+    """Return the position to which a diverged table goes back, or revision 0 if it needs a copy."""
+    try:
+        shared = await shared_position(engine, link, name)
+    except HistoryMismatch:
+        return TablePosition()
+    with engine.snapshot() as snapshot:
+        upstream = readable(snapshot.find(name)).meta.upstream
+    # Only a former leader can have diverged without a lost write.
+    is_unexplained = upstream and not upstream.was_own and shared.revision >= upstream.revision
+    return TablePosition() if is_unexplained else shared
 
 
 async def describe(engine: Engine, link: LeaderConnection, name: bytes) -> DivergedTable:
     """Return how a table has diverged from the leader's. Raises RegattaError."""
     found = DivergedTable(name=name, revision=engine.revision_of(name)[0])
     try:
-        found.shared_revision = (await shared_position(engine, link, name)).revision
+        found.shared_revision = (await rewind_position(engine, link, name)).revision
     except NotFound:
         found.is_missing = True
     return found

@@ -29,7 +29,7 @@ Make tables follow the leader cluster again that have writes which it lacks, suc
 leader after a promotion. The command shows these writes, saves them to a file of JSON lines, and
 then discards them. The tables can be read throughout."""
 shown_writes_max, shown_columns_max = 10, 60  # for each table, and for each key or value
-poll_s, stuck_s_max = 0.05, 60.0
+poll_s, recheck_s, stuck_s_max = 0.05, 2.0, 60.0
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -124,11 +124,18 @@ def row_of(line: bytes) -> Sequence[str]:
     return f"  {record['revision']:,}", record["event"], *texts
 
 
+def check_not_diverged_again(client: "Client", tables: Sequence["DivergedTable"]) -> None:
+    """Raise StartError if a rewind has ended, and its table needs another one."""
+    if again := {one.name for one in client.divergence()} & {one.name for one in tables}:
+        problem = f"table {printable(min(again))} has more writes that the leader cluster lacks"
+        raise StartError(problem, "Run the command again.")
+
+
 def wait_until_rewound(client: "Client", tables: Sequence["DivergedTable"]) -> None:
-    """Wait until the node has rewound the tables. Raises StartError if it has lost its leader."""
+    """Wait until the node has rewound the tables. Raises StartError if it cannot do so."""
     names = {os.fsencode(table.name).decode(errors="backslashreplace") for table in tables}
     told: set[str] = set()
-    begun_s = connected_s = clock.monotonic()
+    begun_s = connected_s = checked_s = clock.monotonic()
     while True:
         status, now_s = client.replication(), clock.monotonic()
         waiting = [one for one in status.tables if one.name in names and one.has_diverged]
@@ -136,6 +143,9 @@ def wait_until_rewound(client: "Client", tables: Sequence["DivergedTable"]) -> N
             return
         if not status.problem:
             connected_s = now_s
+            if now_s > checked_s + recheck_s:
+                check_not_diverged_again(client, tables)
+                checked_s = clock.monotonic()
         elif now_s > connected_s + stuck_s_max:
             problem = f"the rewind waits for the leader cluster: {status.problem}"
             raise StartError(problem, "It continues by itself: see `regatta replication status`.")

@@ -40,6 +40,7 @@ class WatchOptions(NamedTuple):
 
     request: bytes  # without the selected keys and the revision
     authorization: bytes
+    line: int | None  # as in TableWatch
 
 
 class Watch:
@@ -61,6 +62,7 @@ class Watch:
         request.key, request.range_end = selected(request)
         if isinstance(context, ContinuedContext):
             watch, told_s = await self._engine.watch(request), context.told_s
+            watch.line = context.line
         else:
             await self._catch_up(request, context)
             watch, told_s = await self._engine.watch(request), clock.monotonic()
@@ -112,7 +114,7 @@ class Watch:
             common.ClearField(field)
         authorization = (context.metadata("authorization") or "").encode("latin-1")
         context.is_handed_over = table.native.add(
-            *(context.call, WatchOptions(common.SerializeToString(), authorization)),
+            *(context.call, WatchOptions(common.SerializeToString(), authorization, watch.line)),
             *(request.key, request.range_end),
             keys_only=request.keys_only,
             prev_kv=request.prev_kv,
@@ -130,6 +132,7 @@ class ContinuedContext(Context):
     """The context of a watcher that native code has handed back."""
 
     told_s: float  # when the last progress response was sent
+    line: int | None  # as in TableWatch
 
 
 class ContinuedWatch(GrpcExchange):
@@ -141,15 +144,16 @@ class ContinuedWatch(GrpcExchange):
         call: Call,
         method: Method,
         request: WatchRequest,
-        authorization: bytes,
+        options: WatchOptions,
         begun_s: float,
         told_s: float,
     ) -> None:
         super().__init__(connection, call, method)
         self._request_message = request
-        headers = [(b"authorization", authorization)] if authorization else []
+        headers = [(b"authorization", options.authorization)] if options.authorization else []
         self.context = context = ContinuedContext(headers, connection.peer, None, connection)
         context.call, context.begun_s, context.told_s = call, begun_s, told_s
+        context.line = options.line
 
     async def _request(self) -> tuple[Any, int, int]:
         return self._request_message, 0, 0
@@ -180,7 +184,7 @@ class WatchContinuer:
         request.key, request.range_end = selected
         request.since_revision = revision
         exchange = ContinuedWatch(
-            *(connection, call, self._method, request, options.authorization),
+            *(connection, call, self._method, request, options),
             *(begun_ns / 1e9, told_ns / 1e9),
         )
         exchange.start()

@@ -25,12 +25,19 @@ from regatta.tables.history.lineage import (
     LastWrite,
     checksum_of,
     fingerprint_of,
+    has_no_write,
     last_revision_up_to,
     last_write,
+    unchanged_since,
 )
 from regatta.tables.history.log_reader import LogReader
 from regatta.tables.history.reading import check_known
-from regatta.tables.history.revisions import history_begin, index_of, newest_revision
+from regatta.tables.history.revisions import (
+    has_upstream_revisions,
+    history_begin,
+    index_of,
+    newest_revision,
+)
 
 WAS_REPLACED = "the table was restored or reset"
 
@@ -72,8 +79,11 @@ class RevisionPosition(NamedTuple):
     revision: int
     checksum: int = 0  # of the revision's entry; 0 if unknown
     last_write: LastWrite = LastWrite()
+    unchanged_since: int = 0  # no key has changed from that revision on; 0 if unknown
+    needs_proof: bool = False  # start over if the log does not have the last write
     is_partial: bool = False  # the reader also has some changes of the next revision
     log_index: int | None = None  # on this node, if the reader got the revision from its log
+    line: int | None = None  # instead of that index: `line_of` at that time
 
 
 def open_log(
@@ -94,6 +104,7 @@ def open_log(
     if index is None or not is_on_line(snapshot, replica, table, position.incarnation, index):
         check_revision(snapshot, replica, table, position)
         index = index_of(snapshot, replica, table, position.revision)
+        check_line(snapshot, replica, table, position)
     return LogReader(snapshot, replica, table, index, position.revision)
 
 
@@ -141,10 +152,38 @@ def check_revision(
         raise DifferentWrite(f"the table has different writes up to revision {position.revision}")
 
 
+def check_line(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, position: RevisionPosition
+) -> None:
+    """Raise OutOfRange if a revision that the table has may belong to another line."""
+    index = position.line if position.log_index is None else position.log_index
+    if index is not None and has_line_ended(snapshot, table, index):
+        raise OutOfRange("the table was copied or rewound: read it again")
+    written = position.last_write
+    is_claimed = written.written_ms > 0 and written.revision <= position.revision
+    needs_proof = position.needs_proof and is_claimed
+    if needs_proof and last_write(snapshot, replica, table, written.revision) != written:
+        raise OutOfRange(f"the log no longer has the last write up to revision {written.revision}")
+
+
+def line_of(snapshot: ReadSnapshot, table: TableState) -> int:
+    """Return the index at which a table's line begins on this node."""
+    return snapshot.history(table.group).changes_after
+
+
+def has_line_ended(snapshot: ReadSnapshot, table: TableState, index: int) -> bool:
+    """Return whether a table may have been rewound since an index, and use revisions again."""
+    return has_upstream_revisions(table) and index < line_of(snapshot, table)
+
+
 def has_same_writes(
     snapshot: ReadSnapshot, replica: Replica, table: TableState, position: RevisionPosition
 ) -> bool:
-    """Return False if the table's log contradicts the checksum or the last write of a position."""
+    """Return False if the table's log or history contradicts a position."""
+    if position.unchanged_since:
+        changed = unchanged_since(snapshot, table, position.revision)
+        if changed > max(position.unchanged_since, table.era.floor):
+            return False
     if position.checksum:
         checksum = checksum_of(snapshot, replica, table, position.revision)
         if checksum not in (0, position.checksum):
@@ -156,7 +195,9 @@ def has_same_writes(
     # a promotion may have lost although the position is intact.
     if revision > position.revision and is_skipped(snapshot, replica, table, revision):
         return True
-    return last_write(snapshot, replica, table, revision).written_ms in (0, written_ms)
+    if own_ms := last_write(snapshot, replica, table, revision).written_ms:
+        return own_ms == written_ms
+    return not has_no_write(snapshot, replica, table, revision)
 
 
 def is_skipped(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> bool:

@@ -4,14 +4,16 @@ from regatta.cluster.replica.replica import Replica
 from regatta.pb.following_pb2 import TablePosition
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.history.continuation import RevisionPosition, open_log
-from regatta.tables.history.lineage import LastWrite, checksum_of, last_write
+from regatta.tables.history.lineage import LastWrite, checksum_of, last_write, unchanged_since
 from regatta.tables.history.log_reader import ENDLESS, EntryBatch, LogReader
 
 
 def position_in(message: TablePosition) -> RevisionPosition:
     """Return the position that a follower or a leader cluster has sent."""
     written = LastWrite(message.last_write.revision, message.last_write.written_ms)
-    return RevisionPosition(message.incarnation, message.revision, message.checksum, written)
+    return RevisionPosition(
+        message.incarnation, message.revision, message.checksum, written, message.unchanged_since
+    )
 
 
 def position_message(
@@ -24,6 +26,7 @@ def position_message(
         revision=revision,
         checksum=checksum_of(snapshot, replica, table, revision),
         last_write=last_write(snapshot, replica, table, revision)._asdict(),
+        unchanged_since=unchanged_since(snapshot, table, revision),
     )
 
 

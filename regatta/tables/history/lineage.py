@@ -10,13 +10,15 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from regatta.base import limits
-from regatta.base.errors import OutOfRange, StartError
+from regatta.base.errors import DataLoss, OutOfRange, StartError
 from regatta.cluster.replica.replica import Replica
+from regatta.pb.mvcc_pb2 import Command
 from regatta.raft import DamagedLog, Entry
 from regatta.storage import ReadSnapshot, TableState
+from regatta.storage._history_reads import revision_at
 from regatta.tables.history._entry_batches import write_time
 from regatta.tables.history.epochs import block_of
-from regatta.tables.history.log_reader import LogReader
+from regatta.tables.history.log_reader import ENDLESS, LogReader
 from regatta.tables.history.revisions import (
     history_begin,
     index_of,
@@ -32,7 +34,8 @@ TWO_NUMBERS = struct.Struct("<2Q")
 class LastWrite(NamedTuple):
     """The time of the last write up to a revision.
 
-    It is the same in all clusters that have the revision.
+    It is the same in all clusters that have the revision. A swap and a raised revision count as
+    writes.
     """
 
     revision: int = 0
@@ -107,9 +110,60 @@ def last_write(
         reached = entry.index - 1
     else:
         written_ms = cached_ms if is_cached and reached == cached_index else 0
+        if not written_ms and reached == begin:
+            written_ms = first_write_ms(snapshot, replica, table)
     if is_newest and index <= replica.log.last_index():
         replica.last_write = index, written_ms
     return LastWrite(revision, written_ms) if written_ms else LastWrite()
+
+
+def first_write_ms(snapshot: ReadSnapshot, replica: Replica, table: TableState) -> int:
+    """Return the time of the write with which the known changes begin, or 0 if it is unknown."""
+    begin = history_begin(snapshot, replica)
+    copied_index, copied_ms = replica.copied_write
+    if begin == copied_index:
+        return copied_ms
+    entry = next(entries_back(replica, begin, replica.log.compacted_index), None)
+    if entry is None or entry.kind:
+        return 0
+    # If an installed snapshot ends with the entry, its command may have had no effect.
+    command, offset = Command.FromString(entry.data), segment_after(snapshot, table, begin).offset
+    match command.type:
+        case Command.RAISE_REVISION if command.revision_floor == begin + offset:
+            return command.written_ms
+        case Command.FINISH_RESTORE if command.restore.incarnation == table.incarnation:
+            is_copy = command.meta.upstream.revision > 0  # its time is not the leader cluster's
+            return 0 if is_copy else command.written_ms
+    return 0
+
+
+def has_no_write(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int
+) -> bool:
+    """Return whether the log shows that a table had no write from its creation to a revision."""
+    with suppress(OutOfRange):
+        index = index_of(snapshot, replica, table, revision)
+        for entry in entries_back(replica, index, history_begin(snapshot, replica)):
+            if write_time(snapshot, replica.id, entry, revision) is not None:
+                break
+            if entry.index == table.first_index:
+                return True
+    return False
+
+
+def unchanged_since(snapshot: ReadSnapshot, table: TableState, revision: int) -> int:
+    """Return the last change up to a revision, or the history's floor if it has none.
+
+    Returns 0 if the history does not reach back to the revision.
+    """
+    era = table.era
+    if revision >= era.changed:
+        return max(era.changed, era.revision)
+    if revision >= era.floor:
+        with suppress(DataLoss):
+            changed = revision_at(snapshot, table.table_id, era._replace(changed=revision), ENDLESS)
+            return max(changed, era.revision)
+    return 0
 
 
 def fingerprint_of(replica: Replica, table: TableState, index: int) -> Fingerprint:

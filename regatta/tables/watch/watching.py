@@ -22,6 +22,7 @@ from regatta.tables.history.continuation import (
     RevisionPosition,
     TableReplaced,
     is_on_line,
+    line_of,
     open_log,
 )
 from regatta.tables.history.lineage import LastWrite, last_write
@@ -50,6 +51,7 @@ class TableWatch:
             self._revision -= 1
         # The matching log index, once it is known. It differs if the table is followed.
         self._index: int | None = None
+        self.line: int | None = None  # stands for that index while the watch waits in native code
         self._last_write = self._start.last_write
         # The last key sent, while the state is being sent; otherwise None.
         self._last_key: bytes | None = None
@@ -184,6 +186,7 @@ class TableWatch:
             table = self._find(snapshot)
             if not is_on_line(snapshot, self.replica, table, self.incarnation, index):
                 return None
+            self.line = line_of(snapshot, table)
         return table, index, self._revision, self._written_ms()
 
     def skip_to(self, index: int, revision: int) -> None:
@@ -205,8 +208,10 @@ class TableWatch:
             self.incarnation,
             self._revision,
             last_write=self._last_write,
+            needs_proof=self._request.state,
             is_partial=self._resumed[0] > self._revision,
             log_index=self._index,
+            line=self.line,
         )
         try:
             reader = open_log(snapshot, self.replica, table, position)

@@ -11,6 +11,12 @@ def data_bytes(node: Daemon) -> int:
     return path.stat().st_size
 
 
+def copy_directories(node: Daemon, to: Path) -> None:
+    node.stop()
+    shutil.copytree(node.directory, to)
+    node.start()
+
+
 def put_back(node: Daemon, copy: Path | None) -> None:
     """Restart a node with an old copy of its directories, or without any if *copy* is None."""
     node.kill_9()

@@ -1,6 +1,5 @@
 """An empty, stale or unreachable leader cluster never deletes, rewinds or blocks followed data."""
 
-import shutil
 import time
 from pathlib import Path
 
@@ -8,7 +7,6 @@ import pytest
 
 from regatta.base import limits
 from regatta_client import Client, DeadlineExceeded, FailedPrecondition, Unavailable
-from testing.daemon import Daemon
 from testing.waiting import wait_until
 from tests.integration.auth import files
 from tests.integration.daemon.scrape import fetch
@@ -18,53 +16,20 @@ from tests.integration.replication.clusters import (
     compact_beyond,
     content,
     is_current_since,
-    problem_of,
     standing_still,
     wait_for_problem,
     wait_for_state,
     wait_until_equal,
 )
-from tests.integration.replication.directories import put_back
+from tests.integration.replication.directories import copy_directories, put_back
+from tests.integration.replication.two_clusters import Two
 
 pytestmark = pytest.mark.long
-
-
-class Two:
-    """A core, and a follower cluster that has replicated its table."""
-
-    def __init__(self, site: Site) -> None:
-        self.site, self.core = site, site.node("core")
-        self.follower = site.node("follower", "--raft.compare-interval=0.5s", leaders=(self.core,))
-        site.start(self.core, self.follower)
-        self.here = site.client(self.follower)
-        self.write("first")
-        wait_until_equal(self.there(), self.here, "table")
-
-    def there(self) -> Client:
-        """Return a new client for the core, which may have been restarted."""
-        client = self.site.client(self.core)
-        wait_until(lambda: not problem_of(client), "the core")
-        return client
-
-    def write(self, *keys: str) -> None:
-        table = self.there().table("table")
-        for key in keys:
-            table.put(key, "1")
-
-    def keys(self) -> list[bytes]:
-        wait_until(lambda: content(self.here, "table"), "the follower")
-        return list(self.here.table("table").keys())
 
 
 @pytest.fixture
 def two(site: Site) -> Two:
     return Two(site)
-
-
-def copy_directories(node: Daemon, to: Path) -> None:
-    node.stop()
-    shutil.copytree(node.directory, to)
-    node.start()
 
 
 def test_leader_that_lost_its_directories_is_not_followed(two: Two) -> None:

@@ -1,0 +1,163 @@
+"""Readers notice a leader that went back to old directories, where the log alone does not tell."""
+
+import json
+from functools import partial
+from itertools import islice
+
+import grpc
+import pytest
+
+from regatta.base import limits
+from regatta_client import OutOfRange
+from testing.etcd import add_etcd_port, etcd_client
+from testing.waiting import TIMEOUT_S, wait_until
+from tests.integration.cli.user import User, variables_of
+from tests.integration.daemon.watches import Watch
+from tests.integration.replication.clusters import (
+    SHORT_LOG,
+    compact_beyond,
+    wait_for_state,
+    wait_until_equal,
+)
+from tests.integration.replication.directories import copy_directories, put_back
+from tests.integration.replication.two_clusters import Two
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture
+def two(site):
+    return Two(site)
+
+
+def lose(two, *keys):
+    """Stop the follower with keys that the core has lost."""
+    copy_directories(two.core, copy := two.site.directory / "copy")
+    two.write(*keys)
+    wait_until_equal(two.there(), two.here, "table")
+    two.follower.kill_9()
+    put_back(two.core, copy)
+
+
+def rewind(two):
+    """Rewind the follower, and return the keys that the command has saved."""
+    wait_for_state(two.here, "table", "changes that the leader has lost")
+    user, saved = User(two.site.directory, variables_of(two.follower)), two.site.directory / "saved"
+    done = user.run("replication", "rewind", "--yes", f"--save={saved}")
+    assert done.code == 0, done.err
+    wait_until_equal(two.there(), two.here, "table")
+    return {json.loads(line).get("key") for line in saved.read_text().splitlines()}
+
+
+def position_of(node):
+    """Return the fields with which a watch resumes after the current state."""
+    with node.channel() as channel, Watch(channel, b"table") as watch:
+        head = watch.next()
+    assert head.written_ms
+    written = {"written_revision": head.revision, "written_ms": head.written_ms}
+    return {"resume_token": head.resume_token, **written}
+
+
+def resumes(node, position, *, state):
+    with node.channel() as channel, Watch(channel, b"table", state=state, **position) as watch:
+        try:
+            return not watch.next().state_begin
+        except grpc.RpcError as error:
+            if error.code() != grpc.StatusCode.OUT_OF_RANGE:
+                raise
+    return False
+
+
+@pytest.mark.parametrize(("lost", "new"), [("a", ""), ("a", "x"), ("abc", ""), ("abc", "x")])
+def test_raised_revision_does_not_hide_lost_writes(two, lost, new):
+    lose(two, *lost)
+    two.write(*new)
+    two.there().tables.raise_revision("table", 1000)
+    two.write("later")
+    two.follower.start()
+    assert rewind(two) >= set(lost)
+
+
+def test_follower_without_lost_writes_follows_raised_revision(two):
+    two.write("a", "b")
+    two.there().table("table").delete("a")
+    wait_until_equal(two.there(), two.here, "table")
+    two.follower.kill_9()
+    two.write("b", "c")
+    two.there().tables.raise_revision("table", 1000)
+    two.write("later")
+    two.follower.start()
+    assert len(wait_until_equal(two.there(), two.here, "table")) == 4
+
+
+def test_rewind_saves_writes_whose_revisions_have_left_the_log(two):
+    two.core.flags += SHORT_LOG
+    lose(two, "lost")
+    table = two.there().table("table")
+    compact_beyond(table, table.put("other", "1").revision)
+    two.follower.start()
+    assert "lost" in rewind(two)
+
+
+def test_readers_notice_a_rewind_that_ends_at_their_revision(two):
+    lose(two, "lost")
+    two.write("other")
+    two.follower.start()
+    assert two.keys() == [b"first", b"lost"]
+    table, lost = two.here.table("table"), position_of(two.follower)
+    with table.mirror() as mirror, table.watch(since=lost["written_revision"]) as watch:
+        rewind(two)
+        wait_until(lambda: list(mirror) == [b"first", b"other"], "the mirror to reload")
+        with pytest.raises(OutOfRange):
+            list(islice(iter(partial(watch.next_update, TIMEOUT_S), None), 10))
+    current = position_of(two.core)
+    assert current["resume_token"] == lost["resume_token"]
+    assert not resumes(two.follower, lost, state=False)
+    assert resumes(two.follower, current, state=True)
+    two.follower.restart()  # it forgets the last write of its copy
+    assert not resumes(two.follower, lost, state=True)
+    assert resumes(two.follower, current, state=False)
+
+
+def test_etcd_watcher_notices_a_rewind_that_ends_at_its_revision(two):
+    for node in two.core, two.follower:
+        add_etcd_port(node).flags += ("--etcd.table=table",)
+    two.core.restart()
+    with etcd_client(two.core) as etcd:
+        etcd.put(key=b"first", value=b"2")
+    lose(two, "lost")
+    two.write("other")
+    two.follower.start()
+    with etcd_client(two.follower) as etcd, etcd.watch() as stream:
+        stream.create(key=b"\0", range_end=b"\0")
+        assert stream.receive().created
+        rewind(two)
+        two.write("later")
+        assert stream.receive().compact_revision
+
+
+@pytest.mark.parametrize("last", ["creation", "restore", "raise", "raise in both", "distant write"])
+def test_watch_notices_lost_write_without_a_recent_write_in_the_log(site, tmp_path, last):
+    site.start(node := site.node("core"))
+    db = site.client(node)
+    db.tables.create("table")
+    table = db.table("table")
+    if last != "creation":
+        table.put("key", "1")
+    if last == "restore":
+        db.backup(tmp_path / "backup")
+        db.restore(tmp_path / "backup")
+    if last == "raise":
+        db.tables.raise_revision("table", 1000)
+    for _ in range(limits.searched_entries_max if last == "distant write" else 0):
+        table.set_retention(3600)
+    copy_directories(node, tmp_path / "copy")
+    (db := site.client(node)).table("table").put("key", "lost")
+    if last == "raise in both":
+        db.tables.raise_revision("table", 1000)
+    lost, state = position_of(node), last == "distant write"
+    assert resumes(node, lost, state=state)
+    put_back(node, tmp_path / "copy")
+    above = 1000 if last == "raise in both" else 1  # either request uses a revision
+    assert site.client(node).tables.raise_revision("table", above) == lost["written_revision"]
+    assert not resumes(node, lost, state=state)
