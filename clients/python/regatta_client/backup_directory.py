@@ -143,25 +143,26 @@ class DirectoryStorage:
 
     def _sweep(self, warn: Warn) -> bool:
         """Delete the listed files that no manifest needs, and return whether that succeeded."""
-        try:
+        errors: list[Exception] = []
+        with collected(errors):
             for folder, names in self._announced().items():
-                with suppress(FileNotFoundError):
-                    self._sweep_folder(folder, names)
-        except (OSError, ValueError) as error:
-            warn(f"cannot delete unused files in {self}: {error}")
-            return False
-        return True
+                with collected(errors), suppress(FileNotFoundError):
+                    self._sweep_folder(folder, names, errors)
+        if errors:
+            warn(f"cannot delete unused files in {self}: {errors[0]}")
+        return not errors
 
-    def _sweep_folder(self, folder: str, names: set[str]) -> None:
+    def _sweep_folder(self, folder: str, names: set[str], errors: list[Exception]) -> None:
         top = read_backup(self, "")
         if top is not None and top.name == folder:  # the backup was copied, but not replaced
             (self / folder / MANIFEST).unlink(missing_ok=True)
         sync(self / folder)  # the files stay until the manifest without them is durable
         backup = read_backup(self, folder) if folder else top
         for name in names - (backup.file_names if backup else set()):
-            (self / folder / name).unlink(missing_ok=True)
-        if folder and not os.listdir(self / folder):
-            (self / folder).rmdir()
+            with collected(errors):
+                (self / folder / name).unlink(missing_ok=True)
+        if folder and not os.listdir(path := self / folder):
+            (os.unlink if path.is_symlink() else os.rmdir)(path)
 
 
 class DirectoryUpload:
@@ -235,6 +236,15 @@ class PartFile:
             md5 = backup_files.md5_of(self._path)
         sync(self._path)
         return File(self._path.replace(self._path.with_suffix("")).name, md5)
+
+
+@contextmanager
+def collected(errors: list[Exception]) -> Iterator[None]:
+    """Append a failure to *errors* instead of raising it."""
+    try:
+        yield
+    except (OSError, ValueError) as error:
+        errors.append(error)
 
 
 @contextmanager

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, BinaryIO, Literal, Protocol
 
 piece_bytes = 256 << 10
+listed_names_max = 5
 LIKE_AN_ESCAPE = rb"(?=x(?:5cx)*[89a-f][0-9a-f])"  # after a backslash that is part of a name
 SHOWN_BYTE = re.compile(rb"\\x([89a-f][0-9a-f]|5c" + LIKE_AN_ESCAPE + rb")")
 AMBIGUOUS_BACKSLASH = re.compile(rb"\\" + LIKE_AN_ESCAPE)
@@ -123,6 +124,13 @@ def shown(name: bytes) -> str:
 def name_of(shown: str) -> bytes:
     r"""Return a table's raw name. Nodes display bytes that are not UTF-8 as escapes like \xff."""
     return SHOWN_BYTE.sub(lambda found: bytes([int(found[1], 16)]), shown.encode())
+
+
+def listing(names: Iterable[str]) -> str:
+    """Return the first few of some table names, for a message."""
+    names = sorted(names)
+    rest = len(names) - listed_names_max
+    return ", ".join(names[:listed_names_max]) + (f" and {rest:,} more" if rest > 0 else "")
 
 
 def now_ms() -> int:

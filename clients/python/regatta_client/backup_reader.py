@@ -1,16 +1,15 @@
 """Finds the files that restore tables, among the backups at a location."""
 
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from itertools import chain, islice
-from typing import BinaryIO, Literal, NamedTuple
 
 from regatta_client.arguments import listed_names
-from regatta_client.backup_files import File, ReadableFile, SavedTable
+from regatta_client.backup_files import File, ReadableFile, SavedTable, listing
 from regatta_client.backup_manifest import MANIFEST, StoredBackup, in_folder
 from regatta_client.backup_storage import Storage, location_of, read_backup
+from regatta_client.backup_top import TopFolder
 from regatta_client.listener import BackupListener
 from regatta_client.restore_points import (
     EPOCH,
@@ -22,26 +21,6 @@ from regatta_client.restore_points import (
 )
 
 Choice = tuple[StoredBackup, SavedTable]
-
-
-class TopFile(NamedTuple):
-    """A file of the backup at the top, which moves into a folder when a new backup begins."""
-
-    storage: Storage
-    backup_name: str
-    file_name: str
-
-    def __str__(self) -> str:
-        return f"{self.storage}/{self.file_name}"
-
-    def open(self, mode: Literal["rb"], /) -> BinaryIO:
-        """Open the file at either place."""
-        try:
-            return (self.storage / self.file_name).open(mode)
-        except FileNotFoundError:
-            with suppress(FileNotFoundError):
-                return (self.storage / in_folder(self.backup_name, self.file_name)).open(mode)
-            raise
 
 
 class BackupReader:
@@ -57,11 +36,14 @@ class BackupReader:
             self._folders.insert(0, "")
         # Each manifest is read once, so that a concurrent backup cannot change the selection.
         self._backups: dict[str, StoredBackup | None] = {}
+        self._top: TopFolder | None = None
         self.invalid_count = 0  # manifests that were skipped
 
     def __truediv__(self, file_name: str) -> ReadableFile:
-        if (top := self._backups.get("")) and "/" not in file_name:
-            return TopFile(self.storage, top.name, file_name)
+        top = self._backups.get("")
+        if top and "/" not in file_name and not self.storage.folder_for(top.name):
+            self._top = self._top or TopFolder(self.storage, top)
+            return self._top / file_name
         return self.storage / file_name
 
     def _read(self, folder: str) -> StoredBackup | None:
@@ -110,7 +92,7 @@ class BackupReader:
         self._note_other_cluster(is_newest=to is None)
         if isinstance(to, datetime):
             for name in sorted(self._names_at(to)[1]) if names is None else ():
-                self._listener.note(f"{name} had not been backed up by that time, and is skipped")
+                self._listener.note(f"{name} has no backup as old as that time, and is skipped")
             return [self._at_time(name, to) for name in chosen]
         if to is None:
             return [self._at_end(name) for name in chosen]
@@ -131,7 +113,9 @@ class BackupReader:
                 if other.clusters - clusters:
                     using = "using the newest backup; " if is_newest else ""
                     location = location_of(self.storage, other.folder)
-                    self._listener.note(f"{using}{location} is from another cluster")
+                    extra = listing(other.tables.keys() - newest.table_names)
+                    also = f", and also has {extra}" if extra else ""
+                    self._listener.note(f"{using}{location} is from another cluster{also}")
                     return
 
     def _names_at(self, time: datetime) -> tuple[set[str], set[str]]:

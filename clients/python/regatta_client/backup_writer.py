@@ -9,7 +9,7 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
 
 from regatta_client import backup_retention
-from regatta_client.backup_files import SavedTable, check_files, files_of, now_ms
+from regatta_client.backup_files import SavedTable, check_files, files_of, listing, now_ms
 from regatta_client.backup_manifest import (
     EndedTable,
     StoredBackup,
@@ -144,10 +144,17 @@ class BackupWriter:
         if names is None and not policy.is_incremental:
             return None
         newest = next(self._backups(), None)
-        if newest is None or newest.folder != self.storage.folder_for(newest.name):
+        if newest is None:
             return None
         clusters = {table.cluster for table in newest.chains} - {self._cluster}
         location = location_of(self.storage, newest.folder)
+        if newest.folder != self.storage.folder_for(newest.name):
+            if names is not None and (others := newest.tables.keys() - {*names}):
+                self._listener.note(
+                    f"the backup in {location} cannot be added to: "
+                    f"the new one lacks {listing(others)}"
+                )
+            return None
         if names is not None and newest.table_names - {*names}:
             if self._cluster and any(clusters):
                 self._listener.note(f"the backup in {location} also has tables of another cluster")
@@ -191,27 +198,36 @@ class BackupWriter:
             if problem:
                 raise ValueError(f"table '{table.name}' file '{name}' {problem}")
 
+    def check_has_no_keys(self, name: str) -> None:
+        """Raise ValueError if a table whose restore is unfinished would hide its own backup."""
+        chains = (table for backup in self._backups() for table in backup.chains)
+        if any(table.name == name and table.has_keys for table in chains):
+            raise ValueError(
+                f"table '{name}' is empty, since its restore is unfinished: "
+                "complete it, or run `regatta restore --give-up`"
+            )
+
     def new_file(
         self, table: str, kind: str, expected_bytes: int
     ) -> AbstractContextManager[NewFile]:
         """Begin a file of a table. *kind* is the suffix of its name."""
         return self._upload.new_file(table, kind, expected_bytes)
 
-    def commit(self, taken: dict[str, SavedTable], *, is_complete: bool, sees_all: bool) -> None:
+    def commit(self, taken: dict[str, SavedTable], covered: set[str], *, is_complete: bool) -> None:
         """Store the tables that were *taken*, which are all that are listed if *is_complete*.
 
-        Backups that have other tables are only displaced if the run *sees_all* of the cluster's.
+        Only backups of the *covered* tables are displaced. Those that were not taken are deleted.
         """
         taken = {name: replace(table, cluster=self._cluster) for name, table in taken.items()}
         self._check_is_not_empty(taken)
-        backup = self._with_sizes(self._merged(taken, is_complete))
+        backup = self._with_sizes(self._merged(taken, covered, is_complete))
         manifest = backup.encode(self._started)
         if len(manifest) > manifest_bytes_max:
             raise ValueError(f"the manifest in {self.location} would be too large: use a new path")
         displaced = {
             one.folder: one.name
             for one in self._displaced_by(backup, taken)
-            if sees_all or one.table_names <= taken.keys()
+            if one.table_names <= covered
         }
         keeps_top = self._verify is not None or "" not in displaced
         drops_files = bool(self._base.file_names - backup.file_names)
@@ -238,10 +254,13 @@ class BackupWriter:
                 "restore that backup first, or back up to another location"
             )
 
-    def _merged(self, taken: dict[str, SavedTable], is_complete: bool) -> StoredBackup:
+    def _merged(
+        self, taken: dict[str, SavedTable], covered: set[str], is_complete: bool
+    ) -> StoredBackup:
         """Return the backup with the new tables. Those that they replace stay, as ended ones."""
         base, ended_ms = self._base, now_ms()
-        tables = dict(sorted((taken if is_complete else base.tables | taken).items()))
+        others = {name: table for name, table in base.tables.items() if name not in covered}
+        tables = dict(sorted((taken if is_complete else others | taken).items()))
         listed = files_of(tables.values())
         ended = base.ended + [
             EndedTable(old, ended_ms) for old in base.tables.values() if old.file_name not in listed
@@ -254,8 +273,27 @@ class BackupWriter:
             for name, new in taken.items():
                 older = (table for table in own if table.name == name)
                 dropped |= files_of(backup_retention.expired(new, older, keep, self._has_files))
+            deleted, kept_ms = covered - taken.keys(), self._kept_since_ms(taken, own, keep)
+            dropped |= files_of(
+                one for one in own if one.name in deleted and one.taken_ms < kept_ms
+            )
             ended = [one for one in ended if one.table.file_name not in dropped]
         return replace(base, tables=tables, ended=ended)
+
+    def _kept_since_ms(
+        self, taken: dict[str, SavedTable], ended: list[SavedTable], keep: int
+    ) -> float:
+        """Return when the oldest of *keep* backups would have begun, if runs could begin any."""
+        begun_ms = {name: [table.first_ms] for name, table in taken.items() if table.has_keys}
+        if self.policy.is_incremental:
+            period_s = self.policy.full_every_s
+            return now_ms() - keep * period_s * 1000 if period_s and begun_ms else 0
+        for table in ended:  # newest first
+            if table.has_keys and table.name in begun_ms:
+                begun_ms[table.name].append(table.first_ms)
+        return min(
+            (times[keep - 1] for times in begun_ms.values() if len(times) >= keep), default=0
+        )
 
     def _has_files(self, table: SavedTable) -> bool:
         """Return whether the files of a chain exist in the backup that the run adds to."""
@@ -310,7 +348,9 @@ class BackupWriter:
             return []
         found = backup_retention.replaced(backup, own)
         if older and older[0] not in found:
-            reason = "the new one has no keys" if older[0] in own else "it is from another cluster"
+            verb = "is" if self._cluster and older[0].clusters else "may be"
+            is_own = older[0] in own
+            reason = "the new one has no keys" if is_own else f"it {verb} from another cluster"
             self._listener.note(f"the previous backup is kept, since {reason}: see --list")
         return found
 

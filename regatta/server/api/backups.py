@@ -65,12 +65,18 @@ class Backups:
     def __init__(
         self,
         engine: Engine,
+        raft_cluster_id: int,
         read_only: frozenset[bytes] = frozenset(),
         follower: "Follower | None" = None,
     ) -> None:
         """*read_only* names the tables that are filled from Kafka topics."""
         self._engine, self._read_only, self._follower = engine, read_only, follower
-        self._count = 0
+        self._raft_cluster_id, self._count = raft_cluster_id, 0
+
+    @property
+    def _cluster(self) -> bytes:
+        """The cluster's id in backups. A promotion changes one part, and a recovery the other."""
+        return self._engine.tables.cluster_id + self._raft_cluster_id.to_bytes(8)
 
     async def prepare_backup(
         self, request: PrepareBackupRequest, context: Context
@@ -80,7 +86,8 @@ class Backups:
         await engine.tables.refresh()  # a node that lags may not know all tables
         # A backup must also work with members of version 0.6, and on a full disk.
         with suppress(FailedPrecondition, ResourceExhausted):
-            response.cluster = await engine.cluster_id()
+            await engine.cluster_id()
+            response.cluster = self._cluster
         response.lack = self._lack()
         for table in visible_tables(await asyncio.to_thread(engine.status.tables), context):
             response.tables.add(name=table.name, data_bytes=table.data_bytes)
@@ -105,14 +112,13 @@ class Backups:
 
     async def _check_cluster(self, expected: bytes) -> None:
         """Raise Aborted unless this is the cluster at which a backup has begun, if it is given."""
-        tables = self._engine.tables
-        if expected not in (b"", tables.cluster_id):
+        if expected not in (b"", self._cluster):
             try:
                 async with asyncio.timeout(limits.backup_timeout_s):
-                    await tables.refresh()  # the id may have just been created
+                    await self._engine.tables.refresh()  # the id may have just been created
             except TimeoutError:
                 raise Unavailable("cannot identify the cluster: it has no leader") from None
-            if expected != tables.cluster_id:
+            if expected != self._cluster:
                 raise Aborted("cluster: the backup began at another cluster: take it again")
 
     async def record_backup(

@@ -444,7 +444,8 @@ def build_router(
         refill = topics.refill if topics else None
         own_services.append(TablesService(engine, read_only, follower, refill))
     if settings.maintenance.enabled:
-        own_services += [Maintenance(engine, replication), Backups(engine, read_only, follower)]
+        backups = Backups(engine, settings.raft.cluster_id, read_only, follower)
+        own_services += [Maintenance(engine, replication), backups]
     services, health = with_standard_services(own_services, reflection=settings.api.reflection_api)
     methods = authorizer.guarded(methods_of(services))
     engine.watches.continuer = WatchContinuer(methods["/regatta.v1.Watch/Watch"])

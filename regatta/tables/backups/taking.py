@@ -20,6 +20,7 @@ from regatta.storage import TableState
 from regatta.storage._backup import records_of
 from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.positions import Unverifiable, end_of, position_in
+from regatta.tables.backups.restored_options import is_new
 from regatta.tables.backups.restored_revisions import revision_record
 from regatta.tables.engine import Engine, ReadSnapshot, Replica, newest_revision, readable
 from regatta.tables.history.continuation import Diverged, TableReplaced, open_log
@@ -62,7 +63,17 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
         is_followed=end.meta.upstream is not None,
         options=end.meta.options._asdict(),
         is_continuation_verified=bool(request.since_index),
+        awaits_restore=awaits_restore(engine, end),
     )
+
+
+def awaits_restore(engine: Engine, table: TableState) -> bool:
+    """Return whether a state of a table precedes its first keys, which are being staged."""
+    if table.meta.upstream is not None or not is_new(table):
+        return False
+    with engine.snapshot() as snapshot:
+        newest = snapshot.find(table.name) or table
+        return snapshot.restoring(table.group) is not None or newest.table_id != table.table_id
 
 
 def chunk_of(data: bytes) -> SnapshotChunk:

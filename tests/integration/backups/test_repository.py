@@ -1,13 +1,19 @@
 """What a directory and a bucket have in common: increments, retention and restore points."""
 
 import json
+import os
+import shutil
 
 import pytest
 
 from regatta_client import Aborted, BackupListener, NotFound, backup_manifest
 from regatta_client.backup_writer import BackupPolicy, BackupWriter
 from regatta_client.blocking import backup
+from regatta_client.blocking.restore import say
+from regatta_client.pb.maintenance_pb2 import RestoreInfo
+from regatta_client.restore_stream import id_of
 from testing.daemon import Daemon, free_port
+from testing.waiting import wait_until
 from tests.integration.auth import files
 from tests.integration.backups.sites import BackupSite, ReplacingListener, now_flag
 from tests.integration.cli.user import failure
@@ -269,6 +275,62 @@ def test_another_cluster_never_rotates_out_a_backup(site: BackupSite, others: Si
     assert site.listed()[0] == newest, "each cluster rotates its own backups"
 
 
+def test_recovered_cluster_never_rotates_out_a_backup(site, others):
+    node, lost = nodes = [others.node(name, f"--raft.node-id={name}") for name in "12"]
+    members = f"1=127.0.0.1:{node.raft_port},2=127.0.0.1:{lost.raft_port}"
+    for one in nodes:
+        one.flags += (f"--raft.initial-members={members}",)
+    others.start(*nodes)
+    others.client(node).table("users").put("ada", "1")
+    before = site.back_up(node=node)
+    for one in nodes:
+        one.kill_9()
+    node.flags += ("--raft.cluster-id=2",)
+    site.succeed("recover", "--force-new-cluster", *node.command()[len(node.executable) :])
+    node.flags = ("--raft.cluster-id=2", *others.membership(node))
+    node.start()
+    for flags in [], ["--keep=1"]:
+        assert [before, site.back_up(*flags, node=node)] == site.listed()
+
+
+@pytest.mark.parametrize("is_rebuilt", [True, False])
+def test_unfinished_restore_does_not_hide_its_backup(site, others, is_rebuilt):
+    site.db.table("a").put("key", "1")
+    for number in range(24):
+        site.db.table("b").put(str(number), os.urandom(1 << 20))
+    first = site.back_up()
+    site.db.tables.delete("b")
+    db = others.client(node := another_cluster(others) if is_rebuilt else site.node)
+    restore_id = id_of(site.reader().points(["b"], None)[0])
+
+    class Interrupting(BackupListener):
+        def progress(self, table, done_bytes, all_bytes):
+            if done_bytes > 20 << 20:
+                question = RestoreInfo(table=b"b", id=restore_id, asks=True)
+                nodes = others.client(node)._nodes
+                wait_until(lambda: say(nodes, question).position)
+                raise InterruptedError
+
+    with pytest.raises(InterruptedError):
+        db.restore(site.reader(), listener=Interrupting())
+    for flags in [], ["--incremental"], ["--table=b", "--keep=1"]:
+        done = site.run("backup", site.url, at(node), *flags)
+        assert (done.code, "restore is unfinished" in done.err) == (1, True), done.err
+    assert site.listed() == [first]
+    site.succeed("restore", site.url, at(node))
+    assert db.table("b").count() == 24
+    site.back_up(node=node)
+
+
+def test_restore_names_tables_that_only_the_previous_cluster_had(site, others):
+    for name in "ab":
+        site.db.table(name).put("key", "1")
+    site.back_up()
+    site.succeed("restore", site.url, "--table=a", at(other := another_cluster(others)))
+    site.back_up(node=other)
+    assert "another cluster, and also has b" in site.succeed("restore", site.url, at(other)).err
+
+
 def test_another_cluster_keeps_points_between_runs_without_keys(site, others):
     queue = site.db.table("queue")
     queue.put("job", "0")
@@ -396,6 +458,35 @@ def test_caller_with_fewer_permissions_drops_no_table(site, others, tmp_path):
     assert site.restored("u", backup=own) == {b"key": b"old"}
 
 
+@pytest.mark.parametrize(
+    ("policy", "kept"),
+    [
+        (BackupPolicy(keep=1), "3"),
+        (BackupPolicy(keep=2), "23"),
+        (BackupPolicy(is_incremental=True, keep=1), "123"),
+        (BackupPolicy(is_incremental=True, full_every_s=3600, keep=1), "123"),
+        (BackupPolicy(is_incremental=True, full_every_s=1e-6, keep=1), "3"),
+    ],
+)
+def test_unreadable_table_does_not_keep_deleted_ones(site, others, tmp_path, policy, kept):
+    some = [{"rights": "read", "table": name} for name in "0123"]
+    rules = {"all": [{"rights": ["read", "write", "admin"]}], "some": some}
+    subjects = {name: files.subject(rule, name) for name, rule in rules.items()}
+    node = others.node("other", f"--api.access-filename={files.write(tmp_path / 'acl', subjects)}")
+    node.start()
+    db, job = (others.client(node, token=name) for name in rules)
+    for name in "0u":
+        db.table(name).put("key", "1")
+    db.backup(BackupWriter(site.storage(), policy, BackupListener()))
+    for name in "123":
+        db.table(name).put("key", "1")
+        job.backup(BackupWriter(site.storage(), policy, BackupListener()))
+        db.tables.delete(name)
+    newest = site.reader().newest()
+    assert (set(newest.tables), newest.table_names) == ({*"03u"}, {*kept, *"0u"})
+    assert site.unlisted() == set()
+
+
 def test_backup_with_missing_file_does_not_count(site):
     site.db.table("t").put("key", "1")
     good, damaged = (site.back_up("--keep=2") for _ in range(2))
@@ -425,12 +516,15 @@ def test_clock_that_was_ahead_does_not_stop_full_backups(site, monkeypatch):
     assert site.listed() != [site.back_up("--full-every=1ms", "--keep=1")]
 
 
-def test_restore_outlasts_the_beginning_of_a_new_backup(site):
-    site.db.table("t").put("key", "selected")
-    site.back_up()
-    (reader := site.reader()).newest()
-    site.db.table("t").put("key", "later")
-    site.back_up("--keep=2")
+@pytest.mark.parametrize("run_count", [1, 2, 3])
+def test_restore_outlasts_the_beginning_of_a_new_backup(site, run_count):
+    for value in "first", "selected":
+        site.db.table("t").put("key", value)
+        site.back_up("--incremental")
+    site.db.restore(reader := site.reader())
+    for flag in ["--keep=3", "--incremental", "--keep=3"][:run_count]:  # these reuse file names
+        site.db.table("t").put("key", "later")
+        site.back_up(flag)
     site.db.restore(reader)
     assert site.db.table("t")["key"] == b"selected"
 
@@ -454,6 +548,27 @@ def test_plain_run_replaces_only_previous_backup_in_directory(directory_site: Ba
     for flags in [], ["--table=one"], [], ["--table=two"]:
         newest = site.back_up(*flags)
         assert (site.listed(), len(site.names())) == ([kept, newest], 6)
+
+
+def test_file_that_cannot_be_deleted_does_not_keep_others(directory_site, tmp_path):
+    site = directory_site
+    site.db.table("t").put("key", "1")
+    stuck, linked, *_ = (site.back_up("--keep=4") for _ in range(4))
+    site.delete(f"{stuck}/t.bak")
+    site.put(foreign := f"{stuck}/t.bak/notes", b"")
+    (site.directory / linked).symlink_to(shutil.move(site.directory / linked, tmp_path / "disk"))
+    assert "cannot delete unused files" in site.succeed("backup", site.url, "--keep=1").err
+    assert (site.unlisted(), os.listdir(tmp_path / "disk")) == ({foreign, "backup.lock"}, [])
+
+
+def test_run_warns_if_it_cannot_add_its_table_to_the_newest_backup(directory_site, tmp_path):
+    site = directory_site
+    for name in "ab":
+        site.db.table(name).put("key", "1")
+    name = site.back_up()
+    os.renames(site.directory.rename(tmp_path / "moved"), site.directory / name)  # as in a bucket
+    assert "the new one lacks b" in site.succeed("backup", site.url, "--table=a").err
+    assert site.restored("b") == {b"key": b"1"}
 
 
 def test_manifest_of_another_program_is_left_alone(directory_site: BackupSite) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 from regatta_client import backup_files
 from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.arguments import listed_names
-from regatta_client.backup_files import FileEnd, SavedOptions, SavedTable, shown
+from regatta_client.backup_files import FileEnd, SavedOptions, SavedTable, listing, shown
 from regatta_client.backup_storage import NewFile
 from regatta_client.backup_writer import BackupWriter
 from regatta_client.errors import (
@@ -43,7 +43,7 @@ from regatta_client.settings import endless_s
 tries_max = 5  # attempts per table, if the node stops or the table is reset during the backup
 retry_s = 1.0
 BACKUP = "/maintenance.v1.Maintenance/Backup"
-record_timeout_s = 5.0  # a cluster without a majority can still be backed up
+record_timeout_s = 5.0  # the backup is valid even if the cluster has lost its majority since
 
 
 class AsyncBackup:
@@ -68,17 +68,15 @@ class AsyncBackup:
         self._sizes = {shown(table.name): table.data_bytes for table in cluster.tables}
         self._cluster = cluster.cluster
         with self._writer.prepared(self._cluster.hex()) as saved:
-            if chosen is None and await self._has_hidden(saved - self._sizes.keys()):
+            covered = await self._covered(saved) if chosen is None else set(chosen)
+            if chosen is None and not saved <= covered:
                 chosen = list(self._sizes)
-            sees_all = chosen is None and not await self._has_hidden(
-                self._writer.displaceable_names() - saved - self._sizes.keys()
-            )
             with self._writer.writing(chosen) as self._before:
                 taken = await self._take_all(chosen, are_required=names is not None)
                 if self._was_disturbed and taken and not self._cluster:
                     await self._check_continues(taken[min(taken)])
                 # Not in a thread, which would keep running if this task is cancelled.
-                self._writer.commit(taken, is_complete=chosen is None, sees_all=sees_all)
+                self._writer.commit(taken, covered, is_complete=chosen is None)
         if chosen is None:
             await self._record()
         return [to_copied(table) for table in taken.values()]
@@ -96,16 +94,21 @@ class AsyncBackup:
             remedy="Wait until `regatta replication status` succeeds, or back up the leader.",
         )
 
-    async def _has_hidden(self, unlisted: set[str]) -> bool:
-        """Return whether a table is only *unlisted* because the caller may not read it."""
+    async def _covered(self, saved: set[str]) -> set[str]:
+        """Return the cluster's tables, and those of earlier backups that it is known to lack."""
+        unlisted, hidden = (saved | self._writer.displaceable_names()) - self._sizes.keys(), set()
         for name in sorted(unlisted):
             try:
                 with suppress(NotFound, InvalidArgument):
                     await self._probe(request_for(name, None))
             except PermissionDenied:
-                self._listener.note(f"no permission to read {name}: its earlier backup is kept")
-                return True
-        return False
+                hidden.add(name)
+        if hidden:
+            self._listener.note(
+                f"no permission to read {listing(hidden)}: earlier backups are kept "
+                "until a run has that permission"
+            )
+        return self._sizes.keys() | (unlisted - hidden)
 
     async def _check_continues(self, first: SavedTable) -> None:
         """Raise Aborted unless a node without a cluster id still has the first table of the run."""
@@ -198,6 +201,8 @@ class AsyncBackup:
         kind, size = ("changes", 0) if before else ("bak", self._sizes.get(name, 0))
         with self._writer.new_file(name, kind, size) as new:
             last = await self._write(request_for(name, before), name, new)
+            if last.awaits_restore:
+                self._writer.check_has_no_keys(name)
             has_changes = before and (before.changes or before.index != last.index)
             if has_changes and last.is_followed and not last.is_continuation_verified:
                 raise FailedPrecondition("a follower before version 0.9 may omit changes")
