@@ -35,20 +35,30 @@ class ForwardResponse(_message.Message):
     def __init__(self, response: _Optional[bytes] = ..., revision: _Optional[int] = ..., code: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class TablePosition(_message.Message):
-    __slots__ = ("table", "incarnation", "revision", "checksum", "last_write", "unchanged_since")
+    __slots__ = ("table", "incarnation", "revision", "checksum", "last_write", "last_change")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     CHECKSUM_FIELD_NUMBER: _ClassVar[int]
     LAST_WRITE_FIELD_NUMBER: _ClassVar[int]
-    UNCHANGED_SINCE_FIELD_NUMBER: _ClassVar[int]
+    LAST_CHANGE_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     incarnation: bytes
     revision: int
     checksum: int
     last_write: LastWrite
-    unchanged_since: int
-    def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., last_write: _Optional[_Union[LastWrite, _Mapping]] = ..., unchanged_since: _Optional[int] = ...) -> None: ...
+    last_change: LastChange
+    def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., last_write: _Optional[_Union[LastWrite, _Mapping]] = ..., last_change: _Optional[_Union[LastChange, _Mapping]] = ...) -> None: ...
+
+class LastChange(_message.Message):
+    __slots__ = ("revision", "earliest_ms", "latest_ms")
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    EARLIEST_MS_FIELD_NUMBER: _ClassVar[int]
+    LATEST_MS_FIELD_NUMBER: _ClassVar[int]
+    revision: int
+    earliest_ms: int
+    latest_ms: int
+    def __init__(self, revision: _Optional[int] = ..., earliest_ms: _Optional[int] = ..., latest_ms: _Optional[int] = ...) -> None: ...
 
 class LastWrite(_message.Message):
     __slots__ = ("revision", "written_ms")

@@ -7,9 +7,11 @@ from typing import NamedTuple, Protocol
 
 from regatta.base import limits
 from regatta.base.errors import DataLoss, FailedPrecondition, ResourceExhausted, Unavailable
+from regatta.pb.following_pb2 import TablePosition
 from regatta.pb.members_pb2 import HISTORY, ClusterRole
 from regatta.replication.go_regatta import PATH
 from regatta.replication.lag import Shortfall
+from regatta.replication.leader_connection import LeaderConnection
 from regatta.replication.roles import identity_of
 from regatta.replication.throttle import Throttle
 from regatta.storage import ReadSnapshot, TableState
@@ -27,6 +29,7 @@ class Ancestry(Protocol):
     names: Sequence[str]  # their names, as far as they are known
     name: str  # that of this cluster
     version: int  # increases when the path or the set of tables changes
+    link: LeaderConnection
     heard_s: float  # when the tables without a shortfall were last up to date
 
     @property
@@ -90,6 +93,12 @@ class Offers:
         if self._upstream is None:  # a promotion may not have reached the table yet
             return not self._engine.tables.is_followed(name)
         return self._upstream.path == PATH
+
+    async def is_lost_upstream(self, position: TablePosition) -> bool:
+        """Return whether the origin lacks a revision. Raises RegattaError."""
+        if self._upstream is None:
+            return False
+        return 0 < (await self._upstream.link.locate(position)).revision < position.revision
 
     @property
     def lack(self) -> str:

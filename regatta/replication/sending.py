@@ -35,6 +35,7 @@ class Subscription:
         self.position = position  # at the start of the stream
         self.cursor: BatchCursor | None = None  # set once this node has reached the position
         self.confirming: asyncio.Task[bool] | None = None  # checks that this node is up to date
+        self.locating: asyncio.Task[bool] | None = None  # asks the origin for the position
 
 
 class ChangeStream:
@@ -208,8 +209,8 @@ class ChangeStream:
         self._due.pop(name, None)
         self._withheld.pop(name, None)
         wanted = self.wanted.pop(name, None)
-        if wanted is not None and wanted.confirming is not None:
-            wanted.confirming.cancel()
+        for task in filter(None, (wanted.confirming, wanted.locating) if wanted else ()):
+            task.cancel()
 
     # Entries.
 
@@ -264,7 +265,7 @@ class ChangeStream:
         position = wanted.position
         is_same = offer.table.incarnation == position.incarnation
         if offer.revision < position.revision + (not is_same):
-            if self._is_confirmed(wanted):
+            if self._is_confirmed(wanted) or self._is_lost_upstream(wanted):
                 raise Diverged(f"the leader has only revision {offer.revision}")
             return False
         try:
@@ -281,6 +282,21 @@ class ChangeStream:
             wanted.confirming = asyncio.create_task(self._confirm(name))
             wanted.confirming.add_done_callback(partial(self._note_change, name))
         return bool(wanted.confirming and wanted.confirming.done() and wanted.confirming.result())
+
+    def _is_lost_upstream(self, wanted: Subscription) -> bool:
+        """Return whether the origin is known to lack the position; if not, start a check."""
+        name = wanted.position.table
+        if wanted.locating is None and not self._offers.is_origin(name):
+            wanted.locating = asyncio.create_task(self._locate(wanted))
+            wanted.locating.add_done_callback(partial(self._note_change, name))
+        return bool(wanted.locating and wanted.locating.done() and wanted.locating.result())
+
+    async def _locate(self, wanted: Subscription) -> bool:
+        while wanted.cursor is None:
+            with suppress(RegattaError):
+                return await self._offers.is_lost_upstream(wanted.position)
+            await asyncio.sleep(limits.follower_retry_s)
+        return False
 
     async def _confirm(self, name: bytes) -> bool:
         with suppress(RegattaError):

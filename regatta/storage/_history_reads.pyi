@@ -20,6 +20,9 @@ def history_usage(snapshot: ReadSnapshot, name: bytes) -> HistoryUsage | None:
 def restoring_groups(snapshot: ReadSnapshot) -> list[int]:
     """Return the groups that have an unfinished restore, rollback or replacement."""
 
+def change_before(snapshot: ReadSnapshot, table_id: int, end: int) -> tuple[int, int]:
+    """Return the revision and time of the last undo record before a revision, or zeroes."""
+
 def revision_at(snapshot: ReadSnapshot, table_id: int, era: Era, time_ms: int) -> int:
     """Return the revision of an era's last change up to a time, or else the era's floor."""
 

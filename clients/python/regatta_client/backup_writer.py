@@ -198,13 +198,15 @@ class BackupWriter:
             if problem:
                 raise ValueError(f"table '{table.name}' file '{name}' {problem}")
 
-    def check_has_no_keys(self, name: str) -> None:
-        """Raise ValueError if a table whose restore is unfinished would hide its own backup."""
-        chains = (table for backup in self._backups() for table in backup.chains)
-        if any(table.name == name and table.has_keys for table in chains):
+    def check_restoring(self, name: str, incarnation: str) -> None:
+        """Raise ValueError if a new table whose restore is unfinished would hide its own backup."""
+        chains = [one for backup in self._backups() for one in backup.chains if one.name == name]
+        identity = incarnation[: backup_retention.incarnation_digits]
+        is_new = not any(one.incarnation.startswith(identity) for one in chains)
+        if is_new and any(one.has_keys for one in chains):
             raise ValueError(
-                f"table '{name}' is empty, since its restore is unfinished: "
-                "complete it, or run `regatta restore --give-up`"
+                f"table '{name}' is incomplete, since its restore is unfinished: "
+                "complete it, or run `regatta restore --give-up` with --table"
             )
 
     def new_file(

@@ -152,6 +152,13 @@ cdef object oldest_change(ReadSnapshot snapshot, uint64_t table, const Era *era)
 
 # Undo records.
 
+def change_before(ReadSnapshot snapshot not None, uint64_t table_id, uint64_t end):
+    cdef uint64_t revision = end - 1, time_ms
+    snapshot.check_open()
+    check(change_up_to(snapshot.txn, snapshot.environment.history, table_id, &revision, &time_ms))
+    return revision, time_ms
+
+
 def revision_at(ReadSnapshot snapshot not None, uint64_t table_id, era not None, uint64_t time_ms):
     cdef uint64_t low = era.floor, high = era.changed, found = low, middle, revision, changed_ms
     snapshot.check_open()

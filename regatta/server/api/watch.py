@@ -29,7 +29,7 @@ EVERY_KEY = (b"\0", b"\0")  # key and range_end that select all keys
 # The fields of a request that idle watchers do not share.
 OWN_FIELDS = (
     *("key", "range_end", "linearizable"),
-    *("since_revision", "resume_token", "written_revision", "written_ms"),
+    *("since_revision", "resume_token", "written_revision", "written_ms", "verify_written"),
 )
 # Requests that select all keys unless they have a key.
 KeysRequest = WatchRequest | ChangesRequest | DiffRequest | RollbackRequest

@@ -18,9 +18,9 @@ from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.storage import TableState
 from regatta.storage._backup import records_of
+from regatta.storage.replacement_ids import is_replacement
 from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.positions import Unverifiable, end_of, position_in
-from regatta.tables.backups.restored_options import is_new
 from regatta.tables.backups.restored_revisions import revision_record
 from regatta.tables.engine import Engine, ReadSnapshot, Replica, newest_revision, readable
 from regatta.tables.history.continuation import Diverged, TableReplaced, open_log
@@ -39,7 +39,7 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
     if the earlier backup cannot be continued, and Aborted if the backup must be restarted.
     """
     piece_request, table = await begin(engine, request)
-    record = revision_record(table)
+    record, was_restoring = revision_record(table), awaits_restore(engine, table)
     yield chunk_of(snappy_frames.stream_identifier)
     for data in snappy_frames.pack(record, limits.backup_chunk_bytes) if record else ():
         yield chunk_of(data)
@@ -63,17 +63,17 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
         is_followed=end.meta.upstream is not None,
         options=end.meta.options._asdict(),
         is_continuation_verified=bool(request.since_index),
-        awaits_restore=awaits_restore(engine, end),
+        awaits_restore=was_restoring or awaits_restore(engine, end),
     )
 
 
 def awaits_restore(engine: Engine, table: TableState) -> bool:
-    """Return whether a state of a table precedes its first keys, which are being staged."""
-    if table.meta.upstream is not None or not is_new(table):
-        return False
+    """Return whether a backup is being staged for a table, rather than a copy or a change."""
     with engine.snapshot() as snapshot:
-        newest = snapshot.find(table.name) or table
-        return snapshot.restoring(table.group) is not None or newest.table_id != table.table_id
+        staged = snapshot.restoring(table.group)
+    if staged is None or table.meta.upstream is not None:
+        return False
+    return not (table.is_staging or is_replacement(staged.id))
 
 
 def chunk_of(data: bytes) -> SnapshotChunk:

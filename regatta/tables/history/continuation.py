@@ -20,15 +20,17 @@ from typing import NamedTuple
 from regatta.base.errors import OutOfRange
 from regatta.cluster.replica.replica import Replica
 from regatta.storage import ReadSnapshot, TableState
+from regatta.storage._history_reads import era_before
 from regatta.tables.history.lineage import (
     Fingerprint,
+    LastChange,
     LastWrite,
     checksum_of,
     fingerprint_of,
     has_no_write,
+    last_change,
     last_revision_up_to,
     last_write,
-    unchanged_since,
 )
 from regatta.tables.history.log_reader import LogReader
 from regatta.tables.history.reading import check_known
@@ -79,8 +81,8 @@ class RevisionPosition(NamedTuple):
     revision: int
     checksum: int = 0  # of the revision's entry; 0 if unknown
     last_write: LastWrite = LastWrite()
-    unchanged_since: int = 0  # no key has changed from that revision on; 0 if unknown
-    needs_proof: bool = False  # start over if the log does not have the last write
+    last_change: LastChange = LastChange()
+    needs_proof: bool = False  # start over if only the reader or only the log has a last write
     is_partial: bool = False  # the reader also has some changes of the next revision
     log_index: int | None = None  # on this node, if the reader got the revision from its log
     line: int | None = None  # instead of that index: `line_of` at that time
@@ -160,10 +162,10 @@ def check_line(
     if index is not None and has_line_ended(snapshot, table, index):
         raise OutOfRange("the table was copied or rewound: read it again")
     written = position.last_write
-    is_claimed = written.written_ms > 0 and written.revision <= position.revision
-    needs_proof = position.needs_proof and is_claimed
-    if needs_proof and last_write(snapshot, replica, table, written.revision) != written:
-        raise OutOfRange(f"the log no longer has the last write up to revision {written.revision}")
+    if position.needs_proof and written.revision <= position.revision:
+        revision = written.revision or position.revision
+        if last_write(snapshot, replica, table, revision).written_ms != written.written_ms:
+            raise OutOfRange(f"cannot verify the writes up to revision {revision}: read it again")
 
 
 def line_of(snapshot: ReadSnapshot, table: TableState) -> int:
@@ -173,17 +175,17 @@ def line_of(snapshot: ReadSnapshot, table: TableState) -> int:
 
 def has_line_ended(snapshot: ReadSnapshot, table: TableState, index: int) -> bool:
     """Return whether a table may have been rewound since an index, and use revisions again."""
-    return has_upstream_revisions(table) and index < line_of(snapshot, table)
+    if not has_upstream_revisions(table) or index >= line_of(snapshot, table):
+        return False
+    return era_before(snapshot, table.name) is None  # other copies keep the history
 
 
 def has_same_writes(
     snapshot: ReadSnapshot, replica: Replica, table: TableState, position: RevisionPosition
 ) -> bool:
     """Return False if the table's log or history contradicts a position."""
-    if position.unchanged_since:
-        changed = unchanged_since(snapshot, table, position.revision)
-        if changed > max(position.unchanged_since, table.era.floor):
-            return False
+    if position.last_change.revision and not has_same_change(snapshot, replica, table, position):
+        return False
     if position.checksum:
         checksum = checksum_of(snapshot, replica, table, position.revision)
         if checksum not in (0, position.checksum):
@@ -198,6 +200,21 @@ def has_same_writes(
     if own_ms := last_write(snapshot, replica, table, revision).written_ms:
         return own_ms == written_ms
     return not has_no_write(snapshot, replica, table, revision)
+
+
+def has_same_change(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, position: RevisionPosition
+) -> bool:
+    """Return False if the table's history contradicts the last change of a position."""
+    own, theirs = last_change(snapshot, table, position.revision), position.last_change
+    earlier, later = sorted((own, theirs))
+    if earlier.revision != later.revision:
+        return not (earlier.revision and later.latest_ms)
+    if not (own.latest_ms and theirs.latest_ms):
+        return True
+    # A write of an older version has no time, so each history has recorded another one.
+    written_ms = last_write(snapshot, replica, table, own.revision).written_ms
+    return theirs.allows(written_ms) or not own.allows(written_ms)
 
 
 def is_skipped(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> bool:

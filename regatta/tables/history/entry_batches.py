@@ -4,15 +4,23 @@ from regatta.cluster.replica.replica import Replica
 from regatta.pb.following_pb2 import TablePosition
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.history.continuation import RevisionPosition, open_log
-from regatta.tables.history.lineage import LastWrite, checksum_of, last_write, unchanged_since
+from regatta.tables.history.lineage import (
+    LastChange,
+    LastWrite,
+    checksum_of,
+    last_change,
+    last_write,
+)
 from regatta.tables.history.log_reader import ENDLESS, EntryBatch, LogReader
 
 
 def position_in(message: TablePosition) -> RevisionPosition:
     """Return the position that a follower or a leader cluster has sent."""
     written = LastWrite(message.last_write.revision, message.last_write.written_ms)
+    change = message.last_change
+    changed = LastChange(change.revision, change.earliest_ms, change.latest_ms)
     return RevisionPosition(
-        message.incarnation, message.revision, message.checksum, written, message.unchanged_since
+        message.incarnation, message.revision, message.checksum, written, changed
     )
 
 
@@ -26,7 +34,7 @@ def position_message(
         revision=revision,
         checksum=checksum_of(snapshot, replica, table, revision),
         last_write=last_write(snapshot, replica, table, revision)._asdict(),
-        unchanged_since=unchanged_since(snapshot, table, revision),
+        last_change=last_change(snapshot, table, revision)._asdict(),
     )
 
 

@@ -15,10 +15,10 @@ from regatta.cluster.replica.replica import Replica
 from regatta.pb.mvcc_pb2 import Command
 from regatta.raft import DamagedLog, Entry
 from regatta.storage import ReadSnapshot, TableState
-from regatta.storage._history_reads import revision_at
+from regatta.storage._history_reads import change_before
 from regatta.tables.history._entry_batches import write_time
 from regatta.tables.history.epochs import block_of
-from regatta.tables.history.log_reader import ENDLESS, LogReader
+from regatta.tables.history.log_reader import LogReader
 from regatta.tables.history.revisions import (
     history_begin,
     index_of,
@@ -29,6 +29,7 @@ from regatta.tables.history.revisions import (
 )
 
 TWO_NUMBERS = struct.Struct("<2Q")
+reordered_ms_max = 60_000  # as in the recorder, which raises a time to that of the previous change
 
 
 class LastWrite(NamedTuple):
@@ -40,6 +41,19 @@ class LastWrite(NamedTuple):
 
     revision: int = 0
     written_ms: int = 0  # 0 if unknown
+
+
+class LastChange(NamedTuple):
+    """The last change to a key up to a revision, as the table's history has it."""
+
+    revision: int = 0  # no key has changed after it; 0 if unknown
+    # The bounds of the time of its write; 0 if the history only begins at that revision.
+    earliest_ms: int = 0
+    latest_ms: int = 0
+
+    def allows(self, written_ms: int) -> bool:
+        """Return whether the change may have been written at a time."""
+        return self.earliest_ms <= written_ms <= self.latest_ms
 
 
 class Fingerprint(NamedTuple):
@@ -151,19 +165,20 @@ def has_no_write(
     return False
 
 
-def unchanged_since(snapshot: ReadSnapshot, table: TableState, revision: int) -> int:
-    """Return the last change up to a revision, or the history's floor if it has none.
-
-    Returns 0 if the history does not reach back to the revision.
-    """
+def last_change(snapshot: ReadSnapshot, table: TableState, revision: int) -> LastChange:
+    """Return the last change up to a revision, if the history reaches back to that revision."""
     era = table.era
-    if revision >= era.changed:
-        return max(era.changed, era.revision)
-    if revision >= era.floor:
-        with suppress(DataLoss):
-            changed = revision_at(snapshot, table.table_id, era._replace(changed=revision), ENDLESS)
-            return max(changed, era.revision)
-    return 0
+    if revision < era.floor:
+        return LastChange()
+    try:
+        changed, time_ms = change_before(snapshot, table.table_id, revision + 1)
+        if changed <= era.floor:
+            return LastChange(era.revision)
+        _, previous_ms = change_before(snapshot, table.table_id, changed)
+    except DataLoss:
+        return LastChange()
+    is_exact = time_ms > max(previous_ms, era.floor_ms)
+    return LastChange(changed, time_ms if is_exact else max(time_ms - reordered_ms_max, 0), time_ms)
 
 
 def fingerprint_of(replica: Replica, table: TableState, index: int) -> Fingerprint:

@@ -208,7 +208,7 @@ class TableWatch:
             self.incarnation,
             self._revision,
             last_write=self._last_write,
-            needs_proof=self._request.state,
+            needs_proof=self._request.verify_written and self._index is None,
             is_partial=self._resumed[0] > self._revision,
             log_index=self._index,
             line=self.line,

@@ -316,10 +316,25 @@ def test_unfinished_restore_does_not_hide_its_backup(site, others, is_rebuilt):
     for flags in [], ["--incremental"], ["--table=b", "--keep=1"]:
         done = site.run("backup", site.url, at(node), *flags)
         assert (done.code, "restore is unfinished" in done.err) == (1, True), done.err
+        db.table("b").put("of an application", "1")
     assert site.listed() == [first]
     site.succeed("restore", site.url, at(node))
     assert db.table("b").count() == 24
     site.back_up(node=node)
+
+
+def test_unfinished_replacement_does_not_block_a_backup(directory_site):
+    site, table = directory_site, directory_site.db.table("t")
+    table.put("key", "1")
+    first = site.back_up()
+    site.db.tables.delete("t")
+
+    def pairs():
+        yield from ((str(number), bytes(1 << 20)) for number in range(24))
+        assert site.back_up("--incremental") == first
+
+    table.replace(pairs())
+    assert (table.count(), site.restored("t")) == (24, {})
 
 
 def test_restore_names_tables_that_only_the_previous_cluster_had(site, others):

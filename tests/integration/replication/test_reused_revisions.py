@@ -1,6 +1,7 @@
 """Readers notice a leader that went back to old directories, where the log alone does not tell."""
 
 import json
+import time
 from functools import partial
 from itertools import islice
 
@@ -8,6 +9,7 @@ import grpc
 import pytest
 
 from regatta.base import limits
+from regatta.etcd.watch_hub import failure_pause_s
 from regatta_client import OutOfRange
 from testing.etcd import add_etcd_port, etcd_client
 from testing.waiting import TIMEOUT_S, wait_until
@@ -59,6 +61,8 @@ def position_of(node):
 
 
 def resumes(node, position, *, state):
+    """Return whether a watch continues; with *state*, that of a mirror."""
+    position = position | {"verify_written": state}
     with node.channel() as channel, Watch(channel, b"table", state=state, **position) as watch:
         try:
             return not watch.next().state_begin
@@ -73,7 +77,7 @@ def test_raised_revision_does_not_hide_lost_writes(two, lost, new):
     lose(two, *lost)
     two.write(*new)
     two.there().tables.raise_revision("table", 1000)
-    two.write("later")
+    two.write(*new, "later")  # so the copy does not reveal the difference
     two.follower.start()
     assert rewind(two) >= set(lost)
 
@@ -117,14 +121,46 @@ def test_readers_notice_a_rewind_that_ends_at_their_revision(two):
     two.follower.restart()  # it forgets the last write of its copy
     assert not resumes(two.follower, lost, state=True)
     assert resumes(two.follower, current, state=False)
+    bare = {"resume_token": lost["resume_token"]}  # as it now gives to a mirror
+    assert resumes(two.follower, bare, state=True)
+    assert not resumes(two.core, bare, state=True)
 
 
-def test_etcd_watcher_notices_a_rewind_that_ends_at_its_revision(two):
+def test_follower_of_a_rewound_follower_notices_that_it_is_ahead(two):
+    two.site.start(edge := two.site.node("edge", leaders=(two.follower,)))
+    copy_directories(two.core, copy := two.site.directory / "copy")
+    two.write(*"abcde")
+    wait_until_equal(two.there(), below := two.site.client(edge), "table")
+    put_back(two.core, copy)
+    rewind(two)
+    wait_for_state(below, "table", "changes that the leader has lost")
+
+
+def serve_etcd(two):
     for node in two.core, two.follower:
         add_etcd_port(node).flags += ("--etcd.table=table",)
     two.core.restart()
     with etcd_client(two.core) as etcd:
         etcd.put(key=b"first", value=b"2")
+
+
+def test_etcd_watcher_continues_across_a_copy_without_changes(two):
+    serve_etcd(two)
+    two.follower.restart()
+    wait_until_equal(two.there(), two.here, "table")
+    with etcd_client(two.follower) as etcd, etcd.watch() as stream:
+        stream.create(key=b"\0", range_end=b"\0")
+        assert stream.receive().created
+        revision = two.there().tables.raise_revision("table", 1000)
+        wait_until(lambda: two.here.table("table").history_status().revision == revision)
+        for _ in range(5):
+            time.sleep(failure_pause_s)  # the hub gives up its watchers after this time
+            stream.request_progress()
+            assert not stream.receive().canceled
+
+
+def test_etcd_watcher_notices_a_rewind_that_ends_at_its_revision(two):
+    serve_etcd(two)
     lose(two, "lost")
     two.write("other")
     two.follower.start()

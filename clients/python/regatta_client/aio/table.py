@@ -333,6 +333,7 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
             range_end=range_end,
             linearizable=True,
             state=True,
+            verify_written=True,
             newest_only=True,
         )
         mirror = AsyncMirror(self._nodes, request, on_change, self._settings)

@@ -202,7 +202,7 @@ class Backup:
         with self._writer.new_file(name, kind, size) as new:
             last = self._write(request_for(name, before), name, new)
             if last.awaits_restore:
-                self._writer.check_has_no_keys(name)
+                self._writer.check_restoring(name, last.incarnation.hex())
             has_changes = before and (before.changes or before.index != last.index)
             if has_changes and last.is_followed and not last.is_continuation_verified:
                 raise FailedPrecondition("a follower before version 0.9 may omit changes")

@@ -331,6 +331,7 @@ class Table(Past, Replaceable):
             range_end=range_end,
             linearizable=True,
             state=True,
+            verify_written=True,
             newest_only=True,
         )
         mirror = Mirror(self._nodes, request, on_change, self._settings)

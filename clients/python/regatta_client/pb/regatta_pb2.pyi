@@ -212,7 +212,7 @@ class IncrementResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., value: _Optional[int] = ...) -> None: ...
 
 class WatchRequest(_message.Message):
-    __slots__ = ("table", "key", "range_end", "linearizable", "keys_only", "since_revision", "incarnation", "state", "newest_only", "progress_interval_ms", "resume_token", "prev_kv", "every_key", "written_revision", "written_ms")
+    __slots__ = ("table", "key", "range_end", "linearizable", "keys_only", "since_revision", "incarnation", "state", "newest_only", "progress_interval_ms", "resume_token", "prev_kv", "every_key", "written_revision", "written_ms", "verify_written")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
@@ -228,6 +228,7 @@ class WatchRequest(_message.Message):
     EVERY_KEY_FIELD_NUMBER: _ClassVar[int]
     WRITTEN_REVISION_FIELD_NUMBER: _ClassVar[int]
     WRITTEN_MS_FIELD_NUMBER: _ClassVar[int]
+    VERIFY_WRITTEN_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     key: bytes
     range_end: bytes
@@ -243,7 +244,8 @@ class WatchRequest(_message.Message):
     every_key: bool
     written_revision: int
     written_ms: int
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., linearizable: _Optional[bool] = ..., keys_only: _Optional[bool] = ..., since_revision: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., state: _Optional[bool] = ..., newest_only: _Optional[bool] = ..., progress_interval_ms: _Optional[int] = ..., resume_token: _Optional[str] = ..., prev_kv: _Optional[bool] = ..., every_key: _Optional[bool] = ..., written_revision: _Optional[int] = ..., written_ms: _Optional[int] = ...) -> None: ...
+    verify_written: bool
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., linearizable: _Optional[bool] = ..., keys_only: _Optional[bool] = ..., since_revision: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., state: _Optional[bool] = ..., newest_only: _Optional[bool] = ..., progress_interval_ms: _Optional[int] = ..., resume_token: _Optional[str] = ..., prev_kv: _Optional[bool] = ..., every_key: _Optional[bool] = ..., written_revision: _Optional[int] = ..., written_ms: _Optional[int] = ..., verify_written: _Optional[bool] = ...) -> None: ...
 
 class WatchResponse(_message.Message):
     __slots__ = ("revision", "changes", "more", "state_begin", "state_end", "pairs", "incarnation", "lag_ms", "resume_token", "clock_ms", "uses_history", "origin_lag_ms", "written_ms")
