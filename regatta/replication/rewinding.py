@@ -19,7 +19,7 @@ from regatta.base.errors import (
 )
 from regatta.base.printable import table_name
 from regatta.cluster.replica.table_commands import upstream_command
-from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
+from regatta.pb.following_pb2 import CopyRequest, CopyResponse, LastChange, TablePosition
 from regatta.pb.members_pb2 import SWITCHOVERS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.regatta_pb2 import DivergedTable
@@ -32,7 +32,7 @@ from regatta.tables.engine import Engine, Moment, Replica, Timeline, newest_revi
 from regatta.tables.history import chunk_after
 from regatta.tables.history.continuation import has_same_writes
 from regatta.tables.history.entry_batches import position_in, position_message
-from regatta.tables.history.lineage import last_revision_up_to
+from regatta.tables.history.lineage import last_change, last_revision_up_to
 
 rounds_max = 16  # each passes one promotion on either side
 
@@ -43,7 +43,9 @@ def position_up_to(
     """Return the last position of a table's history up to *revision*. Raises OutOfRange."""
     revision = min(revision, newest_revision(table))
     revision = last_revision_up_to(snapshot, replica, table, revision, is_exact=True)
-    return position_message(snapshot, replica, table, revision)
+    position = position_message(snapshot, replica, table, revision)
+    position.last_change.CopyFrom(LastChange(**last_change(snapshot, table, revision)._asdict()))
+    return position
 
 
 async def shared_position(engine: Engine, link: LeaderConnection, name: bytes) -> TablePosition:

@@ -218,7 +218,7 @@ class BackupWriter:
     def commit(self, taken: dict[str, SavedTable], covered: set[str], *, is_complete: bool) -> None:
         """Store the tables that were *taken*, which are all that are listed if *is_complete*.
 
-        Only backups of the *covered* tables are displaced. Those that were not taken are deleted.
+        Only backups of the *covered* tables are displaced. The cluster lacks those not taken.
         """
         taken = {name: replace(table, cluster=self._cluster) for name, table in taken.items()}
         self._check_is_not_empty(taken)

@@ -18,7 +18,7 @@ from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.storage import TableState
 from regatta.storage._backup import records_of
-from regatta.storage.replacement_ids import is_replacement
+from regatta.storage.replacement_ids import is_restore
 from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.positions import Unverifiable, end_of, position_in
 from regatta.tables.backups.restored_revisions import revision_record
@@ -70,10 +70,7 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
 def awaits_restore(engine: Engine, table: TableState) -> bool:
     """Return whether a backup is being staged for a table, rather than a copy or a change."""
     with engine.snapshot() as snapshot:
-        staged = snapshot.restoring(table.group)
-    if staged is None or table.meta.upstream is not None:
-        return False
-    return not (table.is_staging or is_replacement(staged.id))
+        return table.meta.upstream is None and is_restore(table, snapshot.restoring(table.group))
 
 
 def chunk_of(data: bytes) -> SnapshotChunk:

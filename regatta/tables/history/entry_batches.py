@@ -4,13 +4,7 @@ from regatta.cluster.replica.replica import Replica
 from regatta.pb.following_pb2 import TablePosition
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.history.continuation import RevisionPosition, open_log
-from regatta.tables.history.lineage import (
-    LastChange,
-    LastWrite,
-    checksum_of,
-    last_change,
-    last_write,
-)
+from regatta.tables.history.lineage import LastChange, LastWrite, checksum_of, last_write
 from regatta.tables.history.log_reader import ENDLESS, EntryBatch, LogReader
 
 
@@ -34,7 +28,6 @@ def position_message(
         revision=revision,
         checksum=checksum_of(snapshot, replica, table, revision),
         last_write=last_write(snapshot, replica, table, revision)._asdict(),
-        last_change=last_change(snapshot, table, revision)._asdict(),
     )
 
 

@@ -11,7 +11,7 @@ from regatta.base.errors import RegattaError
 from regatta.base.printable import table_name
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage._history_reads import restoring_groups
-from regatta.storage.replacement_ids import is_replacement
+from regatta.storage.replacement_ids import is_replacement, is_restore
 from regatta.tables.engine import Engine
 from regatta.tables.replacement.hidden_table import cancel_command
 
@@ -44,7 +44,7 @@ def unfinished(engine: Engine) -> list[Progress]:
         for group in restoring_groups(snapshot):
             name, state = engine.tables.name_of(group), snapshot.restoring(group)
             table = snapshot.find(name) if name in engine.tables.intact else None
-            if state and table and (table.is_staging or is_replacement(state.id)):
+            if state and table and not is_restore(table, state):
                 found.append((name, state.id, state.position))
     return found
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from regatta.base import clock, limits
 from regatta.base.errors import Aborted, FailedPrecondition, RegattaError, Unavailable
 from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue
-from regatta.storage.replacement_ids import is_replacement
+from regatta.storage.replacement_ids import is_restore
 from regatta.tables.engine import Applied, Replica
 from regatta.tables.rollback.planning import RollbackPlan, keys_changed
 
@@ -41,8 +41,7 @@ class StagedRollback:
     def _check_no_restore(self) -> None:
         with self._engine.snapshot() as snapshot:
             table = snapshot.find(self._plan.name)
-            staged = snapshot.restoring(table.group) if table and not table.is_staging else None
-            if staged and not is_replacement(staged.id):
+            if table and is_restore(table, snapshot.restoring(table.group)):
                 raise FailedPrecondition(
                     "a restore of the table is unfinished, and nothing was rolled back: finish "
                     "or cancel the restore first"
