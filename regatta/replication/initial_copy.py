@@ -20,7 +20,7 @@ from regatta.replication.throttle import Throttle
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.epochs import replaces
-from regatta.tables.history.revisions import copied_revision
+from regatta.tables.history.revisions import copied_revision, line_of
 
 # A position is revision * STEPS + a step number, so that consecutive positions always differ.
 STEPS = 1 << 10
@@ -163,7 +163,7 @@ class TableCopy:
             changes.append(self._engine.change(self._replica, compact))
         await asyncio.gather(*changes)
         with self._engine.snapshot() as snapshot:
-            index = snapshot.history(self._replica.id).changes_after
+            index = line_of(snapshot, self._replica.id)
         written = index, last.position.last_write.written_ms
         self._replica.last_write = self._replica.copied_write = written
 

@@ -38,6 +38,7 @@ from regatta.tables.history.revisions import (
     has_upstream_revisions,
     history_begin,
     index_of,
+    line_of,
     newest_revision,
 )
 
@@ -168,14 +169,9 @@ def check_line(
             raise OutOfRange(f"cannot verify the writes up to revision {revision}: read it again")
 
 
-def line_of(snapshot: ReadSnapshot, table: TableState) -> int:
-    """Return the index at which a table's line begins on this node."""
-    return snapshot.history(table.group).changes_after
-
-
 def has_line_ended(snapshot: ReadSnapshot, table: TableState, index: int) -> bool:
     """Return whether a table may have been rewound since an index, and use revisions again."""
-    if not has_upstream_revisions(table) or index >= line_of(snapshot, table):
+    if not has_upstream_revisions(table) or index >= line_of(snapshot, table.group):
         return False
     return era_before(snapshot, table.name) is None  # other copies keep the history
 

@@ -137,10 +137,15 @@ async def wait_for_origin(data: Environment, replica: Replica, name: bytes, revi
         await wait_for_revision(replica, replica.done + 1)
 
 
+def line_of(snapshot: ReadSnapshot, group: int) -> int:
+    """Return the index at which a table's line of history begins on this node."""
+    return snapshot.history(group).changes_after
+
+
 def history_begin(snapshot: ReadSnapshot, replica: Replica) -> int:
     """Return the log index after which the changes made by entries are still known."""
     # The log is compacted before the outcomes, so the snapshot has the outcome of every entry.
-    return max(replica.log.compacted_index, snapshot.history(replica.id).changes_after)
+    return max(replica.log.compacted_index, line_of(snapshot, replica.id))
 
 
 def next_batch(

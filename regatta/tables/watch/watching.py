@@ -22,13 +22,12 @@ from regatta.tables.history.continuation import (
     RevisionPosition,
     TableReplaced,
     is_on_line,
-    line_of,
     open_log,
 )
 from regatta.tables.history.lineage import LastWrite, last_write
 from regatta.tables.history.log_reader import Changes, LogReader
 from regatta.tables.history.reading import ReadCursor, next_part, pairs_from
-from regatta.tables.history.revisions import newest_revision, readable
+from regatta.tables.history.revisions import line_of, newest_revision, readable
 from regatta.tables.watch.resume_tokens import WatchPosition, position_of
 
 PAIRS_FIELD = WatchResponse.DESCRIPTOR.fields_by_name["pairs"].number
@@ -186,7 +185,7 @@ class TableWatch:
             table = self._find(snapshot)
             if not is_on_line(snapshot, self.replica, table, self.incarnation, index):
                 return None
-            self.line = line_of(snapshot, table)
+            self.line = line_of(snapshot, table.group)
         return table, index, self._revision, self._written_ms()
 
     def skip_to(self, index: int, revision: int) -> None:
