@@ -4,6 +4,7 @@
     python -m bench.cluster.table --etcd=/tmp/etcd [--runs=3] [--seconds=3] [--only=TEXT]
 
 All nodes share one core, and the load client has the other. The clusters are measured alternately.
+--before adds a cluster of another built checkout.
 """
 
 import argparse
@@ -106,15 +107,19 @@ def start(nodes: list[Server], stack: ExitStack) -> None:
         node.launch()
 
 
-def regatta(folder: Path, stack: ExitStack) -> Cluster:
-    """Start a Regatta cluster."""
+def regatta(folder: Path, stack: ExitStack, checkout: Path | None = None) -> Cluster:
+    """Start a Regatta cluster that is named after its *folder*, by default of this checkout."""
     from bench.cluster.failover import leader_of
 
     nodes = make_nodes(folder, 3, "--log-level=WARN", short_elections=False)
+    if checkout is not None:
+        program = str(checkout.absolute() / ".venv/bin/regatta")
+        for node in nodes:
+            node.executable = ("env", "--unset=PYTHONPATH", program)
     start([*nodes], stack)
     for node in nodes:
         node.wait_until_serving()
-    return Cluster("regatta", "https", [*nodes], lambda: leader_of(nodes[0], b"regatta") - 1)
+    return Cluster(folder.name, "https", [*nodes], lambda: leader_of(nodes[0], b"regatta") - 1)
 
 
 def etcd(folder: Path, program: Path, stack: ExitStack) -> Cluster:
@@ -141,6 +146,7 @@ def main() -> None:
     """Run the benchmark and print the table."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--etcd", type=Path, help="path of the etcd binary")
+    parser.add_argument("--before", type=Path, help="directory of another built checkout")
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=3.0)
     parser.add_argument("--only", default="")
@@ -148,6 +154,9 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="regatta-load-") as place, ExitStack() as stack:
         (Path(place) / "regatta").mkdir()
         clusters = [regatta(Path(place) / "regatta", stack)]
+        if given.before:
+            (Path(place) / "before").mkdir()
+            clusters.append(regatta(Path(place) / "before", stack, given.before))
         if given.etcd:
             (Path(place) / "etcd").mkdir()
             clusters.append(etcd(Path(place) / "etcd", given.etcd, stack))
