@@ -176,7 +176,9 @@ def test_history_since_compacted_revision_fails(table: Table) -> None:
     for since in None, oldest, datetime(2001, 1, 1, tzinfo=UTC):
         changes = table.history(since=since)
         assert [one.key for one in changes] == [b"c", b"d", b"ab"]
-        assert changes.status() == table.history_status()
+        earlier, later = changes.status(), table.history_status()
+        assert 0 < later.used_bytes <= earlier.used_bytes  # the trimmer runs in the background
+        assert earlier._replace(used_bytes=later.used_bytes) == later
 
 
 def test_history_notices_compaction_between_pages(
