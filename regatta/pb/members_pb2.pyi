@@ -25,6 +25,7 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     QUOTAS: _ClassVar[Feature]
     REPLACEMENTS: _ClassVar[Feature]
     LAST_BACKUP: _ClassVar[Feature]
+    COPIED_WRITES: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -41,6 +42,7 @@ DECODED_TOPICS: Feature
 QUOTAS: Feature
 REPLACEMENTS: Feature
 LAST_BACKUP: Feature
+COPIED_WRITES: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained", "etcd_url", "etcd_table")

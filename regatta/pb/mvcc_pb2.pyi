@@ -207,16 +207,18 @@ class Command(_message.Message):
         settings: int
         def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., skipped: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., complete_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., applied: _Optional[int] = ..., settings: _Optional[int] = ...) -> None: ...
     class Restore(_message.Message):
-        __slots__ = ("id", "previous", "next", "incarnation")
+        __slots__ = ("id", "previous", "next", "incarnation", "last_write_ms")
         ID_FIELD_NUMBER: _ClassVar[int]
         PREVIOUS_FIELD_NUMBER: _ClassVar[int]
         NEXT_FIELD_NUMBER: _ClassVar[int]
         INCARNATION_FIELD_NUMBER: _ClassVar[int]
+        LAST_WRITE_MS_FIELD_NUMBER: _ClassVar[int]
         id: bytes
         previous: int
         next: int
         incarnation: bytes
-        def __init__(self, id: _Optional[bytes] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., incarnation: _Optional[bytes] = ...) -> None: ...
+        last_write_ms: int
+        def __init__(self, id: _Optional[bytes] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., last_write_ms: _Optional[int] = ...) -> None: ...
     class Comparison(_message.Message):
         __slots__ = ("behind", "size", "index", "node", "digest", "end")
         BEHIND_FIELD_NUMBER: _ClassVar[int]

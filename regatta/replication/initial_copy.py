@@ -12,7 +12,7 @@ from contextlib import aclosing
 from regatta.base.errors import Aborted, DataLoss, OutOfRange, RegattaError
 from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, LastWrite, TablePosition
-from regatta.pb.members_pb2 import ADDED_TTLS, HISTORY, KEY_SPACES
+from regatta.pb.members_pb2 import ADDED_TTLS, COPIED_WRITES, HISTORY, KEY_SPACES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.known_values import put_back
 from regatta.replication.proposals import Proposals, check_entries
@@ -20,7 +20,7 @@ from regatta.replication.throttle import Throttle
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.epochs import replaces
-from regatta.tables.history.revisions import copied_revision, line_of
+from regatta.tables.history.revisions import copied_revision
 
 # A position is revision * STEPS + a step number, so that consecutive positions always differ.
 STEPS = 1 << 10
@@ -155,6 +155,8 @@ class TableCopy:
         end.restore.CopyFrom(
             Command.Restore(id=self._id, previous=at, next=at, incarnation=self._id)
         )
+        if self._engine.peers.all_have(COPIED_WRITES):
+            end.restore.last_write_ms = last.position.last_write.written_ms
         if last.HasField("key_space"):
             end.meta.key_space.CopyFrom(last.key_space)
         changes = [self._engine.change(self._replica, end)]
@@ -162,10 +164,6 @@ class TableCopy:
             compact = Command(type=Command.COMPACT_HISTORY, compact_revision=last.oldest_revision)
             changes.append(self._engine.change(self._replica, compact))
         await asyncio.gather(*changes)
-        with self._engine.snapshot() as snapshot:
-            index = line_of(snapshot, self._replica.id)
-        written = index, last.position.last_write.written_ms
-        self._replica.last_write = self._replica.copied_write = written
 
     def _check(self) -> None:
         if self._errors:

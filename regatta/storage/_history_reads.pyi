@@ -3,6 +3,8 @@ from typing import final
 from regatta.storage._read_snapshot import ReadSnapshot
 from regatta.storage.eras import EndedEra, Era, HistoryUsage
 
+reordered_ms_max: int  # by how much the time of a change may be raised to that of the previous one
+
 def era_from(snapshot: ReadSnapshot, name: bytes, revision: int) -> EndedEra | None:
     """Return the first ended era of a table name whose last revision is at least *revision*."""
 

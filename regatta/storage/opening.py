@@ -25,12 +25,9 @@ from regatta.storage._snapshot_transfer import CopyState, copies
 from regatta.storage.checkpoint import file_name as checkpoint_name, restore
 from regatta.storage.crash import CrashReport, check_after_crash
 
-# Format 2 added the membership to the applied state, 3 the positions of topics, 4 the checkpoints
-# of the data, 5 those of the log and its journal, 6 the history of tables, 7 their metadata, 8
-# commands that add a TTL and the revision floors of restores, 9 the earlier versions of keys, and
-# 10 etcd key spaces.
+# docs/storage.md lists what each format has added.
 # Raise it whenever stored or logged bytes change; tests/unit/storage/test_format.py checks that.
-format_version = 13
+format_version = 14
 lock_name = "regatta.lock"
 # Parts of error messages: how to choose other directories, and what to do if one is lost.
 example = "--raft.node-host-dir=$HOME/regatta/raft --raft.state-machine-dir=$HOME/regatta/data"

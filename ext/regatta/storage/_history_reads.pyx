@@ -18,6 +18,7 @@ from regatta.storage._read_snapshot cimport ReadSnapshot, check, era_state
 from regatta.storage._record cimport (
     STORED_KEY_MAX, USER_KEY_MAX, Record, number_read, record_open, stored_key,
 )
+from regatta.storage._recorder cimport REORDERED_MS_MAX
 from regatta.storage._scan cimport compare_bytes, write_pair
 from regatta.storage._undo cimport (
     PAST_WALKING, UNDO_DAMAGED, UNDO_EXPIRED, UNDO_KEY_MAX, Era, Past, Undo, change_up_to,
@@ -30,6 +31,7 @@ from regatta.storage import eras
 
 cdef uint64_t ENDLESS = <uint64_t>-1
 cdef uint64_t large_table_bytes = limits.history_trim_bytes
+reordered_ms_max = REORDERED_MS_MAX
 
 
 cdef inline Slice slice_of(bytes content) noexcept:

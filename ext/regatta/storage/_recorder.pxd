@@ -14,6 +14,11 @@ from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn, MDB_val
 from regatta.storage._put_notes cimport PutNotes
 from regatta.storage._undo cimport Era
 
+cdef enum:
+    # Nodes stamp their own proposals, so times can run backwards slightly. After a larger step, the
+    # earlier time came from a wrong clock.
+    REORDERED_MS_MAX = 60_000
+
 cdef struct Recorder:           # initialize with zeroes, then set *history* and *bytes_max*
     MDB_dbi history
     uint64_t bytes_max          # an era with more bytes than this records nothing

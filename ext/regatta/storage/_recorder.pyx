@@ -16,11 +16,6 @@ from regatta.storage._undo cimport (
     undo_open, undo_size, undo_write, user_key,
 )
 
-cdef enum:
-    # Nodes stamp their own proposals, so times can run backwards slightly. After a larger step, the
-    # earlier time came from a wrong clock.
-    REORDERED_MS_MAX = 60_000
-
 
 cdef uint64_t wall_ms() noexcept nogil:
     return <uint64_t>(unix_ns() // 1_000_000)

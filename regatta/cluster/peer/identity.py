@@ -15,6 +15,7 @@ from regatta.base.printable import listed
 from regatta.pb.members_pb2 import (
     ADDED_TTLS,
     ANSWER_BOUNDS,
+    COPIED_WRITES,
     DEADLINES,
     DECODED_TOPICS,
     FOLLOWING,
@@ -36,7 +37,7 @@ protocol_version = 1
 # The features that this version supports.
 features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING | TABLE_META
 features |= ADDED_TTLS | REVISION_FLOORS | HISTORY | KEY_SPACES | SWITCHOVERS
-features |= DECODED_TOPICS | QUOTAS | REPLACEMENTS | LAST_BACKUP
+features |= DECODED_TOPICS | QUOTAS | REPLACEMENTS | LAST_BACKUP | COPIED_WRITES
 id_bytes = 16  # length of directory ids and run ids
 # Version 0.6 sends no rejection kind, so its rejections are recognized by these phrases.
 old_refusals = {

@@ -130,8 +130,6 @@ class Replica:
         self.listeners: list[Callable[[list[Entry], list[Result]], None]] = []
         # An applied index, and the time of the last write up to it; a cache for readers of the log.
         self.last_write = (0, 0)
-        # The same for the last copy from a leader cluster that this process has received.
-        self.copied_write = (0, 0)
         # Counters for metrics, since the start.
         self.dropped_proposal_count = 0  # proposals that never entered a log
         self.rejected_append_count = 0  # appends rejected because the logs differ

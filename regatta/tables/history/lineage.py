@@ -15,7 +15,7 @@ from regatta.cluster.replica.replica import Replica
 from regatta.pb.mvcc_pb2 import Command
 from regatta.raft import DamagedLog, Entry
 from regatta.storage import ReadSnapshot, TableState
-from regatta.storage._history_reads import change_before
+from regatta.storage._history_reads import change_before, reordered_ms_max
 from regatta.tables.history._entry_batches import write_time
 from regatta.tables.history.epochs import block_of
 from regatta.tables.history.log_reader import LogReader
@@ -24,12 +24,12 @@ from regatta.tables.history.revisions import (
     index_of,
     newest_revision,
     next_batch,
+    revision_at,
     segment_after,
     segments,
 )
 
 TWO_NUMBERS = struct.Struct("<2Q")
-reordered_ms_max = 60_000  # as in the recorder, which raises a time to that of the previous change
 
 
 class LastWrite(NamedTuple):
@@ -134,9 +134,6 @@ def last_write(
 def first_write_ms(snapshot: ReadSnapshot, replica: Replica, table: TableState) -> int:
     """Return the time of the write with which the known changes begin, or 0 if it is unknown."""
     begin = history_begin(snapshot, replica)
-    copied_index, copied_ms = replica.copied_write
-    if begin == copied_index:
-        return copied_ms
     entry = next(entries_back(replica, begin, replica.log.compacted_index), None)
     if entry is None or entry.kind:
         return 0
@@ -146,8 +143,10 @@ def first_write_ms(snapshot: ReadSnapshot, replica: Replica, table: TableState) 
         case Command.RAISE_REVISION if command.revision_floor == begin + offset:
             return command.written_ms
         case Command.FINISH_RESTORE if command.restore.incarnation == table.incarnation:
-            is_copy = command.meta.upstream.revision > 0  # its time is not the leader cluster's
-            return 0 if is_copy else command.written_ms
+            if not (copied := command.meta.upstream.revision):
+                return command.written_ms
+            if copied == revision_at(snapshot, replica, table, begin):
+                return command.restore.last_write_ms
     return 0
 
 

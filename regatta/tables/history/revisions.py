@@ -111,6 +111,17 @@ def index_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revisi
     return low - 1
 
 
+def revision_at(snapshot: ReadSnapshot, replica: Replica, table: TableState, index: int) -> int:
+    """Return the revision that a table had at an index, after which the changes must be known."""
+    segment = segment_after(snapshot, table, index)
+    if index == segment.start.last_index:
+        return segment.start.revision
+    if not segment.is_followed:
+        return index + segment.offset
+    found = next_batch(snapshot, replica, index, min(segment.last_index, replica.log.last_index()))
+    return found[1] if found else segment.last_revision
+
+
 def copied_revision(snapshot: ReadSnapshot, name: bytes) -> int:
     """Return the upstream revision of a followed table, 0 without a complete copy."""
     table = snapshot.find(name)

@@ -9,15 +9,19 @@ import grpc
 import pytest
 
 from regatta.base import limits
+from regatta.base.errors import StartError
+from regatta.cli.client.rewinding import wait_until_rewound
 from regatta.etcd.watch_hub import failure_pause_s
 from regatta_client import OutOfRange
 from testing.etcd import add_etcd_port, etcd_client
+from testing.nodes import make_nodes, running
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.cli.user import User, variables_of
 from tests.integration.daemon.watches import Watch
 from tests.integration.replication.clusters import (
     SHORT_LOG,
     compact_beyond,
+    problem_of,
     wait_for_state,
     wait_until_equal,
 )
@@ -118,12 +122,49 @@ def test_readers_notice_a_rewind_that_ends_at_their_revision(two):
     assert current["resume_token"] == lost["resume_token"]
     assert not resumes(two.follower, lost, state=False)
     assert resumes(two.follower, current, state=True)
-    two.follower.restart()  # it forgets the last write of its copy
-    assert not resumes(two.follower, lost, state=True)
-    assert resumes(two.follower, current, state=False)
-    bare = {"resume_token": lost["resume_token"]}  # as it now gives to a mirror
-    assert resumes(two.follower, bare, state=True)
-    assert not resumes(two.core, bare, state=True)
+    two.follower.restart()
+    for state in False, True:
+        assert not resumes(two.follower, lost, state=state)
+        assert resumes(two.follower, current, state=state)
+    for node in two.core, two.follower:
+        assert not resumes(node, {"resume_token": lost["resume_token"]}, state=True)
+
+
+@pytest.mark.parametrize("later", ["nothing", "write", "promotion"])
+def test_all_members_know_the_last_write_of_a_copy(site, later):
+    site.start(core := site.node("core"))
+    (there := site.client(core)).table("table").put("key", "1")
+    (site.directory / "region").mkdir()
+    nodes = make_nodes(site.directory / "region", 3, *site.following(core))
+    for node in nodes:
+        node.certificate = site.certificate
+    with running(nodes):
+        for client in (clients := list(map(site.client, nodes))):
+            wait_until_equal(there, client, "table")
+        # The first copy may have ended before the members knew each other's versions.
+        there.backup(site.directory / "backup")
+        there.restore(site.directory / "backup")
+        copied = position_of(core)
+        wait_until_equal(there, clients[0], "table")
+        if later == "write":
+            there.table("table").put("key", "2")
+        for client in clients:
+            wait_until_equal(there, client, "table")
+        if later == "promotion":
+            core.kill_9()
+            wait_until(lambda: all(map(problem_of, clients)), "the loss of the leader")
+            clients[0].promote()
+        for node in nodes:
+            assert resumes(node, copied, state=True)
+            assert not resumes(node, copied | {"written_ms": copied["written_ms"] + 1}, state=False)
+
+
+def test_rewind_does_not_wait_for_a_table_that_needs_another_one(two):
+    lose(two, "lost")
+    two.follower.start()
+    wait_for_state(two.here, "table", "changes that the leader has lost")
+    with pytest.raises(StartError, match="table table has more writes"):
+        wait_until_rewound(two.here, two.here.divergence())
 
 
 def test_follower_of_a_rewound_follower_notices_that_it_is_ahead(two):

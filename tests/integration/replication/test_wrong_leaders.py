@@ -120,18 +120,30 @@ def test_comparison_detects_divergence_long_before_equal_entries(two: Two, tmp_p
     assert two.keys() == [b"first", b"other"]
 
 
-def test_copy_without_later_writes_is_compared_after_restart(two: Two, tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("distance", "problem"),
+    [
+        (0, "changes that the leader has lost"),
+        (limits.searched_entries_max, "the key lost is different or missing at the leader"),
+    ],
+    ids=["by its last write", "by a comparison"],
+)
+def test_copy_without_later_writes_is_verified_after_restart(two, tmp_path, distance, problem):
+    def write_and_restart(key):
+        (table := two.there().table("table")).put(key, "1")
+        for _ in range(distance):
+            table.set_retention(3600)
+        two.core.restart()
+
     copy_directories(two.core, tmp_path / "copy")
-    two.write("lost")
-    two.core.restart()
+    write_and_restart("lost")
     two.site.start(late := two.site.node("late", leaders=(two.core,)))
     wait_until_equal(two.there(), here := two.site.client(late), "table")
     late.kill_9()
     put_back(two.core, tmp_path / "copy")
-    two.write("other")
-    two.core.restart()
+    write_and_restart("other")
     late.start()
-    wait_for_state(here, "table", "the key lost is different or missing at the leader")
+    wait_for_state(here, "table", problem)
 
 
 def test_differing_key_is_shown_only_to_readers_of_table(two: Two, tmp_path: Path) -> None:

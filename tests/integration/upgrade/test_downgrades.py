@@ -6,7 +6,6 @@ from testing.daemon import Daemon
 from tests.integration.replication.clusters import Site
 from tests.integration.upgrade.nodes import (
     downgrade,
-    elect,
     records,
     shut_down,
     start_cluster,
@@ -14,8 +13,8 @@ from tests.integration.upgrade.nodes import (
     table_at,
     upgrade,
 )
-from tests.integration.upgrade.releases import FORMAT_4, NEW, RELEASES, has_current_format, install
-from tests.integration.upgrade.writes import TABLE, Workload
+from tests.integration.upgrade.releases import FORMAT_4, NEW, install
+from tests.integration.upgrade.writes import Workload
 
 pytestmark = pytest.mark.long
 
@@ -54,21 +53,6 @@ def test_downgrade_in_mixed_cluster(site: Site, release: str, shutdown: str) -> 
     workload = Workload(nodes)
     upgrade(nodes[0])
     downgrade_and_return(workload, nodes[0], release, shutdown)
-
-
-@pytest.mark.parametrize("release", [one for one in RELEASES if has_current_format(one)])
-def test_rolling_downgrade_under_writes(site: Site, release: str, shutdown: str) -> None:
-    nodes = start_cluster(site, [NEW] * 3)
-    workload = Workload(nodes)
-    with workload.in_background() as wait_for_progress:
-        for node in nodes:
-            elect(nodes, node, TABLE)
-            wait_for_progress()
-            shut_down(node, shutdown)
-            assert downgrade(node, release)
-        wait_for_progress()
-    workload.write_everything(*nodes)
-    workload.check()
 
 
 def test_format_4_directories_open_without_data_loss(site: Site, shutdown: str) -> None:

@@ -195,8 +195,10 @@ def topic_log() -> Log:
 
 def followed_log(upstream_entries: bytes) -> Log:
     diverged = Upstream(CLUSTER, COPIED + 20, 7, has_diverged=True, was_own=True)
+    timed_end = copy_end()
+    timed_end.restore.last_write_ms = NOW_MS - 1000
     return {
-        "finish a copy": copy_end(),
+        "finish a copy": timed_end,
         "upstream entries": batch(COPIED, COPIED + 20, upstream_entries),
         "set the upstream position": upstream_command(Command.SET_UPSTREAM, diverged, COPIED + 20),
         "hold": Command(type=Command.HOLD),
