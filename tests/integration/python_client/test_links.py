@@ -85,7 +85,9 @@ print(os.waitpid(child, 0)[1], list(found) == list(dropped) == expected[1:])
     assert subprocess.check_output(program(node, rest), timeout=TIMEOUT_S) == b"0 True\n"
 
 
-def test_asyncio_scan_fails_in_child(node: Daemon) -> None:
+def test_asyncio_scan_fails_in_child(node: Daemon, monkeypatch: pytest.MonkeyPatch) -> None:
+    # Otherwise the gRPC library restarts its threads in the child, where they may crash.
+    monkeypatch.setenv("GRPC_ENABLE_FORK_SUPPORT", "0")
     rest = """
 import asyncio
 from regatta_client import AsyncClient, Cancelled
@@ -105,7 +107,7 @@ scan = loop.run_until_complete(begin())
 if (child := os.fork()) == 0:
     asyncio.run(count(scan))
     os._exit(0)
-os.waitpid(child, 0)
+assert os.waitpid(child, 0)[1] == 0
 loop.run_until_complete(count(scan))
 """
     found = subprocess.check_output(program(node, rest), timeout=TIMEOUT_S)
