@@ -65,9 +65,10 @@ class Watch:
             watch.line = context.line
         else:
             await self._catch_up(request, context)
-            watch, told_s = await self._engine.watch(request), clock.monotonic()
+            watch = await self._engine.watch(request)
             origin = self._engine.watches.origin_of(watch.replica)
             first, *rest = await watch.first()
+            told_s = clock.monotonic()  # not before the response's clock_ms
             if origin is not None:
                 first += WatchResponse(origin_lag_ms=lag_ms_since(origin[0])).SerializeToString()
             for response in first, *rest:

@@ -121,8 +121,9 @@ class ProgressTimer:
             self._asked = self._confirmer.confirm(self._due_s)
         if self._asked.done() and self._asked.result().last_index <= index:
             confirmed, self._asked = self._asked.result(), None
-            self.told_s = self._sent_s = now_s
-            return watch.progress(confirmed.lag_ms, confirmed.origin_lag_ms)
+            response = watch.progress(confirmed.lag_ms, confirmed.origin_lag_ms)
+            self.told_s = self._sent_s = clock.monotonic()  # not before the response's clock_ms
+            return response
         if watch.is_current or now_s < self._sent_s + self._interval_s:
             return None
         self._sent_s = now_s
