@@ -68,11 +68,12 @@ def play(handler: object, requests: list[dict], piece_bytes: list[int]) -> dict[
         data = start_all(p, requests)
         turn = 0
         while data:
-            while data:
+            offset = 0
+            while offset < len(data):
                 size = piece_bytes[turn % len(piece_bytes)]
                 turn += 1
-                p.session.receive(data[:size])
-                data = data[size:]
+                p.session.receive(data[offset : offset + size])
+                offset += size
             while output := p.session.output(piece_bytes[0] * 100):
                 p.client.receive_data(output)
             data = p.client.data_to_send()
