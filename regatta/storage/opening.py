@@ -25,8 +25,8 @@ from regatta.storage._snapshot_transfer import CopyState, copies
 from regatta.storage.checkpoint import file_name as checkpoint_name, restore
 from regatta.storage.crash import CrashReport, check_after_crash
 
-# docs/storage.md lists what each format has added.
 # Raise it whenever stored or logged bytes change; tests/unit/storage/test_format.py checks that.
+# docs/storage.md lists what each format has added.
 format_version = 14
 lock_name = "regatta.lock"
 # Parts of error messages: how to choose other directories, and what to do if one is lost.
