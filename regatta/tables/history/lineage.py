@@ -24,7 +24,7 @@ from regatta.tables.history.revisions import (
     index_of,
     newest_revision,
     next_batch,
-    revision_at,
+    revision_at_index,
     segment_after,
     segments,
 )
@@ -145,7 +145,7 @@ def first_write_ms(snapshot: ReadSnapshot, replica: Replica, table: TableState) 
         case Command.FINISH_RESTORE if command.restore.incarnation == table.incarnation:
             if not (copied := command.meta.upstream.revision):
                 return command.written_ms
-            if copied == revision_at(snapshot, replica, table, begin):
+            if copied == revision_at_index(snapshot, replica, table, begin):
                 return command.restore.last_write_ms
     return 0
 

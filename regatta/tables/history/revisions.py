@@ -111,7 +111,9 @@ def index_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revisi
     return low - 1
 
 
-def revision_at(snapshot: ReadSnapshot, replica: Replica, table: TableState, index: int) -> int:
+def revision_at_index(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, index: int
+) -> int:
     """Return the revision that a table had at an index, after which the changes must be known."""
     segment = segment_after(snapshot, table, index)
     if index == segment.start.last_index:
