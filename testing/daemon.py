@@ -258,3 +258,9 @@ class KV:
             request_serializer=regatta_pb2.RangeRequest.SerializeToString,
             response_deserializer=regatta_pb2.RangeResponse.FromString,
         )
+
+
+def other_build(program: Path) -> tuple[str, ...]:
+    """Return the command that runs a program of another build."""
+    # PYTHONPATH could make it import the modules of this checkout.
+    return "env", "--unset=PYTHONPATH", str(program.absolute())

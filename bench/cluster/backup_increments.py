@@ -19,7 +19,7 @@ from statistics import median
 from bench.cluster.backup_s3 import measure
 from regatta_client import Client
 from testing import processes
-from testing.daemon import Certificate, Daemon
+from testing.daemon import Certificate, Daemon, other_build
 
 CHANGES, VALUE_BYTES = 1000, 500
 
@@ -79,8 +79,7 @@ def main() -> None:
     with ExitStack() as stack:
         subjects = {"this": Subject(stack, (sys.executable, "-m", "regatta"))}
         if options.before:
-            program = str(options.before.absolute() / ".venv/bin/regatta")
-            subjects["before"] = Subject(stack, ("env", "--unset=PYTHONPATH", program))
+            subjects["before"] = Subject(stack, other_build(options.before / ".venv/bin/regatta"))
         for key_count in sorted(options.keys):
             for subject in subjects.values():
                 subject.grow(key_count)

@@ -22,7 +22,7 @@ from pathlib import Path
 from ssl import create_default_context
 
 from bench.load.drive import Result
-from testing.daemon import Certificate, Server, free_port
+from testing.daemon import Certificate, Server, free_port, other_build
 from testing.nodes import make_nodes
 from testing.waiting import wait_until
 
@@ -113,9 +113,8 @@ def regatta(folder: Path, stack: ExitStack, checkout: Path | None = None) -> Clu
 
     nodes = make_nodes(folder, 3, "--log-level=WARN", short_elections=False)
     if checkout is not None:
-        program = str(checkout.absolute() / ".venv/bin/regatta")
         for node in nodes:
-            node.executable = ("env", "--unset=PYTHONPATH", program)
+            node.executable = other_build(checkout / ".venv/bin/regatta")
     start([*nodes], stack)
     for node in nodes:
         node.wait_until_serving()

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
-from testing.daemon import Daemon
+from testing.daemon import Daemon, other_build
 
 ROOT = Path(__file__).parents[3]
 FORMAT_4 = "7d9434b"  # runs only as a single node
@@ -102,11 +102,10 @@ def executable(version: str) -> tuple[str, ...]:
     if version != NEW:
         program = FOLDER / version / ".venv/bin/regatta"
     elif named := os.environ.get("REGATTA_PROGRAM"):
-        program = Path(named).absolute()
+        program = Path(named)
     else:
         return sys.executable, "-m", "regatta"
-    # PYTHONPATH could make another build import the modules of this checkout.
-    return "env", "--unset=PYTHONPATH", str(program)
+    return other_build(program)
 
 
 def install(version: str, *nodes: Daemon) -> None:

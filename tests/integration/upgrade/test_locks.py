@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from regatta_client import Lock
+from testing.daemon import other_build
 from testing.waiting import TIMEOUT_S
 from tests.integration.replication.clusters import Site
 from tests.integration.upgrade.releases import FOLDER, NEW, Feature, for_releases, install
@@ -48,7 +49,7 @@ def test_old_and_new_clients_exclude_each_other(site: Site, release: str, server
     db = site.client(node)
     data, locks = db.table("data"), [db.lock("job", ttl_s=3600) for _ in range(3)]
     data["count"] = "0"
-    python = "env", "--unset=PYTHONPATH", FOLDER / release / ".venv/bin/python", "-I"
+    python = *other_build(FOLDER / release / ".venv/bin/python"), "-I"
     command = *python, "-c", OLD_CLIENT, f"localhost:{node.port}", site.certificate.certificate_path
     with locks[0] as first:
         old = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
