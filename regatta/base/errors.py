@@ -1,13 +1,16 @@
-"""Every error that clients can receive, with its gRPC code and HTTP status.
+"""Every error that clients can receive, with its gRPC code, HTTP status, reason and outcome.
 
 Modules raise a RegattaError; `regatta.server.api` turns it into a response.
 """
 
+from collections.abc import Mapping
 from enum import IntEnum
+from typing import Self
 
 from regatta.base import limits
+from regatta_client.reasons import Outcome as Outcome, Reason as Reason
 
-# Error texts used by more than one module. Clients compare some of them.
+# Error texts used by more than one module. Released clients compare some of them.
 TABLE_NOT_FOUND = "table not found"
 NO_DEADLINES = (
     "some members run an older version without TTLs, increments and revision conditions, or have "
@@ -111,9 +114,36 @@ def as_json(code: Code, text: str) -> bytes:
 
 
 class RegattaError(Exception):
-    """Base class of all errors that are sent to clients; str() is the response's message."""
+    """Base class of all errors that are sent to clients; str() is the response's message.
+
+    The outcome is that of the step that has failed. The response also accounts for the earlier
+    steps of its request.
+    """
 
     code = Code.UNKNOWN
+    reason: str = Reason.UNKNOWN  # a Reason, unless a later version has sent it
+    outcome = Outcome.UNKNOWN
+
+    def __init__(
+        self,
+        text: str = "",
+        *,
+        reason: str | None = None,
+        outcome: Outcome | None = None,
+        metadata: Mapping[str, str] | None = None,
+    ) -> None:
+        """Override the class's *reason* and *outcome*. *metadata* has facts for programs."""
+        super().__init__(text)
+        self.reason, self.outcome = reason or self.reason, outcome or self.outcome
+        self.metadata = metadata or {}
+
+    def replace(
+        self, text: str | None = None, *, reason: str | None = None, outcome: Outcome | None = None
+    ) -> Self:
+        """Return a copy with the given changes. Several requests may share the original."""
+        copy = type(self).__new__(type(self), str(self) if text is None else text)
+        vars(copy).update(vars(self), reason=reason or self.reason, outcome=outcome or self.outcome)
+        return copy
 
     @property
     def http_status(self) -> int:
@@ -125,78 +155,100 @@ class InvalidArgument(RegattaError):
     """The request is invalid, regardless of the state of the database."""
 
     code = Code.INVALID_ARGUMENT
+    reason = Reason.INVALID_ARGUMENT
+    outcome = Outcome.NOT_APPLIED
 
 
 class DeadlineExceeded(RegattaError):
-    """The request timed out; a write may still take effect, and the message says so."""
+    """The request timed out; a write may still take effect."""
 
     code = Code.DEADLINE_EXCEEDED
+    reason = Reason.DEADLINE_EXCEEDED
 
 
 class NotFound(RegattaError):
     """The table or key that the request names does not exist."""
 
     code = Code.NOT_FOUND
+    reason = Reason.NOT_FOUND
+    outcome = Outcome.NOT_APPLIED
 
 
 class ResourceExhausted(RegattaError):
     """A limit was exceeded, or there is not enough memory or disk space."""
 
     code = Code.RESOURCE_EXHAUSTED
+    reason = Reason.RESOURCE_EXHAUSTED
+    outcome = Outcome.NOT_APPLIED
 
 
 class Unauthenticated(RegattaError):
     """The request has missing or invalid credentials."""
 
     code = Code.UNAUTHENTICATED
+    reason = Reason.UNAUTHENTICATED
+    outcome = Outcome.NOT_APPLIED
 
 
 class PermissionDenied(RegattaError):
     """The caller is authenticated, but not authorized to make this request."""
 
     code = Code.PERMISSION_DENIED
+    reason = Reason.PERMISSION_DENIED
+    outcome = Outcome.NOT_APPLIED
 
 
 class FailedPrecondition(RegattaError):
     """The request cannot be executed in the database's current state."""
 
     code = Code.FAILED_PRECONDITION
+    reason = Reason.FAILED_PRECONDITION
+    outcome = Outcome.NOT_APPLIED
 
 
 class Aborted(RegattaError):
     """A concurrent write came first: read the data again before retrying."""
 
     code = Code.ABORTED
+    reason = Reason.ABORTED
+    outcome = Outcome.NOT_APPLIED
 
 
 class OutOfRange(RegattaError):
     """The requested changes are no longer available."""
 
     code = Code.OUT_OF_RANGE
+    reason = Reason.OUT_OF_RANGE
+    outcome = Outcome.NOT_APPLIED
 
 
 class Unimplemented(RegattaError):
     """No such service, method or encoding."""
 
     code = Code.UNIMPLEMENTED
+    reason = Reason.UNIMPLEMENTED
+    outcome = Outcome.NOT_APPLIED
 
 
 class Internal(RegattaError):
     """A bug or fault in the node, not in the request."""
 
     code = Code.INTERNAL
+    reason = Reason.INTERNAL
 
 
 class Unavailable(RegattaError):
-    """Temporary failure; the message says whether a write may still take effect."""
+    """Temporary failure; the outcome says whether a write may still take effect."""
 
     code = Code.UNAVAILABLE
+    reason = Reason.UNAVAILABLE
 
 
 class DataLoss(RegattaError):
     """Stored bytes are damaged."""
 
     code = Code.DATA_LOSS
+    reason = Reason.DATA_LOSS
 
 
 class StartError(Exception):
@@ -214,8 +266,19 @@ def too_long(field: str, size: int) -> FailedPrecondition:
     kind = "value" if field == "value" else "key"
     bytes_max = limits.value_bytes_max if kind == "value" else limits.key_bytes_max
     return FailedPrecondition(
-        f"{kind} length exceeded max allowed value: {field} has {size} bytes, at most {bytes_max}"
+        f"{kind} length exceeded max allowed value: {field} has {size} bytes, at most {bytes_max}",
+        reason=Reason.VALUE_TOO_LONG if kind == "value" else Reason.KEY_TOO_LONG,
     )
+
+
+def table_not_found() -> NotFound:
+    """Return the error for a table that does not exist."""
+    return NotFound(TABLE_NOT_FOUND, reason=Reason.TABLE_NOT_FOUND)
+
+
+def handed_over() -> Unavailable:
+    """Return the error for a write that must be routed again after a switchover."""
+    return Unavailable(HANDED_OVER, reason=Reason.HANDED_OVER, outcome=Outcome.NOT_APPLIED)
 
 
 def error_of(code: int, text: str) -> RegattaError:
