@@ -343,10 +343,14 @@ follower_delay_s_max = 7 * 86_400.0
 unknown_lag_ms = 10**12  # stands for a lag that is not known
 peer_reports_wait_s = 1.0  # for the other nodes' lists of their followers
 successor_addresses_max = 16
+stored_addresses_max = 64  # of other clusters, in each list of the role record
 address_characters_max = 300
 successor_claim_s = 60.0  # how long a node remembers a promotion that nobody reports any longer
 switchover_lag_s_max = 5.0  # of a follower that takes over
 switchover_wait_s = 20.0  # for each step of a switchover
+switchover_drain_s = 0.02  # for all nodes to learn of a hand-over, and to propose their last writes
+role_poll_s = 1.0  # between two checks for an interrupted change of role
+role_change_s_max = 2.0  # until an unfinished change of role makes a cluster unhealthy
 gone_table_kept_s = 86_400.0  # how long a follower keeps a table that its leader no longer has
 # Backups and restores of tables.
 backups_at_once_max = 4  # that a node sends or receives; each takes a few MiB of memory

@@ -6,7 +6,6 @@ from regatta.base import limits
 from regatta.base.errors import StartError
 from regatta.config.endpoint import Endpoint, parse_endpoint
 from regatta.config.flags import HOST_NAME, Values, quoted
-from regatta.config.kafka_topics import topic_tables
 from regatta.config.settings import ReplicationSettings
 from regatta.config.token import token_of
 from regatta.config.usage import usage_error
@@ -30,9 +29,6 @@ def replication_settings(values: Values) -> ReplicationSettings:
     if not 0 <= values["replication.delay"] <= limits.follower_delay_s_max:
         problem = f"{values.place('replication.delay')} must be between 0 and 168h"
         raise usage_error(problem, "Use a duration such as 10m.")
-    # Tables that a follower creates because of other settings are local too.
-    private = values["replication.local-tables"]
-    local = (*private, *topic_tables(values), *(values["tables.names"] if leaders else ()))
     return ReplicationSettings(
         leaders=leaders,
         ca_filename=Path(ca) if ca else None,
@@ -40,8 +36,7 @@ def replication_settings(values: Values) -> ReplicationSettings:
         key_filename=Path(key) if key else None,
         server_name=values["replication.server-name"],
         skips_verification=values["replication.insecure-skip-verify"],
-        local_tables=frozenset(name.encode() for name in local),
-        private_tables=frozenset(name.encode() for name in private),
+        local_tables=frozenset(name.encode() for name in values["replication.local-tables"]),
         selected_tables=patterns(values, "replication.tables"),
         delay_s=values["replication.delay"],
         undelayed_tables=patterns(values, "replication.undelayed-tables"),

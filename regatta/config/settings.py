@@ -197,7 +197,6 @@ class ReplicationSettings:
     server_name: str  # expected in the server certificate; empty for the address's host
     skips_verification: bool
     local_tables: frozenset[bytes]
-    private_tables: frozenset[bytes]  # those of them that --replication.local-tables lists
     selected_tables: tuple[bytes, ...]  # patterns; none for all tables
     delay_s: float
     undelayed_tables: tuple[bytes, ...]  # patterns

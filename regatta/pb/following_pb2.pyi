@@ -69,7 +69,7 @@ class LastWrite(_message.Message):
     def __init__(self, revision: _Optional[int] = ..., written_ms: _Optional[int] = ...) -> None: ...
 
 class FollowRequest(_message.Message):
-    __slots__ = ("cluster", "positions", "origin", "knows_added_ttls", "knows_key_spaces", "tables", "delay_ms", "undelayed_tables", "successor", "addresses")
+    __slots__ = ("cluster", "positions", "origin", "knows_added_ttls", "knows_key_spaces", "tables", "delay_ms", "undelayed_tables", "successor", "addresses", "generation")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
@@ -80,6 +80,7 @@ class FollowRequest(_message.Message):
     UNDELAYED_TABLES_FIELD_NUMBER: _ClassVar[int]
     SUCCESSOR_FIELD_NUMBER: _ClassVar[int]
     ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
     cluster: bytes
     positions: _containers.RepeatedCompositeFieldContainer[TablePosition]
     origin: bytes
@@ -90,12 +91,13 @@ class FollowRequest(_message.Message):
     undelayed_tables: _containers.RepeatedScalarFieldContainer[bytes]
     successor: bytes
     addresses: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, cluster: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., origin: _Optional[bytes] = ..., knows_added_ttls: _Optional[bool] = ..., knows_key_spaces: _Optional[bool] = ..., tables: _Optional[_Iterable[bytes]] = ..., delay_ms: _Optional[int] = ..., undelayed_tables: _Optional[_Iterable[bytes]] = ..., successor: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ...) -> None: ...
+    generation: int
+    def __init__(self, cluster: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., origin: _Optional[bytes] = ..., knows_added_ttls: _Optional[bool] = ..., knows_key_spaces: _Optional[bool] = ..., tables: _Optional[_Iterable[bytes]] = ..., delay_ms: _Optional[int] = ..., undelayed_tables: _Optional[_Iterable[bytes]] = ..., successor: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ..., generation: _Optional[int] = ...) -> None: ...
 
 class FollowResponse(_message.Message):
-    __slots__ = ("path", "tables", "as_of_ms", "batches", "ends", "listed_ms", "origin_time_ms", "names")
+    __slots__ = ("path", "tables", "as_of_ms", "batches", "ends", "listed_ms", "origin_time_ms", "names", "generation")
     class Table(_message.Message):
-        __slots__ = ("name", "revision", "is_deleted", "promoted_revision", "history_retention_ms", "as_of_ms", "problem", "delay_ms", "quota_bytes", "quota_keys")
+        __slots__ = ("name", "revision", "is_deleted", "promoted_revision", "history_retention_ms", "as_of_ms", "problem", "delay_ms", "quota_bytes", "quota_keys", "oldest_revision")
         NAME_FIELD_NUMBER: _ClassVar[int]
         REVISION_FIELD_NUMBER: _ClassVar[int]
         IS_DELETED_FIELD_NUMBER: _ClassVar[int]
@@ -106,6 +108,7 @@ class FollowResponse(_message.Message):
         DELAY_MS_FIELD_NUMBER: _ClassVar[int]
         QUOTA_BYTES_FIELD_NUMBER: _ClassVar[int]
         QUOTA_KEYS_FIELD_NUMBER: _ClassVar[int]
+        OLDEST_REVISION_FIELD_NUMBER: _ClassVar[int]
         name: bytes
         revision: int
         is_deleted: bool
@@ -116,7 +119,8 @@ class FollowResponse(_message.Message):
         delay_ms: int
         quota_bytes: int
         quota_keys: int
-        def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., is_deleted: _Optional[bool] = ..., promoted_revision: _Optional[int] = ..., history_retention_ms: _Optional[int] = ..., as_of_ms: _Optional[int] = ..., problem: _Optional[str] = ..., delay_ms: _Optional[int] = ..., quota_bytes: _Optional[int] = ..., quota_keys: _Optional[int] = ...) -> None: ...
+        oldest_revision: int
+        def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., is_deleted: _Optional[bool] = ..., promoted_revision: _Optional[int] = ..., history_retention_ms: _Optional[int] = ..., as_of_ms: _Optional[int] = ..., problem: _Optional[str] = ..., delay_ms: _Optional[int] = ..., quota_bytes: _Optional[int] = ..., quota_keys: _Optional[int] = ..., oldest_revision: _Optional[int] = ...) -> None: ...
     class Batch(_message.Message):
         __slots__ = ("table", "previous", "revision", "checksum", "entries")
         TABLE_FIELD_NUMBER: _ClassVar[int]
@@ -147,6 +151,7 @@ class FollowResponse(_message.Message):
     LISTED_MS_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_TIME_MS_FIELD_NUMBER: _ClassVar[int]
     NAMES_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
     path: _containers.RepeatedScalarFieldContainer[bytes]
     tables: _containers.RepeatedCompositeFieldContainer[FollowResponse.Table]
     as_of_ms: int
@@ -155,7 +160,8 @@ class FollowResponse(_message.Message):
     listed_ms: int
     origin_time_ms: int
     names: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, path: _Optional[_Iterable[bytes]] = ..., tables: _Optional[_Iterable[_Union[FollowResponse.Table, _Mapping]]] = ..., as_of_ms: _Optional[int] = ..., batches: _Optional[_Iterable[_Union[FollowResponse.Batch, _Mapping]]] = ..., ends: _Optional[_Iterable[_Union[FollowResponse.End, _Mapping]]] = ..., listed_ms: _Optional[int] = ..., origin_time_ms: _Optional[int] = ..., names: _Optional[_Iterable[str]] = ...) -> None: ...
+    generation: int
+    def __init__(self, path: _Optional[_Iterable[bytes]] = ..., tables: _Optional[_Iterable[_Union[FollowResponse.Table, _Mapping]]] = ..., as_of_ms: _Optional[int] = ..., batches: _Optional[_Iterable[_Union[FollowResponse.Batch, _Mapping]]] = ..., ends: _Optional[_Iterable[_Union[FollowResponse.End, _Mapping]]] = ..., listed_ms: _Optional[int] = ..., origin_time_ms: _Optional[int] = ..., names: _Optional[_Iterable[str]] = ..., generation: _Optional[int] = ...) -> None: ...
 
 class CopyRequest(_message.Message):
     __slots__ = ("position", "last_key", "origin", "known", "knows_added_ttls", "knows_key_spaces")
@@ -240,28 +246,34 @@ class ReportResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class Successor(_message.Message):
-    __slots__ = ("cluster", "addresses", "is_trusted")
+    __slots__ = ("cluster", "addresses", "is_trusted", "generation")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     IS_TRUSTED_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
     cluster: bytes
     addresses: _containers.RepeatedScalarFieldContainer[str]
     is_trusted: bool
-    def __init__(self, cluster: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ..., is_trusted: _Optional[bool] = ...) -> None: ...
+    generation: int
+    def __init__(self, cluster: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ..., is_trusted: _Optional[bool] = ..., generation: _Optional[int] = ...) -> None: ...
 
 class IdentifyRequest(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class IdentifyResponse(_message.Message):
-    __slots__ = ("cluster", "may_read", "may_write")
+    __slots__ = ("cluster", "may_read", "may_write", "accepts_writes", "generation")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     MAY_READ_FIELD_NUMBER: _ClassVar[int]
     MAY_WRITE_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTS_WRITES_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
     cluster: bytes
     may_read: bool
     may_write: bool
-    def __init__(self, cluster: _Optional[bytes] = ..., may_read: _Optional[bool] = ..., may_write: _Optional[bool] = ...) -> None: ...
+    accepts_writes: bool
+    generation: int
+    def __init__(self, cluster: _Optional[bytes] = ..., may_read: _Optional[bool] = ..., may_write: _Optional[bool] = ..., accepts_writes: _Optional[bool] = ..., generation: _Optional[int] = ...) -> None: ...
 
 class HandOverRequest(_message.Message):
     __slots__ = ("cluster", "addresses", "tables", "resumes")
@@ -276,15 +288,17 @@ class HandOverRequest(_message.Message):
     def __init__(self, cluster: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ..., tables: _Optional[_Iterable[bytes]] = ..., resumes: _Optional[bool] = ...) -> None: ...
 
 class HandOverResponse(_message.Message):
-    __slots__ = ("origin", "positions", "revision_floor", "name", "paused_ms")
+    __slots__ = ("origin", "positions", "revision_floor", "name", "paused_ms", "generation")
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
     REVISION_FLOOR_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     PAUSED_MS_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
     origin: bytes
     positions: _containers.RepeatedCompositeFieldContainer[TablePosition]
     revision_floor: int
     name: str
     paused_ms: int
-    def __init__(self, origin: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., revision_floor: _Optional[int] = ..., name: _Optional[str] = ..., paused_ms: _Optional[int] = ...) -> None: ...
+    generation: int
+    def __init__(self, origin: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., revision_floor: _Optional[int] = ..., name: _Optional[str] = ..., paused_ms: _Optional[int] = ..., generation: _Optional[int] = ...) -> None: ...

@@ -26,6 +26,7 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     REPLACEMENTS: _ClassVar[Feature]
     LAST_BACKUP: _ClassVar[Feature]
     COPIED_WRITES: _ClassVar[Feature]
+    ROLE_STATES: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -43,6 +44,7 @@ QUOTAS: Feature
 REPLACEMENTS: Feature
 LAST_BACKUP: Feature
 COPIED_WRITES: Feature
+ROLE_STATES: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained", "etcd_url", "etcd_table")
@@ -91,7 +93,31 @@ class Members(_message.Message):
     def __init__(self, members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., removed: _Optional[_Iterable[int]] = ..., features: _Optional[int] = ...) -> None: ...
 
 class ClusterRole(_message.Message):
-    __slots__ = ("kind", "cluster", "identity", "origin", "successor", "addresses", "local_tables", "is_settled")
+    __slots__ = ("kind", "cluster", "identity", "origin", "successor", "addresses", "local_tables", "is_settled", "state", "cause", "generation", "former_addresses", "lost_deletions", "awaits_table_list")
+    class State(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        STATE_UNSPECIFIED: _ClassVar[ClusterRole.State]
+        STATE_LEADER: _ClassVar[ClusterRole.State]
+        STATE_HANDING_OVER: _ClassVar[ClusterRole.State]
+        STATE_FOLLOWER: _ClassVar[ClusterRole.State]
+        STATE_TAKING_OVER: _ClassVar[ClusterRole.State]
+        STATE_REPLACED: _ClassVar[ClusterRole.State]
+    STATE_UNSPECIFIED: ClusterRole.State
+    STATE_LEADER: ClusterRole.State
+    STATE_HANDING_OVER: ClusterRole.State
+    STATE_FOLLOWER: ClusterRole.State
+    STATE_TAKING_OVER: ClusterRole.State
+    STATE_REPLACED: ClusterRole.State
+    class Cause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        FLAGS: _ClassVar[ClusterRole.Cause]
+        SWITCHOVER: _ClassVar[ClusterRole.Cause]
+        PROMOTION: _ClassVar[ClusterRole.Cause]
+        ADOPTION: _ClassVar[ClusterRole.Cause]
+    FLAGS: ClusterRole.Cause
+    SWITCHOVER: ClusterRole.Cause
+    PROMOTION: ClusterRole.Cause
+    ADOPTION: ClusterRole.Cause
     class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         LEADER: _ClassVar[ClusterRole.Kind]
@@ -108,6 +134,12 @@ class ClusterRole(_message.Message):
     ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     LOCAL_TABLES_FIELD_NUMBER: _ClassVar[int]
     IS_SETTLED_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    FORMER_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    LOST_DELETIONS_FIELD_NUMBER: _ClassVar[int]
+    AWAITS_TABLE_LIST_FIELD_NUMBER: _ClassVar[int]
     kind: ClusterRole.Kind
     cluster: bytes
     identity: bytes
@@ -116,4 +148,10 @@ class ClusterRole(_message.Message):
     addresses: _containers.RepeatedScalarFieldContainer[str]
     local_tables: _containers.RepeatedScalarFieldContainer[bytes]
     is_settled: bool
-    def __init__(self, kind: _Optional[_Union[ClusterRole.Kind, str]] = ..., cluster: _Optional[bytes] = ..., identity: _Optional[bytes] = ..., origin: _Optional[bytes] = ..., successor: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ..., local_tables: _Optional[_Iterable[bytes]] = ..., is_settled: _Optional[bool] = ...) -> None: ...
+    state: ClusterRole.State
+    cause: ClusterRole.Cause
+    generation: int
+    former_addresses: _containers.RepeatedScalarFieldContainer[str]
+    lost_deletions: _containers.RepeatedScalarFieldContainer[bytes]
+    awaits_table_list: bool
+    def __init__(self, kind: _Optional[_Union[ClusterRole.Kind, str]] = ..., cluster: _Optional[bytes] = ..., identity: _Optional[bytes] = ..., origin: _Optional[bytes] = ..., successor: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ..., local_tables: _Optional[_Iterable[bytes]] = ..., is_settled: _Optional[bool] = ..., state: _Optional[_Union[ClusterRole.State, str]] = ..., cause: _Optional[_Union[ClusterRole.Cause, str]] = ..., generation: _Optional[int] = ..., former_addresses: _Optional[_Iterable[str]] = ..., lost_deletions: _Optional[_Iterable[bytes]] = ..., awaits_table_list: _Optional[bool] = ...) -> None: ...

@@ -318,18 +318,20 @@ class ChangesRequest(_message.Message):
     def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., limit: _Optional[int] = ..., keys_only: _Optional[bool] = ..., from_revision: _Optional[int] = ..., from_time_ms: _Optional[int] = ..., to_revision: _Optional[int] = ..., to_time_ms: _Optional[int] = ..., page_token: _Optional[str] = ...) -> None: ...
 
 class ChangesResponse(_message.Message):
-    __slots__ = ("header", "changes", "next_page_token", "revision", "oldest_revision")
+    __slots__ = ("header", "changes", "next_page_token", "revision", "oldest_revision", "oldest_rollback_revision")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     OLDEST_REVISION_FIELD_NUMBER: _ClassVar[int]
+    OLDEST_ROLLBACK_REVISION_FIELD_NUMBER: _ClassVar[int]
     header: ResponseHeader
     changes: _containers.RepeatedCompositeFieldContainer[HistoryChange]
     next_page_token: str
     revision: int
     oldest_revision: int
-    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., changes: _Optional[_Iterable[_Union[HistoryChange, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., revision: _Optional[int] = ..., oldest_revision: _Optional[int] = ...) -> None: ...
+    oldest_rollback_revision: int
+    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., changes: _Optional[_Iterable[_Union[HistoryChange, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., revision: _Optional[int] = ..., oldest_revision: _Optional[int] = ..., oldest_rollback_revision: _Optional[int] = ...) -> None: ...
 
 class HistoryChange(_message.Message):
     __slots__ = ("revision", "time_ms", "author", "kind", "key", "before", "after")
@@ -508,7 +510,7 @@ class ReplicationStatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class ReplicationStatusResponse(_message.Message):
-    __slots__ = ("leader", "problem", "lag_ms", "tables", "followers", "is_promoted", "name", "ancestors", "is_replaced", "unreachable_nodes", "delay_ms")
+    __slots__ = ("leader", "problem", "lag_ms", "tables", "followers", "is_promoted", "name", "ancestors", "is_replaced", "unreachable_nodes", "delay_ms", "role", "role_cause", "errors", "local_tables", "hiding_tables", "is_partial")
     class Table(_message.Message):
         __slots__ = ("name", "revision", "leader_revision", "lag_ms", "waits_for", "is_held", "has_diverged", "delay_ms")
         NAME_FIELD_NUMBER: _ClassVar[int]
@@ -570,6 +572,12 @@ class ReplicationStatusResponse(_message.Message):
     IS_REPLACED_FIELD_NUMBER: _ClassVar[int]
     UNREACHABLE_NODES_FIELD_NUMBER: _ClassVar[int]
     DELAY_MS_FIELD_NUMBER: _ClassVar[int]
+    ROLE_FIELD_NUMBER: _ClassVar[int]
+    ROLE_CAUSE_FIELD_NUMBER: _ClassVar[int]
+    ERRORS_FIELD_NUMBER: _ClassVar[int]
+    LOCAL_TABLES_FIELD_NUMBER: _ClassVar[int]
+    HIDING_TABLES_FIELD_NUMBER: _ClassVar[int]
+    IS_PARTIAL_FIELD_NUMBER: _ClassVar[int]
     leader: str
     problem: str
     lag_ms: int
@@ -581,7 +589,13 @@ class ReplicationStatusResponse(_message.Message):
     is_replaced: bool
     unreachable_nodes: _containers.RepeatedScalarFieldContainer[int]
     delay_ms: int
-    def __init__(self, leader: _Optional[str] = ..., problem: _Optional[str] = ..., lag_ms: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[ReplicationStatusResponse.Table, _Mapping]]] = ..., followers: _Optional[_Iterable[_Union[ReplicationStatusResponse.Follower, _Mapping]]] = ..., is_promoted: _Optional[bool] = ..., name: _Optional[str] = ..., ancestors: _Optional[_Iterable[str]] = ..., is_replaced: _Optional[bool] = ..., unreachable_nodes: _Optional[_Iterable[int]] = ..., delay_ms: _Optional[int] = ...) -> None: ...
+    role: str
+    role_cause: str
+    errors: _containers.RepeatedScalarFieldContainer[str]
+    local_tables: _containers.RepeatedScalarFieldContainer[str]
+    hiding_tables: _containers.RepeatedScalarFieldContainer[str]
+    is_partial: bool
+    def __init__(self, leader: _Optional[str] = ..., problem: _Optional[str] = ..., lag_ms: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[ReplicationStatusResponse.Table, _Mapping]]] = ..., followers: _Optional[_Iterable[_Union[ReplicationStatusResponse.Follower, _Mapping]]] = ..., is_promoted: _Optional[bool] = ..., name: _Optional[str] = ..., ancestors: _Optional[_Iterable[str]] = ..., is_replaced: _Optional[bool] = ..., unreachable_nodes: _Optional[_Iterable[int]] = ..., delay_ms: _Optional[int] = ..., role: _Optional[str] = ..., role_cause: _Optional[str] = ..., errors: _Optional[_Iterable[str]] = ..., local_tables: _Optional[_Iterable[str]] = ..., hiding_tables: _Optional[_Iterable[str]] = ..., is_partial: _Optional[bool] = ...) -> None: ...
 
 class CreateTableRequest(_message.Message):
     __slots__ = ("name", "config")
@@ -898,16 +912,27 @@ class DivergenceRequest(_message.Message):
     def __init__(self, tables: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class DivergedTable(_message.Message):
-    __slots__ = ("name", "revision", "shared_revision", "is_missing")
+    __slots__ = ("name", "revision", "shared_revision", "is_missing", "was_deleted", "lost_options")
+    class LostOptionsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
     NAME_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     SHARED_REVISION_FIELD_NUMBER: _ClassVar[int]
     IS_MISSING_FIELD_NUMBER: _ClassVar[int]
+    WAS_DELETED_FIELD_NUMBER: _ClassVar[int]
+    LOST_OPTIONS_FIELD_NUMBER: _ClassVar[int]
     name: bytes
     revision: int
     shared_revision: int
     is_missing: bool
-    def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., shared_revision: _Optional[int] = ..., is_missing: _Optional[bool] = ...) -> None: ...
+    was_deleted: bool
+    lost_options: _containers.ScalarMap[str, int]
+    def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., shared_revision: _Optional[int] = ..., is_missing: _Optional[bool] = ..., was_deleted: _Optional[bool] = ..., lost_options: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class DivergenceResponse(_message.Message):
     __slots__ = ("tables",)
@@ -924,6 +949,24 @@ class RewindRequest(_message.Message):
 class RewindResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
+
+class AdoptRequest(_message.Message):
+    __slots__ = ("dry_run", "leader_id")
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    LEADER_ID_FIELD_NUMBER: _ClassVar[int]
+    dry_run: bool
+    leader_id: bytes
+    def __init__(self, dry_run: _Optional[bool] = ..., leader_id: _Optional[bytes] = ...) -> None: ...
+
+class AdoptResponse(_message.Message):
+    __slots__ = ("leader_id", "leader_address", "tables")
+    LEADER_ID_FIELD_NUMBER: _ClassVar[int]
+    LEADER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    leader_id: bytes
+    leader_address: str
+    tables: _containers.RepeatedCompositeFieldContainer[DivergedTable]
+    def __init__(self, leader_id: _Optional[bytes] = ..., leader_address: _Optional[str] = ..., tables: _Optional[_Iterable[_Union[DivergedTable, _Mapping]]] = ...) -> None: ...
 
 class HashRequest(_message.Message):
     __slots__ = ("table",)

@@ -81,6 +81,7 @@ class FollowedTable:
 
         self.lag = Lag()
         self.above = Shortfall()  # of the table on the leader's node
+        self.oldest_leader_revision = 0  # in the origin's history; 0 if it is not known
         # As of the last `measure`:
         self._measured_in: Replica | None = None
         self.availability = Availability.AWAITED
@@ -95,7 +96,7 @@ class FollowedTable:
         self.difference = ""  # found by the last comparison with the leader cluster
 
         # The leader cluster's option, and the replica that was last found to have it.
-        self._options: TableOptions | None = None
+        self.leader_options: TableOptions | None = None
         self._options_set_in: Replica | None = None
 
         self._problem = self._logged_problem = ""
@@ -299,15 +300,18 @@ class FollowedTable:
 
     def set_options(self, options: TableOptions) -> None:
         """Note the table's options in the leader cluster."""
-        if options != self._options:
-            self._options, self._options_set_in = options, None
+        if options != self.leader_options:
+            self.leader_options, self._options_set_in = options, None
             self._wake()
 
     def _copy_options(self, replica: Replica) -> None:
         """Propose the leader's options, unless the table has them. `advance` retries this."""
         with self._engine.snapshot() as snapshot:
-            own = snapshot.table_meta(replica.id).options
-        wanted, all_have = self._options or own, self._engine.peers.all_have
+            meta = snapshot.table_meta(replica.id)
+        if meta.upstream is None or (meta.upstream.has_diverged and not meta.upstream.needs_copy):
+            return  # a rewind saves the options first
+        own = meta.options
+        wanted, all_have = self.leader_options or own, self._engine.peers.all_have
         if wanted == own:
             self._options_set_in = replica
         commands = []

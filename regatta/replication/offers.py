@@ -8,15 +8,16 @@ from typing import NamedTuple, Protocol
 from regatta.base import limits
 from regatta.base.errors import DataLoss, FailedPrecondition, ResourceExhausted, Unavailable
 from regatta.pb.following_pb2 import TablePosition
-from regatta.pb.members_pb2 import HISTORY, ClusterRole
+from regatta.pb.members_pb2 import HISTORY
 from regatta.replication.go_regatta import PATH
 from regatta.replication.lag import Shortfall
 from regatta.replication.leader_connection import LeaderConnection
-from regatta.replication.roles import identity_of
+from regatta.replication.roles.keeper import RoleKeeper
+from regatta.replication.roles.role import Generation, RoleCause, RoleState
 from regatta.replication.throttle import Throttle
 from regatta.storage import ReadSnapshot, TableState
-from regatta.tables.engine import Engine, Replica
-from regatta.tables.history.epochs import epoch_of, replaces
+from regatta.tables.engine import Engine, Replica, Timeline
+from regatta.tables.history.epochs import replaces
 from regatta.tables.history.revisions import newest_revision
 
 IS_OUTDATED = "its tables come from a cluster that was replaced by a promotion"
@@ -30,6 +31,7 @@ class Ancestry(Protocol):
     name: str  # that of this cluster
     version: int  # increases when the path or the set of tables changes
     link: LeaderConnection
+    roles: RoleKeeper
     heard_s: float  # when the tables without a shortfall were last up to date
 
     @property
@@ -37,8 +39,8 @@ class Ancestry(Protocol):
         """Whether there are none, or this cluster has replaced them."""
 
     @property
-    def is_promoted(self) -> bool:
-        """Whether this cluster has replaced them."""
+    def generation(self) -> Generation:
+        """The newest generation of the first cluster."""
 
     @property
     def as_of_s(self) -> float:
@@ -61,6 +63,9 @@ class Ancestry(Protocol):
     @property
     def missing_names(self) -> set[bytes]:
         """Their tables that this cluster has yet to create."""
+
+    def oldest_leader_revision(self, name: bytes) -> int:
+        """Return where the first cluster's history of a table begins; 0 if that is not known."""
 
     def is_gone(self, name: bytes) -> bool:
         """Return whether they no longer have a table."""
@@ -165,6 +170,19 @@ class Offers:
         own = [self._follower.name] if self._follower else []
         return [*(self._upstream.names if self._upstream else ()), *own]
 
+    @property
+    def generation_number(self) -> int | None:
+        """The number of the origin's newest generation, if it is known."""
+        return self._follower.generation.number if self._follower else None
+
+    def oldest_revision(self, snapshot: ReadSnapshot, name: bytes) -> int:
+        """Return where the origin's history of an offered table begins; 0 if that is not known."""
+        if self._upstream is not None:
+            return self._upstream.oldest_leader_revision(name)
+        with suppress(DataLoss):
+            return Timeline(snapshot, name).oldest.revision
+        return 0
+
     async def path(self, follower: bytes = b"", origin: bytes = b"") -> list[bytes]:
         """Return the IDs of the clusters from the origin to this one.
 
@@ -172,8 +190,9 @@ class Offers:
         """
         if self._upstream is not None and not self._upstream.path:
             raise Unavailable("it is a follower itself, and has not reached its leader yet")
-        await self._engine.cluster_id()
-        path = [*(self._upstream.path if self._upstream else ()), identity_of(self._engine)]
+        cluster = await self._engine.cluster_id()
+        identity = self._follower.roles.role.identity if self._follower else cluster
+        path = [*(self._upstream.path if self._upstream else ()), identity]
         if follower in path:
             raise FailedPrecondition("replication loop: it follows the requesting cluster")
         if replaces(origin, path[0]):
@@ -183,20 +202,19 @@ class Offers:
     def is_listed(self, name: bytes) -> bool:
         """Return whether a table is listed to followers, even if it cannot be sent yet."""
         tables = self._engine.tables
+        if self._follower is None:
+            return not tables.is_followed(name)
         if self._upstream is None:
-            if tables.role is not None and name in tables.role.local_tables:
-                return False
-            # A promotion may not have reached all tables yet.
-            return not tables.is_followed(name) or bool(
-                self._follower and self._follower.is_promoted
-            )
+            roles = self._follower.roles
+            is_own = roles.is_starting_writes or not tables.is_followed(name)
+            return is_own and name not in roles.local_names
         return name in tables.followed and not self._upstream.is_gone(name)
 
     def promoted_revision(self, offer: Offer) -> int:
         """Return the last revision that a table received from the replaced cluster, or 0."""
         promotion = offer.table.meta.promotion
-        tables = self._engine.tables
-        if self._upstream is not None or tables.role is not None or not epoch_of(tables.cluster_id):
+        role = self._follower and self._follower.roles.role
+        if not (role and role.leads and role.cause is RoleCause.PROMOTION):
             return 0
         if offer.table.meta.upstream is not None:  # the promotion has not reached the table yet
             return offer.revision
@@ -221,8 +239,8 @@ class Offers:
         if table is None or table.group != replica.id:
             return None
         revision, upstream = newest_revision(table), table.meta.upstream
-        role = self._engine.tables.role
-        if upstream is None and role is not None and role.kind == ClusterRole.REPLACED:
+        role = self._follower and self._follower.roles.role
+        if upstream is None and role and role.state is RoleState.REPLACED:
             return None  # it is about to step down, and may have writes that the origin lacks
         is_sound = revision and not (upstream and upstream.has_diverged)
         return Offer(replica, table, revision) if is_sound else None

@@ -1,4 +1,4 @@
-"""Periodic tasks of a follower's node: status reports to the leader, and table comparisons."""
+"""Periodic tasks of a follower's node: status reports, table comparisons and lossless rewinds."""
 
 import asyncio
 import logging
@@ -11,6 +11,7 @@ from regatta.base.errors import RegattaError
 from regatta.base.printable import table_name
 from regatta.pb.following_pb2 import ReportRequest
 from regatta.replication.comparing import compare
+from regatta.replication.divergence import rewind_lossless_tables
 from regatta.replication.followed_table import DIFFERS, FollowedTable
 from regatta.replication.follower_node import Follower
 from regatta.replication.health import health_of
@@ -22,7 +23,7 @@ log = logging.getLogger("regatta.following")
 
 
 class Checks:
-    """Runs both tasks on the event loop."""
+    """Runs these tasks on the event loop."""
 
     def __init__(
         self,
@@ -35,7 +36,12 @@ class Checks:
         """*reports* come from downstream nodes. An *interval_s* of 0 disables comparisons."""
         self._engine, self._follower, self._reports = engine, follower, reports
         self._successors = successors
-        self._tasks = [asyncio.create_task(self._report())]
+        self._role_changed = asyncio.Event()
+        follower.roles.listeners.append(lambda _: self._role_changed.set())
+        self._tasks = [
+            asyncio.create_task(self._report()),
+            asyncio.create_task(rewind_lossless_tables(engine, follower)),
+        ]
         if interval_s:
             self._tasks.append(asyncio.create_task(self._compare_all(interval_s)))
 
@@ -61,8 +67,8 @@ class Checks:
                     await follower.link.report(last)
             with suppress(TimeoutError):
                 async with asyncio.timeout(limits.follower_report_s):
-                    await follower.role_changed.wait()
-            follower.role_changed.clear()
+                    await self._role_changed.wait()
+            self._role_changed.clear()
 
     def _own_report(self) -> ReportRequest:
         follower, health = self._follower, health_of(self._follower)

@@ -22,12 +22,12 @@ from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, LastChange, TablePosition
 from regatta.pb.members_pb2 import SWITCHOVERS
 from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.regatta_pb2 import DivergedTable
 from regatta.replication.initial_copy import HistoryMismatch, TableCopy
 from regatta.replication.known_values import PAIRS_FIELD
 from regatta.replication.leader_connection import LeaderConnection
 from regatta.replication.throttle import Throttle
 from regatta.storage import ReadSnapshot, TableState
+from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine, Moment, Replica, Timeline, newest_revision, readable
 from regatta.tables.history import chunk_after
 from regatta.tables.history.continuation import has_same_writes
@@ -93,16 +93,6 @@ async def rewind_position(engine: Engine, link: LeaderConnection, name: bytes) -
     return TablePosition() if is_unexplained else shared
 
 
-async def describe(engine: Engine, link: LeaderConnection, name: bytes) -> DivergedTable:
-    """Return how a table has diverged from the leader's. Raises RegattaError."""
-    found = DivergedTable(name=name, revision=engine.revision_of(name)[0])
-    try:
-        found.shared_revision = (await rewind_position(engine, link, name)).revision
-    except NotFound:
-        found.is_missing = True
-    return found
-
-
 async def diverged_names(engine: Engine, names: Sequence[bytes]) -> list[bytes]:
     """Return those of the named tables, or of all, that have diverged and are not being rewound."""
     await engine.tables.refresh()
@@ -131,9 +121,14 @@ async def begin_rewind(engine: Engine, link: LeaderConnection, name: bytes, clie
     with engine.snapshot() as snapshot:
         upstream = snapshot.table_meta(replica.id).upstream
     if upstream is not None and upstream.has_diverged:
-        command = upstream_command(Command.REQUIRE_COPY, upstream, upstream.revision)
-        await engine.change(replica, command)
+        await require_copy(engine, replica, upstream)
     return None
+
+
+async def require_copy(engine: Engine, replica: Replica, upstream: Upstream) -> None:
+    """Allow a copy to replace a diverged table. Raises Aborted unless it is still at *upstream*."""
+    command = upstream_command(Command.REQUIRE_COPY, upstream, upstream.revision)
+    await engine.change(replica, command)
 
 
 async def rewind_from_history(

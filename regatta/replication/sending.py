@@ -72,6 +72,7 @@ class ChangeStream:
         """Yield responses until the follower must reconnect."""
         response = FollowResponse(path=await self._offers.path(self._cluster, self._origin))
         response.names.extend(self._offers.names)
+        response.generation = self._offers.generation_number or 0
         version, catalogue = self._offers.version, self._engine.tables.catalogue
         catalogue.listeners.append(self._note_catalogue)
         try:
@@ -139,6 +140,7 @@ class ChangeStream:
                     if offer:
                         options = offer.table.meta.options
                         told.history_retention_ms, told.quota_bytes, told.quota_keys = options
+                        told.oldest_revision = offers.oldest_revision(snapshot, name)
                     self._add_shortfall(told)
                     if response.path and offer:
                         told.promoted_revision = self._offers.promoted_revision(offer)

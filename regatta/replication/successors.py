@@ -1,7 +1,8 @@
-"""Handles the news that a cluster was promoted in place of the one that accepts the writes.
+"""Handles the news that a later generation has replaced the cluster that accepts the writes.
 
-A promoted cluster tells its former leader, and each follower passes the news on in its reports. The
-news cannot be verified, so only a subject with the failover permission makes a cluster step down.
+A leader tells its former leader (`announcing`), and each follower passes the news on in its
+reports. It cannot be verified, so only a subject with the failover permission makes a cluster step
+down.
 """
 
 import logging
@@ -10,11 +11,12 @@ from contextlib import suppress
 from regatta.base import clock, limits
 from regatta.base.errors import RegattaError
 from regatta.pb.following_pb2 import Successor
-from regatta.pb.members_pb2 import SWITCHOVERS, ClusterRole
+from regatta.pb.members_pb2 import SWITCHOVERS
 from regatta.replication.follower_node import Follower
-from regatta.replication.roles import mark_replaced, settle
+from regatta.replication.roles.events import Superseded
+from regatta.replication.roles.role import Generation, RoleState
 from regatta.tables.engine import Engine
-from regatta.tables.history.epochs import are_rivals, replaces
+from regatta.tables.history.epochs import are_rivals, first_id
 
 log = logging.getLogger("regatta.following")
 
@@ -25,6 +27,11 @@ HAS_SUCCESSOR = (
 HAS_RIVAL = (
     "another cluster was promoted too, and both accept writes: run `regatta replication promote "
     "--force` at the one that is to continue, and then rewind the other"
+)
+HAS_FORGOTTEN = (
+    "this cluster has lost the record of a switchover, and both it and its successor accept "
+    "writes: run `regatta replication promote --force` at the successor, and then start all nodes "
+    "here with its address as --replication.leader-address"
 )
 STEPPED_DOWN = (
     "a follower was promoted to replace this cluster, which no longer accepts writes: "
@@ -46,60 +53,61 @@ class Successors:
         self._claim, self._claimed_s = Successor(), 0.0
         self._next_warning_s = 0.0  # about an ignored claim, on the monotonic clock
 
+    def _is_news(self, claim: Successor) -> bool:
+        known = self._follower.generation
+        return generation_of(claim).is_after(known) or are_rivals(claim.cluster, known.origin)
+
     @property
     def claim(self) -> Successor | None:
         """The cluster that was recently said to replace or rival the origin. Thread-safe."""
         is_recent = clock.monotonic() < self._claimed_s + limits.successor_claim_s
-        claim, origin = self._claim, self._follower.origin
-        is_news = replaces(claim.cluster, origin) or are_rivals(claim.cluster, origin)
-        return claim if is_recent and is_news else None
+        return claim if is_recent and self._is_news(claim := self._claim) else None
+
+    @property
+    def has_rival(self) -> bool:
+        """Whether this leader and another were promoted in place of the same one. Thread-safe."""
+        claim, role = self.claim, self._follower.roles.role
+        return claim is not None and role.leads and are_rivals(claim.cluster, role.identity)
 
     @property
     def notice(self) -> str:
         """A warning if this cluster accepts writes although another was promoted. Thread-safe."""
-        claim, follower = self.claim, self._follower
-        if claim and follower.accepts_writes and replaces(claim.cluster, follower.origin):
-            return HAS_SUCCESSOR
-        return HAS_RIVAL if follower.has_rival else ""
+        if (claim := self.claim) is None or not self._follower.accepts_writes:
+            return ""
+        if claim.cluster == self._follower.origin:
+            return HAS_FORGOTTEN
+        return HAS_RIVAL if self.has_rival else HAS_SUCCESSOR
 
     async def note(self, claim: Successor, caller: str, *, is_plausible: bool) -> None:
         """Handle a caller's claim. Unless it *is_plausible* or trusted, it is only logged."""
-        follower, role = self._follower, self._engine.tables.role
-        if are_rivals(claim.cluster, follower.origin):
-            if claim.is_trusted or is_plausible:
-                self._claim, self._claimed_s = claim, clock.monotonic()
-                follower.note_rival()
-        elif not replaces(claim.cluster, follower.origin):
-            is_replaced = role is not None and role.kind == ClusterRole.REPLACED
-            if is_replaced and claim.cluster == follower.origin and follower.problem:
-                await self._step_down(claim)  # the first news may have had no addresses
-        elif claim.is_trusted or is_plausible:
-            was_known, known = bool(self.notice), self.claim
-            is_outranked = (
-                known is not None
-                and known.is_trusted
-                and not replaces(claim.cluster, known.cluster)
-            )
-            if claim.is_trusted or not is_outranked:
-                self._claim, self._claimed_s = claim, clock.monotonic()
-            if follower.accepts_writes and await self._step_down(claim):
-                log.error("%s (reported by %s)", STEPPED_DOWN, caller)
-            elif self.notice and not was_known:
-                log.error("%s (reported by %s)", self.notice, caller)
-        elif follower.accepts_writes and clock.monotonic() >= self._next_warning_s:
+        if claim.is_trusted and self._follower.problem and self._engine.peers.all_have(SWITCHOVERS):
+            await self._step_down(claim, caller)
+        if not self._is_news(claim):
+            return
+        if claim.is_trusted or is_plausible:
+            self._remember(claim, caller)
+        elif self._follower.accepts_writes and clock.monotonic() >= self._next_warning_s:
             self._next_warning_s = clock.monotonic() + claim_warning_interval_s
             log.warning(UNTRUSTED_SUCCESSOR, caller)
 
-    async def _step_down(self, claim: Successor) -> bool:
-        """Stop accepting writes and follow the successor, if the claim is trusted and new."""
-        engine, role = self._engine, self._engine.tables.role
-        if not (claim.is_trusted and engine.peers.all_have(SWITCHOVERS)):
-            return False
-        if role and role.origin == claim.cluster and set(claim.addresses) <= set(role.addresses):
-            return False
+    def _remember(self, claim: Successor, caller: str) -> None:
+        was_known, known = bool(self.notice), self.claim
+        is_later = known is None or generation_of(claim).is_after(generation_of(known))
+        if claim.is_trusted or is_later or not self._claim.is_trusted:
+            self._claim, self._claimed_s = claim, clock.monotonic()
+        if self.notice and not was_known:
+            log.error("%s (reported by %s)", self.notice, caller)
+
+    async def _step_down(self, claim: Successor, caller: str) -> None:
+        """Stop accepting writes and follow the successor, if the claim is new."""
+        roles = self._follower.roles
+        before = roles.role.state
         with suppress(RegattaError):  # the caller repeats its claim
-            local = self._follower.options.local_tables
-            await mark_replaced(engine, claim.cluster, claim.addresses, local)
-            await settle(engine)
-            return True
-        return False
+            await roles.handle(Superseded(generation_of(claim), tuple(claim.addresses), first_id()))
+        if roles.role.state is RoleState.REPLACED is not before:
+            log.error("%s (reported by %s)", STEPPED_DOWN, caller)
+
+
+def generation_of(claim: Successor) -> Generation:
+    """Return the generation that a claim names."""
+    return Generation(claim.cluster, claim.generation or None)

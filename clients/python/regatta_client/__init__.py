@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from regatta_client.blocking.watch import Watch as Watch
     from regatta_client.changes import Change as Change, Position as Position, Update as Update
     from regatta_client.cluster import (
+        Adoption as Adoption,
         DivergedTable as DivergedTable,
         FollowedTable as FollowedTable,
         Follower as Follower,
@@ -116,6 +117,7 @@ _PLACES = {
     "Change": "changes",
     "Position": "changes",
     "Update": "changes",
+    "Adoption": "cluster",
     "DivergedTable": "cluster",
     "FollowedTable": "cluster",
     "Follower": "cluster",

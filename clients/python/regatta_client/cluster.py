@@ -1,6 +1,8 @@
 """Status information about nodes, tables and replication."""
 
 import math
+from collections.abc import Mapping
+from types import MappingProxyType
 from typing import Any, NamedTuple
 
 UNKNOWN_LAG_MS = 10**12
@@ -153,6 +155,13 @@ class ReplicationStatus(ReplicationStatusFields):
     is_replaced: bool = False  # another cluster was promoted in its place, and it is not rewound
     unreachable_nodes: tuple[int, ...] = ()  # of this cluster; their followers may be missing
     delay_s: float = 0.0  # the node's --replication.delay
+    # Nodes of version 0.8 or older report none of the following.
+    role: str = ""  # "leader", "handing over", "follower", "taking over" or "replaced"
+    role_cause: str = ""  # "flags", "switchover", "promotion" or "adoption"
+    errors: tuple[str, ...] = ()  # no cluster accepts writes, two do, or tables follow nobody
+    local_tables: tuple[str, ...] = ()  # are replicated in neither direction
+    hiding_tables: tuple[str, ...] = ()  # local tables whose names the leader cluster has, too
+    is_partial: bool = False  # the node has --replication.tables
 
 
 class HeldCount(int):
@@ -170,13 +179,29 @@ class Switchover(NamedTuple):
     paused_s: float  # how long no cluster accepted writes
 
 
-class DivergedTable(NamedTuple):
-    """A table that has writes which the leader cluster lacks."""
+class DivergedTableFields(NamedTuple):
+    """The tuple fields of a DivergedTable."""
 
     name: str
     revision: int
     shared_revision: int  # the last revision that the leader cluster has too; 0 if unknown
     is_missing: bool  # the leader cluster does not have the table, so a rewind deletes it
+
+
+class DivergedTable(DivergedTableFields):
+    """A table that has writes which the leader cluster lacks."""
+
+    was_deleted: bool = False  # it was deleted here, but the leader cluster still has it
+    # Those of history_retention_ms, quota_bytes and quota_keys that differ from the leader's.
+    lost_options: Mapping[str, int] = MappingProxyType({})
+
+
+class Adoption(NamedTuple):
+    """A rebuilt leader cluster, and the tables that following it replaces or deletes."""
+
+    leader_id: bytes
+    leader_address: str
+    tables: list[DivergedTable]
 
 
 def to_lag_s(lag_ms: int) -> float:
@@ -194,7 +219,10 @@ def to_replication(message: Any) -> ReplicationStatus:
     )
     status.name, status.ancestors = message.name, tuple(message.ancestors)
     status.is_replaced, status.delay_s = message.is_replaced, message.delay_ms / 1000
-    status.unreachable_nodes = tuple(message.unreachable_nodes)
+    status.role, status.role_cause = message.role, message.role_cause
+    status.is_partial = message.is_partial
+    for name in ("unreachable_nodes", "errors", "local_tables", "hiding_tables"):
+        setattr(status, name, tuple(getattr(message, name)))
     return status
 
 
@@ -224,7 +252,9 @@ def to_follower(message: Any) -> Follower:
 def to_diverged_table(message: Any) -> DivergedTable:
     """Convert a DivergedTable message."""
     name = message.name.decode(errors="surrogateescape")
-    return DivergedTable(name, message.revision, message.shared_revision, message.is_missing)
+    table = DivergedTable(name, message.revision, message.shared_revision, message.is_missing)
+    table.was_deleted, table.lost_options = message.was_deleted, dict(message.lost_options)
+    return table
 
 
 def to_status(message: Any) -> Status:

@@ -61,6 +61,7 @@ REPLACEMENTS = HISTORY._replace(name="replacing a table")
 QUOTAS = HISTORY._replace(name="quotas")
 REFILLS = HISTORY._replace(name="refills of Kafka tables")
 SWITCHOVERS = HISTORY._replace(name="switchovers, rewinds and net releases")
+ADOPTION = HISTORY._replace(name="adopting a rebuilt leader cluster")
 
 
 def guarded(feature: Feature) -> Feature:

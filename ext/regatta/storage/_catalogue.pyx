@@ -311,7 +311,10 @@ cdef int table_next(MDB_cursor *cursor, uint64_t *table, uint64_t *group) noexce
 
 def replace_members(Environment environment not None, bytes membership not None,
                     bytes members not None, bytes salt not None):
-    """Set the members of all groups and change all tables' incarnations, in one transaction."""
+    """Set the members of all groups and change the tables' incarnations, in one transaction.
+
+    A followed table keeps its incarnation, since its history is that of the leader cluster.
+    """
     cdef MDB_txn *txn = NULL
     cdef MDB_val key, value
     cdef int code
@@ -348,7 +351,7 @@ cdef int _replace_members(MDB_txn *txn, MDB_dbi meta, bytes membership, bytes sa
         if code == 0:
             group.membership_size = <uint32_t>len(membership)
             memcpy(group.membership, <const char *>membership, group.membership_size)
-            for i in range(INCARNATION_SIZE if group.name_size else 0):
+            for i in range(INCARNATION_SIZE if group.name_size and not has_upstream_revisions(&group) else 0):
                 group.incarnation[i] ^= (<const uint8_t *><const char *>salt)[i]
             code = group_store(txn, meta, &group)
         if code == 0:

@@ -20,7 +20,10 @@ cdef int ABORTED = Code.ABORTED
 
 cdef int meta_change(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *command,
                      CommandStatus *status) noexcept nogil:
-    if command.type == COMMAND_SET_UPSTREAM:
+    if (command.type in (COMMAND_SET_UPSTREAM, COMMAND_HAND_OVER)
+            and 0 < command.revision_floor <= group.meta.promotion.floor):
+        status.code, status.text = ABORTED, b"the table's role has changed"
+    elif command.type == COMMAND_SET_UPSTREAM:
         upstream_advance(group, command, status)
     elif command.type == COMMAND_HOLD or command.type == COMMAND_RELEASE:
         _hold(&group.meta.upstream, command.type == COMMAND_HOLD, status)

@@ -4,6 +4,7 @@ They come from the table's history, or else from its log. If neither has them al
 table is returned instead.
 """
 
+import os
 import tempfile
 from array import array
 from collections.abc import Callable, Iterator, Mapping
@@ -63,6 +64,17 @@ def read_lost_writes(table: "Table", diverged: "DivergedTable", directory: str) 
         except (Incomplete, FailedPrecondition, OutOfRange):
             continue
     return spool(all_keys)
+
+
+def table_events(diverged: "DivergedTable") -> list[bytes]:
+    """Return a line for a lost deletion of the table, and one for its lost options."""
+    records: list[Record] = [{"event": "table-deleted"}] if diverged.was_deleted else []
+    if diverged.lost_options:
+        records.append({"event": "table-options", "options": dict(diverged.lost_options)})
+    # Readers of the file expect these fields in every line.
+    head = {**field("table", os.fsencode(diverged.name)), "revision": diverged.revision}
+    lines = (to_json({**head, **record, "key": "", "after": None}) for record in records)
+    return [f"{line}\n".encode() for line in lines]
 
 
 def from_history(table: "Table", diverged: "DivergedTable") -> Iterator[Record]:

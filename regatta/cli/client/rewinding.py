@@ -1,4 +1,4 @@
-"""`regatta replication rewind`: saves and discards the writes that the leader cluster lacks."""
+"""`regatta replication rewind` and `adopt`: save and discard what the leader cluster lacks."""
 
 import argparse
 import json
@@ -15,7 +15,7 @@ from regatta.base import clock
 from regatta.base.errors import StartError
 from regatta.base.files import sync_directory
 from regatta.base.printable import printable
-from regatta.cli.client.lost_writes import LostWrites, read_lost_writes
+from regatta.cli.client.lost_writes import LostWrites, read_lost_writes, table_events
 from regatta.cli.exits import FAILED, SUCCESS
 from regatta.cli.output.columns import clipped, print_rows
 from regatta.cli.output.confirmation import check_can_confirm, is_confirmed
@@ -28,13 +28,16 @@ DESCRIPTION = """\
 Make tables follow the leader cluster again that have writes which it lacks, such as those of an old
 leader after a promotion. The command shows these writes, saves them to a file of JSON lines, and
 then discards them. The tables can be read throughout."""
+ADOPT = """\
+Make this cluster follow a leader cluster that was rebuilt from a backup. The command saves all keys
+of the followed tables to a file of JSON lines, and then copies the tables again. Each old table can
+be read until its copy is complete."""
 shown_writes_max, shown_columns_max = 10, 60  # for each table, and for each key or value
 poll_s, recheck_s, stuck_s_max = 0.05, 2.0, 60.0
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Add the command's arguments."""
-    parser.add_argument("tables", nargs="*", metavar="TABLE", help="tables (default: all)")
+    """Add the flags of both commands."""
     text = "new file for the writes (default: lost-writes-TIME.jsonl)"
     parser.add_argument("--save", type=Path, metavar="FILE", help=text)
     text = "only show the writes, and save them if --save is given"
@@ -43,29 +46,51 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def rewind(client: "Client", options: argparse.Namespace) -> int:
-    """Run the command and return its exit code."""
+    """Run `rewind` and return its exit code."""
     tables = client.divergence(*map(os.fsencode, options.tables))
     if not tables:
         print_text("no table has writes that the leader cluster lacks")
-        return SUCCESS
+    elif not save_and_confirm(client, tables, options, f"Rewind {counted(len(tables), 'table')}?"):
+        return SUCCESS if options.dry_run else FAILED
+    else:
+        client.rewind(*(os.fsencode(table.name) for table in tables))
+    if not options.dry_run:
+        wait_until_rewound(client, options.tables)
+    if tables:
+        print_text(f"{counted(len(tables), 'table')} rewound")
+    return SUCCESS
+
+
+def adopt(client: "Client", options: argparse.Namespace) -> int:
+    """Run `adopt` and return its exit code."""
+    leader_id, address, tables = client.adopt(dry_run=True)
+    question = printable(f"Replace {counted(len(tables), 'table')} with those of {address}?")
+    if not tables:
+        print_text("no table has to be saved")
+    elif not save_and_confirm(client, tables, options, question):
+        return SUCCESS if options.dry_run else FAILED
+    if not options.dry_run:
+        client.adopt(leader_id)
+        wait_until_rewound(client, ())
+        print_text(printable(f"this cluster now follows {address}"))
+    return SUCCESS
+
+
+def save_and_confirm(
+    client: "Client", tables: Sequence["DivergedTable"], options: argparse.Namespace, question: str
+) -> bool:
+    """Show and save what the leader lacks; return whether it is to be discarded."""
     if not (options.yes or options.dry_run):
         check_can_confirm()
     path = options.save or Path(time.strftime("lost-writes-%Y%m%dT%H%M%SZ.jsonl", time.gmtime()))
     if options.dry_run and not options.save:
         for table in tables:
             show_and_save(client, table, None, tempfile.gettempdir())
-        return SUCCESS
+        return False
     with new_file(path) as file:
         count = sum(show_and_save(client, table, file, str(path.parent)) for table in tables)
     print_text(printable(f"saved {counted(count, 'line')} to {path}"))
-    if options.dry_run:
-        return SUCCESS
-    if not (options.yes or is_confirmed(f"Rewind {counted(len(tables), 'table')}?")):
-        return FAILED
-    client.rewind(*(os.fsencode(table.name) for table in tables))
-    wait_until_rewound(client, tables)
-    print_text(f"{counted(len(tables), 'table')} rewound")
-    return SUCCESS
+    return not options.dry_run and (options.yes or is_confirmed(question))
 
 
 @contextmanager
@@ -94,14 +119,22 @@ def show_and_save(
     """Print a table's first lost writes, append all of them to *file*, and return their number."""
     writes = read_lost_writes(client.table(os.fsencode(table.name)), table, directory)
     with writes.file:
-        print_text(printable(summary(table, writes)))
+        if writes.line_count or not table.was_deleted:
+            print_text(printable(summary(table, writes)))
         if not writes.is_whole_table:
             print_rows(row_of(line) for line in islice(writes.lines(), shown_writes_max))
             if writes.line_count > shown_writes_max:
                 print_text(f"  and {writes.line_count - shown_writes_max:,} more")
         if file is not None:
             file.writelines(writes.lines())
-    return writes.line_count
+    if table.was_deleted:
+        print_text(printable(f"{table.name}: was deleted here, but the leader still has it"))
+    for option, value in sorted(table.lost_options.items()):
+        print_text(f"  the leader lacks the option {option}={value}")
+    events = table_events(table)
+    if file is not None:
+        file.writelines(events)
+    return writes.line_count + len(events)
 
 
 def summary(table: "DivergedTable", writes: LostWrites) -> str:
@@ -124,16 +157,21 @@ def row_of(line: bytes) -> Sequence[str]:
     return f"  {record['revision']:,}", record["event"], *texts
 
 
-def check_not_diverged_again(client: "Client", tables: Sequence["DivergedTable"]) -> None:
+def check_not_diverged_again(client: "Client", names: set[str]) -> None:
     """Raise StartError if a rewind has ended, and its table needs another one."""
-    if again := {one.name for one in client.divergence()} & {one.name for one in tables}:
+    if again := {status_name(one.name) for one in client.divergence()} & names:
         problem = f"table {printable(min(again))} has more writes that the leader cluster lacks"
         raise StartError(problem, "Run the command again.")
 
 
-def wait_until_rewound(client: "Client", tables: Sequence["DivergedTable"]) -> None:
-    """Wait until the node has rewound the tables. Raises StartError if it cannot do so."""
-    names = {os.fsencode(table.name).decode(errors="backslashreplace") for table in tables}
+def status_name(name: str) -> str:
+    """Return the name of a table as the status has it."""
+    return os.fsencode(name).decode(errors="backslashreplace")
+
+
+def wait_until_rewound(client: "Client", tables: Sequence[str]) -> None:
+    """Wait until the node has rewound the tables, or all. Raises StartError if it cannot do so."""
+    names = set(map(status_name, tables)) or {one.name for one in client.replication().tables}
     told: set[str] = set()
     begun_s = connected_s = checked_s = clock.monotonic()
     while True:
@@ -144,7 +182,7 @@ def wait_until_rewound(client: "Client", tables: Sequence["DivergedTable"]) -> N
         if not status.problem:
             connected_s = now_s
             if now_s > checked_s + recheck_s:
-                check_not_diverged_again(client, tables)
+                check_not_diverged_again(client, names)
                 checked_s = clock.monotonic()
         elif now_s > connected_s + stuck_s_max:
             problem = f"the rewind waits for the leader cluster: {status.problem}"

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from regatta.base.printable import printable
+from regatta.cli.formats.json_lines import to_json
 from regatta.cli.output.columns import print_rows
 from regatta.cli.output.text import counted, duration_text, print_notice, print_text
 
@@ -15,9 +16,15 @@ if TYPE_CHECKING:
 def print_status(status: "ReplicationStatus") -> None:
     """Print the node's leader cluster, a row for each table, and one for each follower node."""
     print_text(printable(headline(status)))
+    for error in status.errors:
+        if error != status.problem:
+            print_text(printable(error))
     if status.tables:
         head = "TABLE", "REVISION", "LEADER", "LAG", "STATE"
         print_rows([head, *map(table_row, status.tables)])
+    for name in status.local_tables:
+        hides = ", and hides the leader's table of that name" * (name in status.hiding_tables)
+        print_text(printable(f"table {name} is local{hides}"))
     if status.followers:
         print_text("")
         columns = "FOLLOWER", "CLUSTER", "TABLES", "LAG", "STATE"
@@ -26,11 +33,26 @@ def print_status(status: "ReplicationStatus") -> None:
         print_notice(f"regatta: node {node} did not respond, so its followers may be missing")
 
 
+def print_json(status: "ReplicationStatus") -> None:
+    """Print the status as one line of JSON."""
+    lists = {
+        "tables": list(map(json_fields, status.tables)),
+        "followers": list(map(json_fields, status.followers)),
+    }
+    print_text(to_json(json_fields(status) | lists))
+
+
+def json_fields(part: "ReplicationStatus | FollowedTable | Follower") -> dict[str, object]:
+    """Return all attributes. An unknown lag is null, since JSON has no infinity."""
+    return part._asdict() | vars(part) | {"lag_s": part.lag_s if part.lag_s < math.inf else None}
+
+
 def headline(status: "ReplicationStatus") -> str:
     """Return the role of the node's cluster, and the chain of clusters that it follows."""
     if not status.leader:
-        promoted = "this cluster was promoted and accepts writes" * status.is_promoted
-        return status.problem or promoted or "this node follows no other cluster"
+        change = "has taken over" if status.role_cause == "switchover" else "was promoted"
+        leading = f"this cluster {change} and accepts writes" * status.is_promoted
+        return status.problem or leading or "this node follows no other cluster"
     if status.problem:
         return f"not connected to the leader cluster: {status.problem}"
     age = f"as of {status.lag_s:.1f} s ago" if status.lag_s < math.inf else "with an unknown lag"

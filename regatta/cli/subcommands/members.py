@@ -11,6 +11,7 @@ from regatta.cli.client import target
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats.encoding import as_utf8
+from regatta.cli.formats.json_lines import to_json
 from regatta.cli.output.columns import print_rows
 from regatta.cli.output.text import counted, print_notice, print_text
 
@@ -35,12 +36,18 @@ def run(arguments: Sequence[str]) -> int:
             count = client.membership.transfer(options.id, options.table)
             print_text(f"transferring leadership of {counted(count, 'table')} to node {options.id}")
             return SUCCESS
+        if options.action == "list" and options.format == "json":
+            if options.wait:
+                wait(client.membership)
+            print_text(to_json([member._asdict() for member in client.membership.list()]))
+            return SUCCESS
         members = change(client.membership, options)
         print_members(members)
         if options.action in ("add", "replace"):
             print_text(how_to_start(members, options))
         if options.wait:
             wait(client.membership)
+            print_text("all tables have applied the change")
     return SUCCESS
 
 
@@ -61,7 +68,9 @@ def parser() -> Parser:
             )
         return added
 
-    action("list", "show all members and the progress of membership changes")
+    action("list", "show all members and the progress of membership changes").add_argument(
+        "-o", dest="format", choices=("text", "json"), default="text", help="output format"
+    )
     added = action("add", "add a node; it votes once it has received all tables", "id", "place")
     added.add_argument("--learner", action="store_true", help="add it as a non-voting learner")
     action("remove", "remove a node permanently, or cancel adding it", "id")
@@ -154,7 +163,6 @@ def wait(membership: "Membership") -> None:
     while True:
         late = [one for one in membership.list() if one.unfinished_count or one.role == "leaving"]
         if not late:
-            print_text("all tables have applied the change")
             return
         text = "; ".join(f"node {one.id}: {one.unfinished_count} pending" for one in late)
         if text != printed:

@@ -12,7 +12,7 @@ from regatta.cli.client.connection import connected, one_node
 from regatta.cli.exits import FAILED, SUCCESS
 from regatta.cli.output.columns import print_rows
 from regatta.cli.output.confirmation import is_confirmed
-from regatta.cli.output.replication_status import print_status
+from regatta.cli.output.replication_status import print_json, print_status
 from regatta.cli.output.text import counted, print_notice, print_text
 
 if TYPE_CHECKING:
@@ -33,10 +33,22 @@ Resume the replication of held tables. They receive all changes made while held,
 the difference to the leader's current contents, in one step."""
 STATUS = """\
 Show the node's leader cluster, the lag of each table, and all follower nodes below its cluster. The
-exit code is 1 if replication from the leader cluster, or of any table, is currently not running."""
+exit code is 1 if replication from the leader cluster, or of any table, is currently not running,
+or if no cluster or more than one accepts writes."""
 SWITCHOVER = """\
 Move the writes from the leader cluster to this follower cluster, and make the leader follow it.
 Writes pause briefly, and none is lost. If the command is interrupted, run it again."""
+INTERRUPTED = (
+    "regatta: a switchover that has begun continues: see `regatta replication status`, or run the "
+    "command again"
+)
+PARTIAL_WARNING = (
+    "regatta: warning: this cluster has --replication.tables. Once it follows again, it deletes "
+    "its copy of every table that the flag does not select, and its followers lose theirs"
+)
+HIDING_WARNING = (
+    "regatta: warning: table {} is local here, so the leader's table of that name is not promoted"
+)
 TTL_WARNING = (
     "regatta: warning: table {} has keys with a TTL. While it is held, they do not expire here, "
     "and its locks can be neither acquired nor renewed through this cluster"
@@ -47,16 +59,17 @@ def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     found = target.find(options)
-    is_local = options.action in ("status", "rewind")  # they compare several responses of a node
+    is_local = options.action in ("status", "rewind", "adopt")  # they compare a node's responses
     with connected(options, one_node(found) if is_local else found) as client:
         return ACTIONS[options.action](client, options)
 
 
-def status(client: "Client", _: argparse.Namespace) -> int:
+def status(client: "Client", options: argparse.Namespace) -> int:
     """Print the node's status."""
     found = client.replication()
-    print_status(found)
-    return FAILED if found.problem or any(table.waits_for for table in found.tables) else SUCCESS
+    (print_json if options.format == "json" else print_status)(found)
+    is_stopped = any(table.waits_for for table in found.tables)
+    return FAILED if found.problem or found.errors or is_stopped else SUCCESS
 
 
 def hold(client: "Client", options: argparse.Namespace) -> int:
@@ -77,7 +90,13 @@ def release(client: "Client", options: argparse.Namespace) -> int:
 
 def switchover(client: "Client", options: argparse.Namespace) -> int:
     """Move the writes to the cluster."""
-    done = client.switchover(*options.advertise)
+    if client.replication().is_partial:
+        print_notice(PARTIAL_WARNING)
+    try:
+        done = client.switchover(*options.advertise)
+    except KeyboardInterrupt:
+        print_notice(INTERRUPTED)
+        raise
     if not done.former_leader:
         print_text("this cluster already accepts writes")
         return SUCCESS
@@ -90,7 +109,10 @@ def switchover(client: "Client", options: argparse.Namespace) -> int:
 
 def promote(client: "Client", options: argparse.Namespace) -> int:
     """Promote the cluster, and print the last replicated revision of each table."""
-    for table in client.replication().tables:
+    found = client.replication()
+    for name in found.hiding_tables:
+        print_notice(HIDING_WARNING.format(printable(name)))
+    for table in found.tables:
         if table.revision < table.leader_revision:
             lost = f"from revision {table.revision:,} to {table.leader_revision:,}"
             print_notice(
@@ -111,6 +133,7 @@ ACTIONS = {
     "switchover": switchover,
     "promote": promote,
     "rewind": rewinding.rewind,
+    "adopt": rewinding.adopt,
 }
 
 
@@ -127,9 +150,10 @@ def parser() -> Parser:
             ("switchover", "move the writes to a follower cluster, losing none", SWITCHOVER),
             ("promote", "accept writes in place of a leader cluster that is lost", PROMOTE),
             ("rewind", "save and discard writes that the leader lacks", rewinding.DESCRIPTION),
+            ("adopt", "follow a leader cluster that was rebuilt from a backup", rewinding.ADOPT),
         )
     }
-    for name in ("hold", "release"):
+    for name in ("hold", "release", "rewind"):
         parsers[name].add_argument(
             "tables", nargs="*", metavar="TABLE", help="tables (default: all)"
         )
@@ -150,7 +174,11 @@ def parser() -> Parser:
     parsers["promote"].add_argument(
         "--yes", "-y", action="store_true", help="do not ask for confirmation"
     )
-    rewinding.add_arguments(parsers["rewind"])
+    parsers["status"].add_argument(
+        "-o", dest="format", choices=("text", "json"), default="text", help="output format"
+    )
+    for name in ("rewind", "adopt"):
+        rewinding.add_arguments(parsers[name])
     for one in parsers.values():
         target.add_flags(one)
     return root

@@ -10,6 +10,7 @@ from regatta.server.api.replication import Replication
 
 def replication_metrics(replication: Replication) -> Iterator[Metric]:
     """Return the number of nodes following this one and, on a follower cluster, its lag."""
+    problems = replication.problems
     gauges: dict[str, tuple[str, float]] = {
         "followers": (
             "Nodes of follower clusters connected to this node.",
@@ -18,6 +19,12 @@ def replication_metrics(replication: Replication) -> Iterator[Metric]:
         "replaced": (
             "1 if another cluster was promoted in place of this one, until this one is rewound.",
             bool(replication.replacement),
+        ),
+        "no_writer": ("1 if no cluster is known to accept writes.", bool(problems.no_writer)),
+        "two_writers": ("1 if two clusters accept writes.", bool(problems.two_writers)),
+        "unfollowed_tables": (
+            "Tables of a leader cluster that follow nobody until an operator intervenes.",
+            problems.unfollowed_count,
         ),
     }
     if (health := replication.health) is not None:

@@ -43,13 +43,13 @@ class ClusterService:
         own: members_pb2.Member,
         settings: Mapping[str, str],
         cluster_name: str = "default",
-        problem: Callable[[], str] = str,
+        problems: Callable[[], list[str]] = list,
     ) -> None:
         """*own* describes this node; *settings* holds its flags as text, without secrets.
 
-        *problem* returns why the whole cluster is unhealthy, or an empty string.
+        *problems* returns why the whole cluster is unhealthy.
         """
-        self._engine, self._problem = engine, problem
+        self._engine, self._problems = engine, problems
         self._own = own
         self._settings = settings
         self._cluster_name = cluster_name
@@ -74,8 +74,7 @@ class ClusterService:
         except DataLoss as error:
             raise FailedPrecondition(str(error)) from None
         answer.id, answer.version = str(self._engine.node), __version__
-        if problem := self._problem():
-            answer.errors.append(problem)
+        answer.errors.extend(self._problems())
         if request.config and context.is_administrator:
             answer.config.update(self._settings)
         return answer

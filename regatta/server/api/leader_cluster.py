@@ -36,12 +36,13 @@ from regatta.pb.following_pb2 import (
 from regatta.replication.chunks import TableSender
 from regatta.replication.comparing import digests
 from regatta.replication.follower_node import Follower
+from regatta.replication.handing_over import HandOvers, check_addresses
 from regatta.replication.offers import Offers
 from regatta.replication.reports import FollowerReports
 from regatta.replication.rewinding import position_up_to
 from regatta.replication.sending import ChangeStream
 from regatta.replication.successors import Successors
-from regatta.replication.switchover import Switchovers, check_addresses
+from regatta.replication.switchover import Switchovers
 from regatta.server.api.call_context import Context
 from regatta.server.api.service import Policy
 from regatta.tables.engine import Engine, check_fields
@@ -85,6 +86,7 @@ class Leader:
         """If the maintenance *token* is set, only callers that have it can stop the writes."""
         self._engine, self._follower, self.offers = engine, follower, offers
         self._successors, self._switchovers, self._token = successors, switchovers, token
+        self._hand_overs = HandOvers(engine, follower)
         self.stream_count = 0  # one stream per connected follower node
         self.reports = FollowerReports()
 
@@ -100,10 +102,11 @@ class Leader:
         if not all(position.revision for position in request.positions):
             raise InvalidArgument("positions: each must have a revision")
         check_options(request)
-        await self._note(
-            Successor(cluster=request.origin, addresses=request.addresses, is_trusted=True), context
-        )
-        await self._switchovers.wait_for_takeover(request.successor)
+        claim = Successor(cluster=request.origin, addresses=request.addresses, is_trusted=True)
+        claim.generation = request.generation
+        await self._note(claim, context)
+        if request.successor:
+            await self._switchovers.wait_for_takeover(request.successor, request.origin)
         stream = ChangeStream(self._engine, self.offers, request, context.may_read)
         self.stream_count += 1
         try:
@@ -173,9 +176,13 @@ class Leader:
         )
 
     async def identify(self, request: IdentifyRequest, context: Context) -> IdentifyResponse:
-        """Return the ID of this cluster, and the caller's permissions."""
+        """Return the ID and role of this cluster, and the caller's permissions."""
+        await self._engine.tables.refresh()
+        role = self._follower.roles.role
         return IdentifyResponse(
-            cluster=self._follower.identity,
+            cluster=role.identity,
+            accepts_writes=role.leads,
+            generation=role.generation.number,
             may_read=context.reads_everything,
             may_write=context.writes_everything,
         )
@@ -187,7 +194,7 @@ class Leader:
         if not request.cluster:
             raise InvalidArgument("cluster must be set")
         context.proposed = not request.resumes
-        return await self._switchovers.hand_over(request, context.left_s(limits.write_timeout_s))
+        return await self._hand_overs.hand_over(request, context.left_s(limits.write_timeout_s))
 
 
 def check_options(request: FollowRequest) -> None:

@@ -6,9 +6,11 @@ from typing import ClassVar
 
 from regatta.base import limits
 from regatta.base.errors import TABLE_NOT_FOUND, FailedPrecondition, InvalidArgument, NotFound
-from regatta.base.printable import client_name, table_name
+from regatta.base.printable import client_name
 from regatta.pb.regatta_pb2 import (
     DESCRIPTOR,
+    AdoptRequest,
+    AdoptResponse,
     DivergenceRequest,
     DivergenceResponse,
     HashRequest,
@@ -25,7 +27,7 @@ from regatta.pb.regatta_pb2 import (
     SwitchoverRequest,
     SwitchoverResponse,
 )
-from regatta.replication import holding, rewinding
+from regatta.replication import adoption, divergence, holding
 from regatta.replication.follower_node import Follower
 from regatta.replication.health import wait_until_compared
 from regatta.replication.promotion import prevail, promote
@@ -54,10 +56,13 @@ class Maintenance:
             response_sizes.of_tables,
             request_bytes_max=limits.slice_bytes_max,
         ),
-        "Promote": Policy(
-            limits.write_timeout_s,
-            response_sizes.of_tables,
-            request_bytes_max=limits.short_request_bytes_max,
+        **dict.fromkeys(
+            ("Promote", "Adopt"),
+            Policy(
+                limits.write_timeout_s,
+                response_sizes.of_tables,
+                request_bytes_max=limits.short_request_bytes_max,
+            ),
         ),
         "Reset": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
     }
@@ -131,8 +136,7 @@ class Maintenance:
         """Return the tables that have writes which the leader cluster lacks."""
         follower, response = self._connected_follower(), DivergenceResponse()
         pending = await wait_until_compared(follower, request.tables)
-        for name in await rewinding.diverged_names(self._engine, request.tables):
-            response.tables.append(await rewinding.describe(self._engine, follower.link, name))
+        response.tables.extend(await divergence.find(self._engine, follower, request.tables))
         if pending and not response.tables:
             raise FailedPrecondition(pending)
         return response
@@ -141,12 +145,19 @@ class Maintenance:
         """Begin to discard the writes that the leader cluster lacks, in the named tables."""
         if not request.tables:
             raise InvalidArgument("tables must be set")
-        link = self._connected_follower().link
+        follower = self._connected_follower()
         context.proposed = True
-        for name in await rewinding.diverged_names(self._engine, request.tables):
-            await rewinding.begin_rewind(self._engine, link, name, context.peer)
-            log.warning("%s is rewinding table %s", client_name(context.peer), table_name(name))
+        await divergence.rewind(self._engine, follower, request.tables, context.peer)
         return RewindResponse()
+
+    async def adopt(self, request: AdoptRequest, context: Context) -> AdoptResponse:
+        """Follow a leader cluster that was rebuilt, and begin to copy all tables from it."""
+        follower = self._follower
+        plan = await adoption.plan(self._engine, follower, request.leader_id)
+        if not request.dry_run:
+            context.proposed = True
+            await adoption.adopt(self._engine, follower, plan, context.peer)
+        return plan
 
     def _connected_follower(self) -> Follower:
         if (follower := self._follower).problem:
@@ -156,19 +167,11 @@ class Maintenance:
     async def promote(self, request: PromoteRequest, context: Context) -> PromoteResponse:
         """Promote this follower cluster, so that it accepts writes instead of its leader."""
         context.proposed = True
-        origin, has_leader = b"", False
-        if self._replication is not None and (follower := self._replication.following) is not None:
-            origin, has_leader = follower.origin, follower.reaches_origin and not request.force
-            if follower.options.selected.patterns and not request.force:
-                raise FailedPrecondition(
-                    "this cluster selects its tables with --replication.tables, and its followers "
-                    "would lose all others: promote another cluster, or use --force"
-                )
-        elif (
-            self._replication is not None and request.force and self._replication.follower.has_rival
-        ):
-            await prevail(self._engine, self._replication.follower.identity)
-        revisions = await promote(self._engine, origin, has_leader=has_leader)
+        replication = self._replication
+        assert replication is not None
+        if request.force and replication.may_prevail:
+            await prevail(self._engine, replication.follower.roles)
+        revisions = await promote(self._engine, replication.follower, force=request.force)
         log.warning("%s promoted this cluster: it now accepts writes", client_name(context.peer))
         response = PromoteResponse()
         for name, revision in revisions.items():

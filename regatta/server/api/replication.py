@@ -1,16 +1,24 @@
 """The service regatta.v1.Replication: reports a node's leader cluster and follower clusters."""
 
 import asyncio
+import logging
 from collections.abc import Mapping
 from typing import ClassVar
 
 from regatta.base import limits
-from regatta.pb.members_pb2 import ClusterRole
 from regatta.pb.regatta_pb2 import DESCRIPTOR, ReplicationStatusRequest, ReplicationStatusResponse
+from regatta.replication.announcing import Announcer
 from regatta.replication.follower_node import Follower
 from regatta.replication.health import FollowerHealth, delay_of, health_of, state_of
 from regatta.replication.offers import Offers
 from regatta.replication.reports import Line, label_of, merged
+from regatta.replication.role_problems import (
+    RoleProblems,
+    missing_writer,
+    second_writer,
+    unfollowed_tables,
+)
+from regatta.replication.roles.role import RoleCause, RoleState
 from regatta.replication.successors import STEPPED_DOWN, Successors
 from regatta.replication.switchover import Switchovers
 from regatta.server.api import response_sizes
@@ -18,6 +26,8 @@ from regatta.server.api.call_context import Context
 from regatta.server.api.leader_cluster import Leader
 from regatta.server.api.service import Policy
 from regatta.tables.engine import Engine, lag_ms_since
+
+log = logging.getLogger("regatta.following")
 
 
 class Replication:
@@ -36,10 +46,18 @@ class Replication:
         """See Offers for *bytes_per_s*, and Leader for *token*."""
         self._engine, self.follower = engine, follower
         self.successors = Successors(engine, follower)
+        self.announcer = Announcer(follower, self.successors)
         self.switchovers = Switchovers(engine, follower)
         offers = Offers(engine, follower, bytes_per_s)
         self.leader = Leader(engine, follower, offers, self.successors, self.switchovers, token)
         engine.peers.reports = self._encoded_reports
+        if follower.accepts_writes and (problem := self.problems.unfollowed):
+            log.error("%s", problem)
+
+    async def close(self) -> None:
+        """Stop the background tasks."""
+        await self.switchovers.close()
+        await self.announcer.close()
 
     def _own_lines(self) -> list[Line]:
         return self.leader.reports.lines(self.follower.origin)
@@ -62,17 +80,38 @@ class Replication:
         """What to do if another cluster was promoted in place of this one; else "". Thread-safe."""
         if (health := self.health) is None:
             return self.successors.notice
-        role = self._engine.tables.role
-        is_stepping_down = role and role.kind == ClusterRole.REPLACED and not role.is_settled
-        return STEPPED_DOWN if is_stepping_down or health.replaced_count else ""
+        role = self.follower.roles.role
+        is_stepping_down = role.state is RoleState.REPLACED and not role.is_settled
+        needs_rewind = is_stepping_down or health.replaced_count or role.lost_deletions
+        return STEPPED_DOWN if needs_rewind else ""
+
+    @property
+    def may_prevail(self) -> bool:
+        """Whether this cluster and another accept writes, and neither epoch is the later one."""
+        return self.successors.has_rival or self.announcer.has_twin
+
+    @property
+    def problems(self) -> RoleProblems:
+        """What keeps the tables from having exactly one cluster that writes. Thread-safe."""
+        return RoleProblems(
+            missing_writer(self.follower),
+            second_writer(self.follower, self.successors, self.announcer),
+            *unfollowed_tables(self._engine, self.follower),
+        )
+
+    def errors(self) -> list[str]:
+        """Return why the whole cluster is unhealthy. Thread-safe."""
+        return list(filter(None, dict.fromkeys([self.replacement, *self.problems.texts])))
 
     @property
     def notice(self) -> str:
         """A warning about replication between clusters, or "". Thread-safe."""
         notices = [self.replacement]
-        if (follower := self.following) is not None and follower.problem:
+        if (follower := self.following) is None:
+            notices = self.errors()
+        elif follower.problem:
             notices.append(f"not following the leader cluster: {follower.problem}")
-        elif follower is not None and not notices[0]:
+        elif not notices[0]:
             notices.append(health_of(follower).notice())
         return "; ".join(filter(None, notices))
 
@@ -83,12 +122,27 @@ class Replication:
         response = ReplicationStatusResponse(name=self.follower.name)
         if context.is_administrator:
             await self._add_followers(response)
+        role = self.follower.roles.role
+        response.role = role.state.name.lower().replace("_", " ")
+        response.role_cause = role.cause.name.lower()
+        response.is_partial = bool(self.follower.options.selected.patterns)
         response.is_replaced = bool(self.replacement)
+        response.errors.extend(self.errors())
+        self._add_local_tables(response, context)
         if (follower := self.following) is not None:
             await add_tables(response, follower, context)
         else:
-            response.problem, response.is_promoted = self.replacement, self.follower.is_promoted
+            response.problem = self.replacement or self.problems.unfollowed
+            response.is_promoted = role.cause is not RoleCause.FLAGS
         return response
+
+    def _add_local_tables(self, response: ReplicationStatusResponse, context: Context) -> None:
+        follower = self.follower
+        local = {*filter(follower.roles.is_local, self._engine.tables.groups()), *follower.hidden}
+        for name in sorted(filter(context.may_see, local)):
+            response.local_tables.append(text := name.decode(errors="backslashreplace"))
+            if name in follower.hidden or (name in follower.tables and not follower.is_gone(name)):
+                response.hiding_tables.append(text)
 
     async def _add_followers(self, response: ReplicationStatusResponse) -> None:
         lists = []

@@ -15,7 +15,7 @@ def describe_follower(node: NodeParts, context: Context) -> Json | None:
     follower, health = node.replication.following, node.replication.health
     if follower is None or health is None:
         return None
-    missing = (name for name in follower.options.local_tables if name not in node.engine.tables)
+    missing = (name for name in follower.roles.reserved_names if name not in node.engine.tables)
     return {
         "leader": follower.link.address,
         "ancestors": list(follower.names),

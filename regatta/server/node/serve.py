@@ -25,6 +25,9 @@ from regatta.pb.members_pb2 import Member
 from regatta.replication.follower_node import Follower, FollowerOptions
 from regatta.replication.leader_connection import ConnectionOptions, LeaderConnection
 from regatta.replication.periodic import Checks
+from regatta.replication.receiving import Receiver
+from regatta.replication.roles.keeper import RoleKeeper
+from regatta.replication.roles.locality import LocalFlags
 from regatta.replication.selection import TablePatterns
 from regatta.server.admin import NodeParts, NodeStatus
 from regatta.server.api._native_rest import NativeRest
@@ -162,9 +165,12 @@ class Node:
                 self._exit_stack.callback(asyncio.create_task(members).cancel)
         if not await self._stop.finishes(self._catch_up(engine, peers)):
             return
+        roles = role_keeper(self._settings, engine)
+        self._exit_stack.push_async_callback(roles.close)
         arranging = await configured_tables.begin(engine, self._settings.tables)
         self._exit_stack.callback(arranging.cancel)
-        parts, health = await self._open_services(engine, peers, own_member(self._settings, stores))
+        own = own_member(self._settings, stores)
+        parts, health = await self._open_services(engine, roles, peers, own)
         self._exit_stack.callback(self._view.close)
         self._view.serving(parts)
         await self._operators.answer()
@@ -199,12 +205,12 @@ class Node:
             await self._topics.wait(self._log, self._view)
 
     async def _open_services(
-        self, engine: Engine, peers: Transport | None, own: Member
+        self, engine: Engine, roles: RoleKeeper, peers: Transport | None, own: Member
     ) -> tuple[NodeParts, HealthService]:
         """Open the API port, and start the background services; *own* describes this node."""
         settings, rights = self._settings, self._rights
         access, token = (rights.access, rights.own_token) if rights else (None, "")
-        replication = self._replicate(engine, own)
+        replication = self._replicate(engine, roles, own)
         if rights:
             rights.listeners += [engine.watches.release, replication.leader.offers.renew]
         authorizer = Authorizer(access, guarding_tokens(settings))
@@ -236,15 +242,15 @@ class Node:
         )
         return parts, health
 
-    def _replicate(self, engine: Engine, own: Member) -> Replication:
+    def _replicate(self, engine: Engine, roles: RoleKeeper, own: Member) -> Replication:
         """Start following the leader cluster, if there is one; serve follower clusters."""
         settings = self._settings
-        follower = Follower(engine, self._link, follower_options(settings, engine, own))
-        self._exit_stack.push_async_callback(follower.close)
+        follower = Follower(engine, roles, self._link, follower_options(settings, engine, own))
+        self._exit_stack.push_async_callback(Receiver(engine, follower).close)
         replication = Replication(
             engine, follower, settings.followers_bytes_per_s, settings.maintenance.token
         )
-        self._exit_stack.push_async_callback(replication.switchovers.close)
+        self._exit_stack.push_async_callback(replication.close)
         checks = Checks(
             *(engine, follower, replication.leader.reports, replication.successors),
             settings.raft.compare_interval_s,
@@ -357,6 +363,17 @@ def topics_of(kafka: KafkaSettings) -> "Topics | None":
     return Topics(kafka)
 
 
+def role_keeper(settings: Settings, engine: Engine) -> RoleKeeper:
+    """Start keeping the cluster's role, which must precede the creation of any table."""
+    leaders = tuple(map(str, settings.replication.leaders))
+    flags = LocalFlags(
+        listed=settings.replication.local_tables,
+        topics=read_only_tables(settings.kafka),
+        created=frozenset(name.encode() for name in settings.tables.names if leaders),
+    )
+    return RoleKeeper(engine, flags, leaders)
+
+
 def follower_options(settings: Settings, engine: Engine, own: Member) -> FollowerOptions:
     """Return what the cluster replicates; *own* describes this node."""
 
@@ -369,9 +386,6 @@ def follower_options(settings: Settings, engine: Engine, own: Member) -> Followe
     return FollowerOptions(
         name=settings.memberlist.cluster_name,
         own_addresses=own_addresses,
-        local_tables=following.local_tables,
-        private_tables=following.private_tables,
-        topic_tables=read_only_tables(settings.kafka),
         selected=TablePatterns(following.selected_tables),
         delay_s=following.delay_s,
         undelayed=TablePatterns(following.undelayed_tables),
@@ -430,7 +444,7 @@ def build_router(
     follower, age_s_max = replication.follower, settings.api.max_read_age_s
     own_services: list[Service] = [
         FollowerKV(engine, follower, read_only, age_s_max),
-        ClusterService(engine, own, settings.shown, cluster_name, lambda: replication.replacement),
+        ClusterService(engine, own, settings.shown, cluster_name, replication.errors),
         Members(engine, own),
         Watch(engine, follower),
         replication,

@@ -12,7 +12,6 @@ from functools import partial
 
 from regatta.base import limits
 from regatta.base.errors import (
-    HANDED_OVER,
     TABLE_NOT_FOUND,
     Aborted,
     DataLoss,
@@ -37,6 +36,7 @@ from regatta.storage import META_GROUP, ReadSnapshot, TableState
 from regatta.storage._scrub import ScrubFinding
 from regatta.storage._snapshot_transfer import copies
 from regatta.storage.opening import Stores
+from regatta.tables.engine.write_policy import Creation, WritePolicy
 from regatta.tables.history.epochs import first_id
 from regatta.tables.history.waiting import wait_for_revision
 from regatta.tables.kv._work import command_work_us
@@ -68,10 +68,9 @@ class Tables:
         self.intact: dict[bytes, Replica] = {}
         self.damaged: dict[bytes, Replica] = {}  # tables with damaged pages
         self.followed: set[bytes] = set()  # tables replicated from a leader cluster
-        # Returns whether this cluster accepts the writes to a table; it need not exist.
-        self.is_local: Callable[[bytes], bool] = lambda name: True
+        self.surrendered: set[bytes] = set()  # those of them that may not have that role yet
+        self._policy = WritePolicy()
         self.role_record = role_record.RoleRecord()
-        self.on_role: Callable[[], None] | None = None  # the role or the cluster id has changed
         self.cluster_id = b""  # identifies this cluster to others; empty until it is needed
         self._names: dict[int, bytes] = {}  # names of intact and damaged tables, by group
         self._unopened: dict[bytes, None] = {}  # created in the catalogue, but not opened yet
@@ -98,6 +97,11 @@ class Tables:
         """Open and close tables on *loop* from now on."""
         self._loop = loop
 
+    def set_policy(self, policy: WritePolicy) -> None:
+        """Let *policy* decide which tables accept writes."""
+        self._policy = policy
+        self.note_surrendered()
+
     def close(self) -> None:
         """Stop opening tables."""
         if self._reopening is not None:
@@ -123,18 +127,10 @@ class Tables:
             self.note_origin(name)
         return name in self.followed
 
-    @property
-    def role(self) -> ClusterRole | None:
-        """The cluster's stored role, unless it has none or was promoted since. Thread-safe."""
-        record = self.role_record
-        return record.role if record.index and record.role.cluster == self.cluster_id else None
-
-    def is_surrendered(self, name: bytes) -> bool:
-        """Return whether a table is about to follow, if it does not yet."""
-        role = self.role
-        if role is None or role.is_settled or role.kind == ClusterRole.LEADER:
-            return False
-        return name not in role.local_tables
+    def stored_states(self) -> list[TableState]:
+        """Return the state of every table. Raises DataLoss and ResourceExhausted."""
+        with ReadSnapshot(self._stores.data) as snapshot:
+            return [table for table in snapshot.groups() if table.name]
 
     def groups(self) -> dict[bytes, int]:
         """Return the group of every table by name, in no particular order."""
@@ -203,11 +199,18 @@ class Tables:
     def note_origin(self, name: bytes) -> None:
         """Update `followed` from the stored metadata of a table."""
         with suppress(DataLoss, ResourceExhausted), ReadSnapshot(self._stores.data) as snapshot:
-            table = snapshot.find(name)
-            if table is not None and (table.meta.upstream or self.is_surrendered(name)):
-                self.followed.add(name)
-            elif table is not None:
-                self.followed.discard(name)
+            if (table := snapshot.find(name)) is None:
+                return
+            is_surrendered = table.meta.upstream is None and self._policy.is_surrendered(name)
+            (self.surrendered.add if is_surrendered else self.surrendered.discard)(name)
+            is_followed = is_surrendered or table.meta.upstream is not None
+            (self.followed.add if is_followed else self.followed.discard)(name)
+
+    def note_surrendered(self) -> None:
+        """Stop the writes to all tables that must follow under the cluster's role."""
+        names = set(filter(self._policy.is_surrendered, self._names.values())) - self.followed
+        self.surrendered |= names
+        self.followed |= names
 
     def _follow(self, entries: list[Entry], results: list[Result]) -> None:
         """Open and close tables according to applied catalogue entries."""
@@ -234,9 +237,7 @@ class Tables:
         if are_members_new and self.on_members is not None:
             self.on_members()
         if is_role_new:
-            self.followed.update(filter(self.is_surrendered, self._names.values()))
-            if self.on_role is not None:
-                self.on_role()
+            self._policy.reload()
 
     def _match_catalogue(self) -> None:
         """Open and close tables after a snapshot has replaced the catalogue."""
@@ -256,6 +257,7 @@ class Tables:
                 self._driver.close_table(tables.pop(name))
                 del self._names[group]
                 self.followed.discard(name)
+                self.surrendered.discard(name)
                 if self.on_closed is not None:
                     self.on_closed(group)
 
@@ -299,6 +301,7 @@ class Tables:
         is_explicit: bool = False,
         empties: bool = False,
         client: str = "",
+        kind: Creation = Creation.NEW,
     ) -> Replica:
         """Return the replica of a table, creating the table if it does not exist.
 
@@ -326,16 +329,15 @@ class Tables:
                 self._table_limit.take(self._expected_count)
             creator = "its topic" if is_topic else client_name(client)
             command = table_creation(name, secrets.token_bytes(incarnation_bytes))
-            creation = asyncio.ensure_future(self._create(command, creator))
+            creation = asyncio.ensure_future(self._create(command, creator, kind))
             self._creating[name] = creation
             creation.add_done_callback(lambda _: self._creating.pop(name))
         # Shielded, since other requests may be waiting for the same table.
         return await asyncio.shield(creation)
 
     async def _wait_for_takeover(self, name: bytes, replica: Replica) -> None:
-        """Wait briefly if a switchover is about to make a followed table accept writes."""
-        role = self.role
-        if role is not None and role.kind == ClusterRole.LEADER and not role.is_settled:
+        """Wait briefly if a change of role is about to make a followed table accept writes."""
+        if self._policy.is_starting_writes:
             with suppress(TimeoutError):
                 async with asyncio.timeout(limits.leader_wait_s):
                     while self.is_followed(name) and not replica.failure:
@@ -352,7 +354,7 @@ class Tables:
 
     def refuse_new(self, name: bytes, adds_data: bool) -> RegattaError | None:
         """Return the error for a native write to a missing table, None if Python handles it."""
-        if self.has(name) or not self.is_local(name):
+        if self.has(name) or not self._policy.accepts_writes(name):
             return None
         if not adds_data and self.is_created_by_put(name):
             return None
@@ -368,7 +370,7 @@ class Tables:
         """
         command = table_creation(name, bytes(incarnation_bytes))  # the copy sets the incarnation
         command.meta.role, command.revision_floor = TableMeta.FOLLOWED, base
-        return await self._create(command, "the leader cluster")
+        return await self._create(command, "the leader cluster", Creation.FOLLOWED)
 
     async def make_cluster_id(self) -> None:
         """Assign the cluster an id, unless another node does so first."""
@@ -396,10 +398,10 @@ class Tables:
         """Store the cluster's role. Raises Aborted unless *before* is the stored record."""
         await self._propose(self.catalogue, role_record.replace_command(before, role))
 
-    async def _create(self, command: Command, creator: str) -> Replica:
+    async def _create(self, command: Command, creator: str, kind: Creation) -> Replica:
         name = command.kv.key
         async with self._creations:
-            while not await self._propose_creation(command):
+            while not await self._propose_creation(command, kind):
                 await self.refresh()
         self._open_new()
         replica = self.intact.get(name)
@@ -408,11 +410,9 @@ class Tables:
         log.info("created table %s as group %d for %s", table_name(name), replica.id, creator)
         return replica
 
-    async def _propose_creation(self, command: Command) -> bool:
+    async def _propose_creation(self, command: Command, kind: Creation) -> bool:
         """Create a table in the catalogue; return False if the cluster's role has just changed."""
-        is_own = command.meta.role != TableMeta.FOLLOWED
-        if is_own and self.role is not None and not self.is_local(command.kv.key):
-            raise Unavailable(HANDED_OVER)
+        await self._policy.prepare_creation(command.kv.key, kind)
         command.previous_revision = self.role_record.index
         try:
             await self._propose(self.catalogue, command, adds_data=True)

@@ -29,14 +29,19 @@ def epoch_of(cluster: bytes) -> int:
     return CLUSTER_ID.unpack(cluster)[1] if len(cluster) == CLUSTER_ID.size else 0
 
 
+def are_related(one: bytes, other: bytes) -> bool:
+    """Return whether two ids differ at most by promotions."""
+    return one[:12] == other[:12]
+
+
 def replaces(new: bytes, old: bytes) -> bool:
     """Return whether cluster *new* was promoted to replace *old* or one of its successors."""
-    return new[:12] == old[:12] and epoch_of(new) > epoch_of(old)
+    return are_related(new, old) and epoch_of(new) > epoch_of(old)
 
 
 def are_rivals(one: bytes, other: bytes) -> bool:
     """Return whether two clusters were promoted, but neither replaces the other."""
-    return one != other and one[:12] == other[:12] and epoch_of(one) == epoch_of(other) > 0
+    return one != other and are_related(one, other) and epoch_of(one) == epoch_of(other) > 0
 
 
 def block_of(revision: int) -> int:

@@ -74,6 +74,7 @@ def test_every_method_starts_at_zero(daemon: Daemon) -> None:
         "Switchover": "unary",
         "Divergence": "unary",
         "Rewind": "unary",
+        "Adopt": "unary",
         "Locate": "unary",
         "Identify": "unary",
         "HandOver": "unary",

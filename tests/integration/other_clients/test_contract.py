@@ -116,7 +116,7 @@ def test_every_method_has_successful_case(service: str) -> None:
     fine = {case.method for case in CASES if case.outcome == FINE}
     fine |= {
         f"Maintenance/{name}"
-        for name in ("Hold", "ReleaseNet", "Promote", "Switchover", "Divergence", "Rewind")
+        for name in ("Hold", "ReleaseNet", "Promote", "Switchover", "Divergence", "Rewind", "Adopt")
     }  # these succeed only in a follower cluster: see tests/integration/replication
     needs_broker = {"Tables/Refill"}  # see tests/integration/kafka/test_decoded_topics.py
     assert {f"{service}/{method.name}" for method in methods} - needs_broker <= fine

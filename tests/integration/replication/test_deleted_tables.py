@@ -8,6 +8,9 @@ import pytest
 from regatta.base import limits
 from regatta.config import FLAGS, load
 from regatta.replication.follower_node import Follower, FollowerOptions
+from regatta.replication.receiving import Receiver
+from regatta.replication.roles.keeper import RoleKeeper
+from regatta.replication.roles.locality import LocalFlags
 from regatta.server.node.serve import link_of
 from testing.waiting import wait_until_async
 from tests.integration.replication.clusters import Site
@@ -28,7 +31,9 @@ def test_deleted_table_is_dropped_after_retention_only_if_leader_has_other_table
 
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
-            follower = Follower(engine, link_of(settings), FollowerOptions("edge", list))
+            roles = RoleKeeper(engine, LocalFlags(), tuple(map(str, settings.leaders)))
+            follower = Follower(engine, roles, link_of(settings), FollowerOptions("edge", list))
+            receiver = Receiver(engine, follower)
             await wait_until_async(lambda: not follower.lack)
             there.tables.delete("gone")
             await wait_until_async(lambda: follower.is_gone(b"gone"))
@@ -38,6 +43,7 @@ def test_deleted_table_is_dropped_after_retention_only_if_leader_has_other_table
             await wait_until_async(
                 lambda: list(engine.tables.groups()) == list(follower.tables) == [b"other"]
             )
-            await follower.close()
+            await receiver.close()
+            await roles.close()
 
     asyncio.run(run())

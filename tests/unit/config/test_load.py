@@ -379,7 +379,7 @@ def test_follower_settings_include_leader_addresses_and_local_tables() -> None:
         *("--tables.names=named", "--kafka.topics=topic"),
     ).replication
     assert list(map(str, found.leaders)) == ["https://a:1", "http://b:2"]
-    assert found.local_tables == {b"own", b"named", b"topic"}
+    assert found.local_tables == {b"own"}
     hub = settings(
         "--replication.local-tables=own", "--tables.names=named", "--replication.delay=1m"
     )

@@ -206,6 +206,8 @@ def followed_log(upstream_entries: bytes) -> Log:
 
 
 def promoted_log() -> Log:
+    fenced = upstream_command(Command.HAND_OVER, Upstream(CLUSTER, 0))
+    fenced.revision_floor = 10**14 + 3
     return {
         "finish its copy": copy_end(),
         "hold it": Command(type=Command.HOLD),
@@ -213,19 +215,25 @@ def promoted_log() -> Log:
         "promote": Command(type=Command.PROMOTE, previous_revision=COPIED, revision_floor=10**14),
         "hand over": upstream_command(Command.HAND_OVER, Upstream(CLUSTER, 0)),
         "take over": Command(type=Command.TAKE_OVER, previous_revision=10**14 + 1),
-        "hand over again": upstream_command(Command.HAND_OVER, Upstream(CLUSTER, 0)),
+        "hand over again": fenced,
         "require a copy": Command(type=Command.REQUIRE_COPY, previous_revision=10**14 + 3),
     }
 
 
-def role_log() -> Log:
+def role_log(index: int) -> Log:
     role = ClusterRole(kind=ClusterRole.FOLLOWER, cluster=CLUSTER, identity=ID, origin=CLUSTER)
     role.successor, role.is_settled = ID, True
     role.addresses.append("https://eu.example.com:8443")
     role.local_tables.append(b"local")
+    stored = role_record.RoleRecord(index)
+    explicit = ClusterRole(state=ClusterRole.STATE_REPLACED, cause=ClusterRole.PROMOTION)
+    explicit.generation, explicit.awaits_table_list = 2, True
+    explicit.former_addresses.append("https://hub.example.com:8443")
+    explicit.lost_deletions.append(b"deleted")
     return {
         "set the role": role_record.replace_command(role_record.RoleRecord(), role),
         "record a backup": backup_record.replace_command(b"", NOW_MS),
+        "set a role with a state": role_record.replace_command(stored, explicit),
     }
 
 
@@ -365,7 +373,7 @@ def data_lines(path: Path) -> list[str]:
         sent = as_sent(machine, GROUP + 6, apply(machine, GROUP + 6, key_space_log(), lines))
         apply(machine, GROUP + 7, key_space_copy_log(sent), lines)
         apply(machine, GROUP + 8, replacement_log(), lines)
-        apply(machine, META_GROUP, role_log(), lines)
+        apply(machine, META_GROUP, role_log(len(catalogue_log()) + 1), lines)
         machine.add_piece(GROUP, encode_head(PieceRequest(), table, 0, b""))
         settle(machine)
     return lines + record_lines("data", path, ("data", "meta", "history"))

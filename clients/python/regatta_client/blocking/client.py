@@ -20,6 +20,7 @@ from regatta_client.blocking.session import Session
 from regatta_client.blocking.table import Table
 from regatta_client.blocking.tables import Tables
 from regatta_client.cluster import (
+    Adoption,
     DivergedTable,
     HeldCount,
     Member,
@@ -233,6 +234,23 @@ class Client:
             feature=features.SWITCHOVERS,
             timeout_s=hash_timeout_s,
         )
+
+    def adopt(self, leader_id: bytes = b"", *, dry_run: bool = False) -> Adoption:
+        """Follow a leader cluster that was rebuilt, and begin to replace all followed tables.
+
+        A dry run returns the tables, so that they can be saved, and the *leader_id* to insist on.
+        A table is replaced once replication() no longer reports that it has diverged.
+        """
+        response = self._nodes.call(
+            "/regatta.v1.Maintenance/Adopt",
+            pb.AdoptRequest(leader_id=leader_id, dry_run=dry_run),
+            pb.AdoptResponse,
+            is_read=dry_run,
+            feature=features.ADOPTION,
+            timeout_s=hash_timeout_s,
+        )
+        tables = list(map(to_diverged_table, response.tables))
+        return Adoption(response.leader_id, response.leader_address, tables)
 
     def promote(self, *, force: bool = False) -> dict[str, int]:
         """Make a follower cluster accept writes; return each table's last replicated revision.

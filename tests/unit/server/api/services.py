@@ -83,7 +83,16 @@ class Upkeep:
     policies: ClassVar = {
         "Hash": Policy(limits.read_timeout_s),
         **dict.fromkeys(
-            ("Hold", "ReleaseNet", "Promote", "Switchover", "Divergence", "Rewind", "Reset"),
+            (
+                "Hold",
+                "ReleaseNet",
+                "Promote",
+                "Switchover",
+                "Divergence",
+                "Rewind",
+                "Adopt",
+                "Reset",
+            ),
             Policy(limits.write_timeout_s),
         ),
     }

@@ -1,0 +1,159 @@
+"""Makes a follower cluster follow a leader that was rebuilt, and so has another ID.
+
+The role records the new origin, all tables are marked as diverged, and a rewind replaces them.
+"""
+
+import asyncio
+import logging
+
+from regatta.base import clock, limits
+from regatta.base.errors import (
+    NO_FEATURE,
+    Aborted,
+    FailedPrecondition,
+    Reason,
+    RegattaError,
+    Unimplemented,
+)
+from regatta.base.printable import client_name, printable, table_name
+from regatta.pb.following_pb2 import FollowRequest, FollowResponse
+from regatta.pb.members_pb2 import ROLE_STATES
+from regatta.pb.regatta_pb2 import AdoptResponse
+from regatta.replication import divergence
+from regatta.replication.announcing import first_response
+from regatta.replication.follower_node import Follower, followed_names
+from regatta.replication.go_regatta.polling import Poller
+from regatta.replication.handing_over import OVERTAKEN, UNCHANGED
+from regatta.replication.lag import listed_s
+from regatta.replication.leader_connection import NO_ADDRESS
+from regatta.replication.rewinding import begin_rewind, diverged_names
+from regatta.replication.roles.events import AdoptionRequested
+from regatta.replication.roles.machine import joined
+from regatta.replication.roles.role import RoleCause
+from regatta.replication.roles.settling import latest_states
+from regatta.storage.table_meta import TableOptions
+from regatta.tables.engine import Engine, newest_revision
+from regatta.tables.history.epochs import replaces
+
+log = logging.getLogger("regatta.following")
+
+
+async def plan(engine: Engine, follower: Follower, expected: bytes) -> AdoptResponse:
+    """Return the leader to adopt, and the tables that it replaces. Raises RegattaError.
+
+    If *expected* is set, the leader must have that ID.
+    """
+    if not engine.peers.all_have(ROLE_STATES):
+        raise FailedPrecondition(NO_FEATURE, reason=Reason.UPGRADE_REQUIRED)
+    await follower.roles.complete()
+    address, first = await find_leader(engine, follower)
+    role, found = (
+        follower.roles.role,
+        AdoptResponse(leader_id=first.path[0], leader_address=address),
+    )
+    if expected not in (b"", found.leader_id):
+        text = f"{UNCHANGED}: leader_id: {address} now leads to another cluster: check it again"
+        raise FailedPrecondition(text, reason=Reason.OTHER_CLUSTER)
+    known = role.origin_given(follower.followed_origin())
+    if role.cause is RoleCause.ADOPTION and known == found.leader_id:
+        await follower.wait_until_connected(limits.switchover_wait_s)
+        found.tables.extend(await divergence.find(engine, follower, ()))
+    elif known in (b"", found.leader_id) or replaces(found.leader_id, known):
+        raise FailedPrecondition(
+            f"{UNCHANGED}: {address} leads to the leader of this cluster's tables. If it has lost "
+            "writes, run `regatta replication rewind`",
+            reason=Reason.LEADER_CLUSTER_RESPONDS,
+        )
+    else:
+        await add_tables(engine, found, first)
+    return found
+
+
+async def find_leader(engine: Engine, follower: Follower) -> tuple[str, FollowResponse]:
+    """Return an address that leads to a cluster which accepts writes, and its list of tables."""
+    addresses = joined(follower.roles.role.addresses, follower.roles.leaders)
+    problems, leaders = [], {}
+
+    async def add(address: str) -> None:
+        try:
+            first = await probe(engine, follower, address)
+            leaders[first.path[0]] = printable(address), first
+        except RegattaError as error:
+            problems.append(f"{printable(address)}: {error}")
+
+    await asyncio.gather(*map(add, addresses))
+    if not leaders:
+        text = f"{UNCHANGED}: no leader responds: {min(problems, default=NO_ADDRESS)}"
+        raise FailedPrecondition(text, reason=Reason.LEADER_CLUSTER_UNREACHABLE)
+    leader, *others = leaders.values()
+    if others:
+        raise FailedPrecondition(
+            f"{UNCHANGED}: {leader[0]} and {others[0][0]} lead to different clusters that have "
+            "accepted writes in the last 10 s: stop one, or correct --replication.leader-address",
+            reason=Reason.LEADER_CLUSTER_RESPONDS,
+        )
+    return leader
+
+
+async def probe(engine: Engine, follower: Follower, address: str) -> FollowResponse:
+    """Return the first response of a stream. Raises RegattaError unless it is up to date."""
+    role, begun_s = follower.roles.role, clock.monotonic()
+    request = FollowRequest(
+        cluster=role.identity,
+        origin=role.origin_given(follower.followed_origin()),
+        tables=follower.options.selected.patterns,
+    )
+    link = follower.link.to(address)
+    try:
+        first = await first_response(link.follow(request))
+    except Unimplemented:
+        return await first_response(Poller(engine, link).follow(request, begun_s))
+    finally:
+        await link.close()
+    if listed_s(first, begun_s) < begun_s - limits.leader_silence_s_max:
+        raise FailedPrecondition("it has not heard from a cluster that accepts writes")
+    return first
+
+
+async def add_tables(engine: Engine, found: AdoptResponse, first: FollowResponse) -> None:
+    """Add the tables that an adoption replaces. Raises FailedPrecondition if it must not."""
+    listed = {
+        table.name: TableOptions(table.history_retention_ms, table.quota_bytes, table.quota_keys)
+        for table in first.tables
+    }
+    for table in await latest_states(engine, followed_names(engine)):
+        if (upstream := table.meta.upstream) is None or not upstream.revision:
+            continue
+        if upstream.is_held:
+            raise FailedPrecondition(
+                f"{UNCHANGED}: table {table_name(table.name)} is held: release it first",
+                reason=Reason.TABLE_NOT_FOLLOWED,
+            )
+        options = listed.get(table.name, TableOptions())
+        found.tables.add(
+            name=table.name,
+            revision=newest_revision(table),
+            is_missing=table.name not in listed,
+            lost_options=divergence.lost_options(engine, table.name, options),
+        )
+    if found.tables and all(table.is_missing for table in found.tables):
+        raise FailedPrecondition(
+            f"{UNCHANGED}: {found.leader_address} has none of this cluster's tables: restore them "
+            "there first",
+            reason=Reason.OTHER_CLUSTER,
+        )
+
+
+async def adopt(engine: Engine, follower: Follower, planned: AdoptResponse, client: str) -> None:
+    """Follow the leader of a plan, and begin to replace its tables. Raises RegattaError."""
+    await follower.roles.handle(AdoptionRequested(planned.leader_id))
+    if follower.roles.role.generation.origin != planned.leader_id:
+        raise Aborted(OVERTAKEN, reason=Reason.ROLE_CHANGED)
+    log.warning("%s adopted the leader at %s", client_name(client), planned.leader_address)
+    await follower.wait_until_connected(limits.switchover_wait_s)
+    diverged = set(await diverged_names(engine, ()))
+    for table in planned.tables:
+        if table.name in diverged and follower.is_gone(table.name):
+            await engine.tables.delete(table.name, client)
+        elif table.name in diverged:
+            await begin_rewind(engine, follower.link, table.name, client)

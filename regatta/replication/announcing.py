@@ -1,0 +1,117 @@
+"""Tells former leaders of the current generation, and finds out whether they still write.
+
+A leader calls the clusters that it used to follow. A cluster that was once promoted keeps calling
+those that it replaced after it has handed over, since nobody else may know their addresses.
+"""
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import aclosing, suppress
+
+from regatta.base import limits
+from regatta.base.errors import FailedPrecondition, RegattaError, Unavailable
+from regatta.pb.following_pb2 import FollowRequest, FollowResponse, Successor
+from regatta.replication.follower_node import Follower
+from regatta.replication.leader_connection import LeaderConnection
+from regatta.replication.listing import generation_in
+from regatta.replication.roles.events import Connected
+from regatta.replication.roles.machine import RoleAction, announcement_targets
+from regatta.replication.roles.role import Generation
+from regatta.replication.successors import Successors
+
+
+class Announcer:
+    """Calls each address once a second. Use it only on the event loop's thread."""
+
+    def __init__(self, follower: Follower, successors: Successors) -> None:
+        self._follower, self._roles = follower, follower.roles
+        self._successors = successors
+        self._tasks: dict[str, asyncio.Task[None]] = {}
+        self._writers: dict[str, Generation] = {}  # earlier leaders that accepted writes just now
+        self._roles.listeners.append(self._on_role)
+        self._on_role()
+
+    async def close(self) -> None:
+        """Stop calling."""
+        self._roles.listeners.remove(self._on_role)
+        for task in self._tasks.values():
+            task.cancel()
+        await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+
+    @property
+    def writer_address(self) -> str:
+        """The address of an earlier leader that still accepts writes, or "". Thread-safe."""
+        return min(self._writers.copy(), default="")
+
+    @property
+    def has_twin(self) -> bool:
+        """Whether such a cluster has the origin of this leader: it has forgotten a hand-over."""
+        role = self._roles.role
+        return role.leads and any(one.origin == role.identity for one in self._writers.values())
+
+    def _targets(self) -> tuple[str, ...]:
+        return announcement_targets(self._roles.role, self._roles.leaders)
+
+    def _on_role(self, *_: object) -> None:
+        for address in self._targets():
+            if address not in self._tasks:
+                self._tasks[address] = asyncio.create_task(self._run(address))
+
+    async def _run(self, address: str) -> None:
+        while address in self._targets():
+            with suppress(RegattaError):
+                link = self._follower.link.to(address)
+                try:
+                    await self._call_repeatedly(address, link)
+                finally:
+                    self._writers.pop(address, None)
+                    await link.close()
+            await asyncio.sleep(limits.follower_retry_s)
+        del self._tasks[address]
+
+    async def _call_repeatedly(self, address: str, link: LeaderConnection) -> None:
+        follower, known_there = self._follower, b""
+        while address in self._targets():
+            writer = None
+            is_news = follower.reaches_origin and follower.origin != known_there
+            if follower.accepts_writes or is_news:
+                try:
+                    known_there = await self._announce(link)
+                except FailedPrecondition:  # it is outdated, or has this leader's ID in its chain
+                    writer = await self._find_writer(link)
+            if writer is None:
+                self._writers.pop(address, None)
+            else:
+                self._writers[address] = writer
+            await asyncio.sleep(limits.follower_retry_s)
+
+    async def _announce(self, link: LeaderConnection) -> bytes:
+        """Request a stream, and return its origin. A leader steps down if that is a later one."""
+        follower, role = self._follower, self._roles.role
+        addresses = follower.options.own_addresses()[: limits.successor_addresses_max]
+        request = FollowRequest(origin=follower.origin, addresses=addresses)
+        if role.leads:
+            request.cluster, request.generation = role.identity, role.generation.number or 0
+        first = await first_response(link.follow(request))
+        if role.leads and self._roles.role.leads:
+            event = Connected(role.identity, generation_in(first), followed=b"")
+            if await self._roles.handle(event) is RoleAction.REJECT_RIVAL:
+                claim = Successor(cluster=first.path[0])
+                await self._successors.note(claim, link.address, is_plausible=True)
+        return first.path[0]
+
+    async def _find_writer(self, link: LeaderConnection) -> Generation | None:
+        """Return the generation of a cluster that accepts writes although it has ended."""
+        current = self._follower.generation  # has begun before the call
+        found = await link.identify()
+        theirs = Generation(found.cluster, found.generation or None)
+        return theirs if found.accepts_writes and current.is_after(theirs) else None
+
+
+async def first_response(responses: AsyncGenerator[FollowResponse]) -> FollowResponse:
+    """Return the first response of a stream, and close the stream. Raises RegattaError."""
+    async with aclosing(responses):
+        first = await anext(responses, None)
+    if first is None or not first.path:
+        raise Unavailable("the stream has ended before its first response")
+    return first

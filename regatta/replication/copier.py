@@ -1,0 +1,60 @@
+"""Replaces followed tables with full copies, a limited number at a time."""
+
+import asyncio
+import logging
+
+from regatta.base.printable import table_name
+from regatta.replication.follower_node import Follower
+from regatta.replication.initial_copy import HistoryMismatch, TableCopy
+from regatta.replication.rewinding import rewind_from_history, rewind_position, shared_position
+from regatta.replication.throttle import Throttle
+from regatta.tables.engine import Engine, Replica
+
+log = logging.getLogger("regatta.following")
+
+
+class Copier:
+    """Makes the copies of one node. Use it only on the event loop's thread."""
+
+    def __init__(self, engine: Engine, follower: Follower) -> None:
+        self._engine, self._follower = engine, follower
+        self._copies = asyncio.Semaphore(follower.options.copies_max)
+        self._throttle = Throttle(follower.options.copy_bytes_per_s)
+
+    async def copy(self, replica: Replica, name: bytes) -> None:
+        """Replace a table with a full copy. Raises RegattaError."""
+        follower = self._follower
+        async with self._copies:
+            await follower.connected.wait()
+            received = follower.tables[name].copied_write
+            if not follower.follows_original and await self._check_or_rewind(replica, name):
+                log.warning("rewound table %s with its history", table_name(name))
+                return
+            source = follower.poller.copy if follower.follows_original else follower.link.copy
+            copy = TableCopy(self._engine, replica, name, follower.path[0], received)
+            last = await copy.stage(source, self._throttle)
+        await asyncio.sleep(follower.delay_of(name) - last.unchanged_ms / 1000)
+        await copy.finish(last)
+        log.info(
+            "copied table %s from %s, which sent %d bytes",
+            *(table_name(name), follower.link.address, copy.byte_count),
+        )
+
+    async def _check_or_rewind(self, replica: Replica, name: bytes) -> bool:
+        """Return True if a table that has diverged could be rewound without a copy.
+
+        Raises HistoryMismatch if a copy would overwrite writes that nobody has saved.
+        """
+        follower = self._follower
+        upstream = follower.tables[name].origin()[0]
+        if upstream is None or not upstream.revision:
+            return False
+        if upstream.has_diverged:
+            shared = await rewind_position(self._engine, follower.link, name)
+            return bool(shared.revision) and await rewind_from_history(
+                self._engine, replica, follower.path[0], shared
+            )
+        shared = await shared_position(self._engine, follower.link, name)
+        if 0 < shared.revision < upstream.revision:
+            raise HistoryMismatch(f"the leader has lost the writes after {shared.revision}")
+        return False

@@ -1,0 +1,269 @@
+"""Runs the role machine on one node, with the catalogue as its storage."""
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+
+from regatta.base import clock, limits
+from regatta.base.errors import Aborted, RegattaError, handed_over
+from regatta.pb.members_pb2 import ROLE_STATES, SWITCHOVERS, ClusterRole
+from regatta.replication.roles import stored
+from regatta.replication.roles.events import RoleEvent, Settled, Tick
+from regatta.replication.roles.locality import LocalFlags, local_in_format14
+from regatta.replication.roles.machine import RoleAction, step
+from regatta.replication.roles.role import Role, RoleCause, RoleState
+from regatta.replication.roles.settling import latest_states, settle_tables
+from regatta.storage.table_meta import Upstream
+from regatta.tables.engine import Engine
+from regatta.tables.engine.write_policy import Creation, WritePolicy
+from regatta.tables.history.epochs import epoch_of
+
+log = logging.getLogger("regatta.following")
+
+
+class RoleKeeper(WritePolicy):
+    """The role of a node's cluster. Any thread may read its attributes."""
+
+    def __init__(self, engine: Engine, flags: LocalFlags, leaders: tuple[str, ...]) -> None:
+        """*leaders* are the addresses in --replication.leader-address."""
+        self._engine, self.flags, self.leaders = engine, flags, leaders
+        self.listeners: list[Callable[[Role], None]] = []  # called with the previous role
+        self.resume: Callable[[], None] = lambda: None  # continues a takeover
+        self.local_names: frozenset[bytes] = frozenset()  # may include deleted tables
+        self.role = self._load()
+        self.changed_s = clock.monotonic()  # when this node saw the state change
+        self._is_stored = True  # False if older members prevent that
+        self._settling = asyncio.Lock()
+        engine.tables.set_policy(self)
+        self._task = asyncio.create_task(self._run())
+
+    async def close(self) -> None:
+        """Stop. Another node, or this one after its restart, completes a change of role."""
+        self._task.cancel()
+        await asyncio.gather(self._task, return_exceptions=True)
+
+    # Events.
+
+    async def handle(self, event: RoleEvent, *, within: int | None = None) -> RoleAction:
+        """Run an event, store and settle the role, and return the action. Raises RegattaError.
+
+        The event is dropped unless the role's record still has the index *within*, if that is set.
+        """
+        tables = self._engine.tables
+        while within in (None, tables.role_record.index):
+            role, action = step(self.role, event)
+            if role != self.role and not await self._store(role):
+                continue
+            if action is not RoleAction.SETTLE:
+                return action
+            await self._settle()
+            if isinstance(event, Tick):
+                event = Tick()
+        return RoleAction.NONE
+
+    async def complete(self) -> RoleAction:
+        """Give all tables the latest role, and return what remains to do. Raises RegattaError."""
+        await self._engine.tables.refresh()
+        await latest_states(self._engine, self._misplaced_names())
+        return await self.handle(Tick(has_misplaced_tables=bool(self._misplaced_names())))
+
+    def _misplaced_names(self) -> list[bytes]:
+        """Return the tables whose replicas on this node have another role than the cluster."""
+        tables = self._engine.tables
+        names = tables.followed if self.role.leads else tables.surrendered
+        for name in list(names):
+            tables.note_origin(name)
+        return [] if self.role.cause is RoleCause.FLAGS else list(names)
+
+    async def _settle(self) -> None:
+        engine, tables = self._engine, self._engine.tables
+        async with self._settling:
+            await tables.refresh()
+            if (role := self.role).is_settled:
+                return
+            if role.state is RoleState.HANDING_OVER and not engine.peers.is_alone:
+                await asyncio.sleep(limits.switchover_drain_s)
+            names = sorted(tables.groups().keys() - self.local_names)
+            is_done = await settle_tables(engine, role, names, lambda: self.role is role)
+            if is_done and self.role is role:
+                await self.handle(Settled(role), within=tables.role_record.index)
+
+    async def _run(self) -> None:
+        """Continue a change of role that has made no progress since the last check."""
+        tables, logged = self._engine.tables, ""
+        while True:
+            role = self.role
+            await asyncio.sleep(limits.role_poll_s)
+            tick = Tick(has_misplaced_tables=bool(self._misplaced_names()))
+            if role is not self.role or (self._is_stored and not tables.catalogue.leads):
+                continue
+            try:
+                has_work = step(role, tick).action is not RoleAction.NONE
+                if has_work and await self.complete() is RoleAction.RESUME:
+                    self.resume()
+                if self._is_record_incomplete:
+                    await self._store(self.role)
+                logged = ""
+            except RegattaError as error:
+                if logged != (logged := str(error)):
+                    log.warning("the change of the cluster's role will be retried: %s", error)
+
+    # Storage.
+
+    def _load(self) -> Role:
+        """Return the stored role, and update the local names."""
+        tables = self._engine.tables
+        record, cluster = tables.role_record.role, tables.cluster_id
+        has_address = bool(self.leaders)
+        if record.state:
+            self.local_names = frozenset(record.local_tables)
+            return stored.decode(record, cluster, b"", has_leader_address=has_address)
+        states = tables.stored_states()
+        followed = newest_origin(table.meta.upstream for table in states)
+        role = stored.decode(record, cluster, followed, has_leader_address=has_address)
+        names = local_in_format14(record, cluster, role, self.flags, states)
+        self.local_names = names if stored.applies(record, cluster) else names | self.local_names
+        return role
+
+    def reload(self) -> None:
+        """Read the role again, since the catalogue has changed it."""
+        self._is_stored = True
+        self._enter(self._load())
+
+    def _enter(self, role: Role) -> None:
+        before, self.role = self.role, role
+        if role.state is not before.state:
+            self.changed_s = clock.monotonic()
+            if role.state is RoleState.HANDING_OVER:
+                log.warning("handing the writes over to the cluster at %s", role.addresses[0])
+        self._engine.tables.note_surrendered()
+        for listener in self.listeners:
+            listener(before)
+
+    async def _store(self, role: Role, changes: dict[bytes, bool] | None = None) -> bool:
+        """Replace the role; return False if it has changed meanwhile. Raises RegattaError.
+
+        *changes* says for some names whether they are local from now on.
+        """
+        tables, before = self._engine.tables, self.role
+        local = self.local_names | await self.newly_local(role)
+        if changes:
+            local = (local - changes.keys()).union(filter(changes.get, changes))
+        if self.role is not before:
+            return False
+        with suppress(Aborted):
+            if (record := self._encode(role)) is not None:
+                record.local_tables.extend(sorted(local))
+                await tables.change_role(tables.role_record, record)
+                return True
+            if role.leads and role.identity != before.identity:
+                await tables.change_cluster_id(tables.cluster_id, role.identity)
+            self.local_names, self._is_stored = local, False
+            self._enter(role)
+            return True
+        await tables.refresh()
+        return False
+
+    def _encode(self, role: Role) -> ClusterRole | None:
+        """Return a record of the role that all members understand, if there is one."""
+        all_have, cluster = self._engine.peers.all_have, self._engine.tables.cluster_id
+        if all_have(ROLE_STATES):
+            return stored.encode(role, cluster)
+        return stored.encode_format14(role, cluster) if all_have(SWITCHOVERS) else None
+
+    @property
+    def _is_record_incomplete(self) -> bool:
+        """Whether the record has the older form, or lacks tables that are local."""
+        if not self._engine.peers.all_have(ROLE_STATES):
+            return False
+        is_old = not self._engine.tables.role_record.role.state
+        has_content = bool(self.local_names) or self.role.cause is not RoleCause.FLAGS
+        return (is_old and has_content) or bool(self._local_candidates(self.role))
+
+    # Local tables.
+
+    def _local_candidates(self, role: Role) -> list[bytes]:
+        """Return the tables that become local with the next role, unless they are followed."""
+        tables, before = self._engine.tables, self.role
+        if before.leads:
+            names = set() if role.leads else tables.groups().keys() & self.flags.listed
+        elif role.state is RoleState.REPLACED and before.cause is RoleCause.FLAGS:
+            names = tables.groups().keys() & self.flags.listed
+        elif tables.followed or role.cause is not RoleCause.FLAGS:
+            names = set(tables.groups())
+        else:  # it may be a leader that has not heard of its successor yet
+            names = set()
+        return list(names - tables.followed - self.local_names)
+
+    async def newly_local(self, role: Role) -> set[bytes]:
+        """Return the tables that are recorded as local together with the next role."""
+        states = await latest_states(self._engine, self._local_candidates(role))
+        for table in states:
+            self._engine.tables.note_origin(table.name)
+        return {table.name for table in states if table.meta.upstream is None}
+
+    @property
+    def reserved_names(self) -> frozenset[bytes]:
+        """The names under which a new table is local."""
+        return self.flags.reserved(self.role)
+
+    def is_local(self, name: bytes) -> bool:
+        """Return whether a table exists, and is replicated in neither direction."""
+        tables = self._engine.tables
+        if name not in tables or name in tables.followed:
+            return False
+        return name in self.local_names or not self.role.leads
+
+    def accepts_writes(self, name: bytes) -> bool:
+        """Return whether this cluster runs the writes to a table itself; it need not exist."""
+        tables = self._engine.tables
+        is_followed = tables.is_followed(name)  # refreshes the state for the native handler
+        if self.role.leads:
+            return True
+        return not is_followed if name in tables else name in self.reserved_names
+
+    def is_surrendered(self, name: bytes) -> bool:
+        """Return whether a table must follow, even if its own log does not say so yet."""
+        role = self.role
+        if role.leads or role.cause is RoleCause.FLAGS or name in self.local_names:
+            return False
+        # The older form lacks the local tables that were created since the role was settled.
+        return not role.is_settled or bool(self._engine.tables.role_record.role.state)
+
+    @property
+    def is_starting_writes(self) -> bool:
+        """Whether the followed tables are about to accept writes."""
+        return self.role.leads and self.role.cause is not RoleCause.FLAGS
+
+    async def prepare_creation(self, name: bytes, kind: Creation) -> None:
+        """Record whether a table that is about to be created is local. Raises RegattaError."""
+        while name not in self._engine.tables:
+            is_local = self._is_created_local(name, kind)
+            is_unrecorded = is_local and self._is_record_incomplete
+            if is_local == (name in self.local_names) and not is_unrecorded:
+                return
+            await self._store(self.role, {name: is_local})
+
+    def _is_created_local(self, name: bytes, kind: Creation) -> bool:
+        """Return whether a new table is local. Raises Unavailable if the role allows none."""
+        role = self.role
+        if kind is Creation.FOLLOWED:
+            if role.leads:
+                raise handed_over()
+            return False
+        if name in self.flags.listed or (kind is Creation.UNDELETED and name in self.local_names):
+            return True
+        if role.leads:
+            return False
+        if role.cause is RoleCause.FLAGS:
+            return bool(self._engine.tables.followed)
+        if name not in self.reserved_names:
+            raise handed_over()
+        return True
+
+
+def newest_origin(upstreams: Iterable[Upstream | None]) -> bytes:
+    """Return the ID of the cluster that tables come from; empty if none has a complete copy."""
+    origins = {upstream.cluster for upstream in upstreams if upstream and upstream.cluster}
+    return max(origins, key=epoch_of, default=b"")

@@ -1,0 +1,119 @@
+"""Gives each table the role of its cluster, with an entry in the table's own log.
+
+Any node may do this at any time, however slow it is. It reads a table, confirms that the role is
+still current, and proposes a command that has no effect if a later role has changed the table.
+"""
+
+import asyncio
+import logging
+from collections.abc import Callable, Sequence
+
+from regatta.base import limits
+from regatta.base.errors import Aborted, DataLoss, NotFound
+from regatta.base.printable import table_name
+from regatta.cluster.replica.format6 import promotion_steps
+from regatta.cluster.replica.table_commands import upstream_command
+from regatta.pb.members_pb2 import ROLE_STATES
+from regatta.pb.mvcc_pb2 import Command
+from regatta.replication.roles.role import Role, RoleCause, RoleState
+from regatta.storage import TableState
+from regatta.storage.table_meta import Upstream
+from regatta.tables.engine import Engine
+from regatta.tables.history.epochs import log_base, replaces
+
+log = logging.getLogger("regatta.following")
+
+UNKNOWN_REVISION = 1  # as the last revision that a replaced table shares with its successor
+
+
+async def settle_tables(
+    engine: Engine, role: Role, names: Sequence[bytes], is_current: Callable[[], bool]
+) -> bool:
+    """Give tables a role. Return False if it has ended meanwhile. Raises RegattaError."""
+    for first in range(0, len(names), limits.reset_tables_together_max):
+        pending = names[first : first + limits.reset_tables_together_max]
+        while pending:
+            tables = await latest_states(engine, pending)
+            await engine.tables.refresh()
+            if not is_current():
+                return False
+            done = await asyncio.gather(*(settle_table(engine, role, table) for table in tables))
+            pending = [table.name for table, ok in zip(tables, done, strict=True) if not ok]
+    return True
+
+
+async def latest_states(engine: Engine, names: Sequence[bytes]) -> list[TableState]:
+    """Return those of the tables that exist, with all acknowledged changes. Raises RegattaError."""
+    for first in range(0, len(names), limits.reset_tables_together_max):
+        some = names[first : first + limits.reset_tables_together_max]
+        await asyncio.gather(*map(engine.catch_up, some))
+    with engine.snapshot() as snapshot:
+        try:
+            return list(filter(None, map(snapshot.find, names)))
+        except DataLoss:  # the metadata of a damaged table is intact
+            wanted = set(names)
+            return [table for table in snapshot.groups() if table.name in wanted]
+
+
+async def settle_table(engine: Engine, role: Role, table: TableState) -> bool:
+    """Give a table a role. Return False if it has changed since it was read."""
+    tables, name = engine.tables, table.name
+    replica = tables.intact.get(name) or tables.damaged.get(name)
+    if replica is None or replica.id != table.group:
+        return True
+    try:
+        if table.closed_index or (table.meta.is_awaited and role.leads):
+            await tables.delete(name, "a change of the cluster's role")
+            return True
+        for command in commands_for(engine, role, table):
+            await engine.change(replica, command)
+    except (Aborted, NotFound):
+        return False
+    if role.state is RoleState.REPLACED and table.meta.upstream is None:
+        name_text = table_name(name)
+        log.error("table %s no longer accepts writes: another cluster was promoted", name_text)
+    tables.note_origin(name)
+    return True
+
+
+def commands_for(engine: Engine, role: Role, table: TableState) -> list[Command]:
+    """Return the commands that give a table a role."""
+    upstream, origin = table.meta.upstream, role.generation.origin
+    if role.leads:
+        return [] if upstream is None else start_writes(engine, role, table, upstream.revision)
+    if upstream is None:
+        if role.state is RoleState.REPLACED:
+            command = upstream_command(Command.SET_UPSTREAM, replaced_by(origin, UNKNOWN_REVISION))
+        else:
+            command = upstream_command(Command.HAND_OVER, Upstream(origin, 0))
+        if engine.peers.all_have(ROLE_STATES):
+            command.revision_floor = table.local_revision
+        return [command]
+    is_foreign = upstream.cluster != origin and not replaces(origin, upstream.cluster)
+    if role.cause is RoleCause.ADOPTION and upstream.revision and is_foreign:
+        diverged = Upstream(origin, upstream.revision, has_diverged=True, was_own=upstream.was_own)
+        return [upstream_command(Command.SET_UPSTREAM, diverged, upstream.revision)]
+    return []
+
+
+def start_writes(engine: Engine, role: Role, table: TableState, revision: int) -> list[Command]:
+    """Return the commands that make a followed table accept writes after *revision*."""
+    if role.cause is RoleCause.SWITCHOVER:
+        return [Command(type=Command.TAKE_OVER, previous_revision=revision)]
+    if not engine.has_table_meta:
+        return promotion_steps(table)
+    floor = floor_of(engine, table)
+    return [Command(type=Command.PROMOTE, previous_revision=revision, revision_floor=floor)]
+
+
+def floor_of(engine: Engine, table: TableState) -> int:
+    """Return the revision above which a followed table continues once it is promoted."""
+    assert table.meta.upstream is not None
+    block = max(log_base(table.meta.upstream.revision, 1), log_base(table.first_index, 0))
+    # Adding the time separates the revisions of followers that are promoted in succession.
+    return block + engine.time_ms()
+
+
+def replaced_by(origin: bytes, shared: int) -> Upstream:
+    """Return the position of a table that has stepped down, with its last shared revision."""
+    return Upstream(origin, shared, has_diverged=True, was_own=True)

@@ -1,0 +1,34 @@
+"""What the tables of a node need to know about the role of their cluster."""
+
+from enum import Enum, auto
+
+
+class Creation(Enum):
+    """Why a table is created."""
+
+    NEW = auto()
+    UNDELETED = auto()
+    FOLLOWED = auto()
+
+
+class WritePolicy:
+    """The policy of a cluster that always accepts writes. `regatta.replication` overrides it."""
+
+    def reload(self) -> None:
+        """Handle a change of the stored role, or of the cluster's ID."""
+
+    def accepts_writes(self, name: bytes) -> bool:
+        """Return whether this cluster runs the writes to a table itself; it need not exist."""
+        return True
+
+    def is_surrendered(self, name: bytes) -> bool:
+        """Return whether a table must follow, even if its own log does not say so yet."""
+        return False
+
+    @property
+    def is_starting_writes(self) -> bool:
+        """Whether the followed tables are about to accept writes."""
+        return False
+
+    async def prepare_creation(self, name: bytes, kind: Creation) -> None:
+        """Return once a table may be created under the current role. Raises RegattaError."""
