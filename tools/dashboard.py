@@ -269,6 +269,9 @@ ROWS = {
                 "lag unknown {{instance}}": value("regatta_replication_lag_seconds")
                 + " == bool +Inf",
                 "replaced {{instance}}": value("regatta_replication_replaced"),
+                "no writer {{instance}}": value("regatta_replication_no_writer"),
+                "two writers {{instance}}": value("regatta_replication_two_writers"),
+                "unfollowed {{instance}}": value("regatta_replication_unfollowed_tables"),
             },
         ),
         Panel(

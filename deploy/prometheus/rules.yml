@@ -426,6 +426,30 @@ groups:
           summary: "{{ $value }} followed tables make no progress on {{ $labels.instance }}"
           description: The cause may be in a cluster above this one. `regatta replication status` names it.
 
+      - alert: RegattaNoWriter
+        expr: regatta_replication_no_writer{job=~".*"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} knows of no cluster that accepts writes"
+          description: A switchover is unfinished, or the leader cluster is down or cut off. `regatta replication status` shows what to do.
+
+      - alert: RegattaTwoWriters
+        expr: regatta_replication_two_writers{job=~".*"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} knows of two clusters that accept writes"
+          description: The writes of one will have to be discarded. `regatta replication status` shows what to do.
+
+      - alert: RegattaTablesFollowNobody
+        expr: regatta_replication_unfollowed_tables{job=~".*"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} tables follow nobody on {{ $labels.instance }}"
+          description: They neither change nor accept writes. `regatta replication status` shows what to do.
+
       - alert: RegattaLeaderReplaced
         expr: regatta_replication_replaced{job=~".*"} == 1
         for: 1m

@@ -422,6 +422,24 @@ tests:
         exp_samples: [{labels: '{alertname="RegattaLeaderReplaced"}', value: 1}]
       - expr: *firing
         eval_time: 22m
+  - name: no cluster accepts writes, then two do, and then one must be rewound
+    interval: 1m
+    input_series:
+      - {series: 'regatta_replication_no_writer{job="regatta", instance="a"}', values: 1x4 0x14}
+      - {series: 'regatta_replication_two_writers{job="regatta", instance="a"}', values: 0x4 1x4 0x9}
+      - {series: 'regatta_replication_unfollowed_tables{job="regatta", instance="a"}', values: 0x9 3x4 0x4}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples: [{labels: '{alertname="RegattaNoWriter"}', value: 1}]
+      - expr: *firing
+        eval_time: 8m
+        exp_samples: [{labels: '{alertname="RegattaTwoWriters"}', value: 1}]
+      - expr: *firing
+        eval_time: 13m
+        exp_samples: [{labels: '{alertname="RegattaTablesFollowNobody"}', value: 1}]
+      - expr: *firing
+        eval_time: 18m
   - name: a table approaches its quota
     interval: 1m
     input_series:

@@ -35,20 +35,22 @@ class ForwardResponse(_message.Message):
     def __init__(self, response: _Optional[bytes] = ..., revision: _Optional[int] = ..., code: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class TablePosition(_message.Message):
-    __slots__ = ("table", "incarnation", "revision", "checksum", "last_write", "last_change")
+    __slots__ = ("table", "incarnation", "revision", "checksum", "last_write", "last_change", "options")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     CHECKSUM_FIELD_NUMBER: _ClassVar[int]
     LAST_WRITE_FIELD_NUMBER: _ClassVar[int]
     LAST_CHANGE_FIELD_NUMBER: _ClassVar[int]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     incarnation: bytes
     revision: int
     checksum: int
     last_write: LastWrite
     last_change: LastChange
-    def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., last_write: _Optional[_Union[LastWrite, _Mapping]] = ..., last_change: _Optional[_Union[LastChange, _Mapping]] = ...) -> None: ...
+    options: _mvcc_pb2.TableMeta.Options
+    def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., last_write: _Optional[_Union[LastWrite, _Mapping]] = ..., last_change: _Optional[_Union[LastChange, _Mapping]] = ..., options: _Optional[_Union[_mvcc_pb2.TableMeta.Options, _Mapping]] = ...) -> None: ...
 
 class LastChange(_message.Message):
     __slots__ = ("revision", "earliest_ms", "latest_ms")

@@ -15,7 +15,7 @@ from regatta.base.errors import (
     Unimplemented,
 )
 from regatta.base.printable import printable, table_name
-from regatta.pb.following_pb2 import HandOverRequest, HandOverResponse, TablePosition
+from regatta.pb.following_pb2 import HandOverRequest, HandOverResponse
 from regatta.pb.members_pb2 import SWITCHOVERS
 from regatta.replication.follower_node import Follower
 from regatta.replication.forwarding import denied_at_leader
@@ -132,11 +132,14 @@ class HandOvers:
                 continue
             origin, number = role.generation
             response = HandOverResponse(origin=origin, generation=number, name=self._follower.name)
-            response.positions.extend(
-                TablePosition(table=one.name, incarnation=one.incarnation, revision=found.revision)
-                for one in tables
-                if (found := one.meta.upstream) is not None
-            )
+            for table in tables:
+                if (upstream := table.meta.upstream) is not None:
+                    response.positions.add(
+                        table=table.name,
+                        incarnation=table.incarnation,
+                        revision=upstream.revision,
+                        options=table.meta.options._asdict(),
+                    )
             with engine.snapshot() as snapshot:
                 response.revision_floor = snapshot.counters()[1]
             return response

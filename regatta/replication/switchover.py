@@ -204,7 +204,14 @@ class Switchovers:
                 await tables.delete(name, "a switchover")
 
     def _has(self, position: TablePosition) -> bool:
-        return self._engine.revision_of(position.table) == (position.revision, position.incarnation)
+        """Return whether a table has its final position, and the options that belong to it."""
+        engine, sent = self._engine, position.options
+        if engine.revision_of(position.table) != (position.revision, position.incarnation):
+            return False
+        with engine.snapshot() as snapshot:
+            own = snapshot.table_meta(engine.tables.intact[position.table].id).options
+        wanted = sent.history_retention_ms, sent.quota_bytes, sent.quota_keys
+        return own == wanted or not position.HasField("options")
 
     def _obstacle(self, handed: HandOverResponse) -> str:
         """Return why the leader's last writes are missing."""

@@ -72,8 +72,15 @@ nemesis: $(DEV) ## check clusters under faults for linearizability; RUNS=10, SEC
 	@.venv/bin/python -m tests.faults.nemesis --runs=$(or $(RUNS),10) --seconds=$(or $(SECONDS),60) $(ARGS)
 
 # ARGS="--hub-nodes=3 --region-nodes=3" gives the hub and one region three nodes each.
+# ARGS=--release=cc91d050 runs that release in every second cluster.
 failovers: $(DEV) ## switch over and promote in a tree of 13 clusters under load; SEED=1
 	@.venv/bin/python -m tests.integration.replication.failovers --seed=$(or $(SEED),1) $(ARGS)
+
+switchovers: $(DEV) ## switch over 200 times under load, with random kills; SEED=1
+	@.venv/bin/python -m tests.integration.replication.switchovers --seed=$(or $(SEED),1) $(ARGS)
+
+role-model: $(DEV) ## explore all orders of changes of role; ARGS="--changes=4 --promotions=1"
+	@.venv/bin/python -m tests.unit.replication.roles.exploration $(ARGS)
 
 bad-days: $(DEV) ## show what clients, commands and alerts report in each incident; needs Prometheus
 	@.venv/bin/python -m tests.faults.nemesis.incidents $(ARGS)

@@ -235,7 +235,7 @@ def is_replaced_by(role: Role, generation: Generation) -> bool:
     if role.leads:
         return generation.is_after(role.generation)
     # A leader that was restarted with --replication.leader-address.
-    return role.cause is RoleCause.FLAGS and replaces(generation.origin, role.identity)
+    return role.cause is RoleCause.FLAGS and generation.is_after(Generation(role.identity, 1))
 
 
 def step_down(role: Role, generation: Generation) -> Role:

@@ -2,6 +2,7 @@
 
 import random
 import signal
+import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -77,6 +78,27 @@ def sites(directory: Path, certificate: Certificate) -> Iterator[Site]:
     """Yield a Site; use this in a fixture."""
     with ExitStack() as stack:
         yield Site(directory, certificate, stack)
+
+
+def start_chain(
+    site: Site, *flags: tuple[str, ...], **options: object
+) -> tuple[list[Daemon], list[Client]]:
+    """Start a cluster for each tuple of flags, which follows the table of the previous one."""
+    nodes: list[Daemon] = []
+    for name, own in zip(("hub", "eu", "edge"), flags, strict=False):
+        nodes.append(site.member(name, *own, leaders=tuple(nodes[-1:])))
+    site.start(*nodes)
+    clients = [site.client(node, **options) for node in nodes]
+    clients[0].table("table").put("key", "1")
+    wait_until_followed(clients[-1], "table")
+    return nodes, clients
+
+
+def run(node: Daemon, *words: str) -> subprocess.CompletedProcess[str]:
+    """Run a command against a node, in its directory."""
+    return subprocess.run(
+        node.asking(*words), capture_output=True, text=True, cwd=node.directory, timeout=TIMEOUT_S
+    )
 
 
 @contextmanager
@@ -173,6 +195,18 @@ def wait_until_followed(follower: Client, *names: str) -> None:
             ),
             f"table {name} to be followed",
         )
+
+
+def replicated_names(leader: Client, follower: Client) -> list[str]:
+    """Return the tables that a follower receives, once it has the leader's present list."""
+    leader.table("table").increment("marker")
+    wait_until_equal(leader, follower, "table")
+    wait_until_followed(follower, "table")
+    return [table.name for table in follower.replication().tables]
+
+
+def wait_for_error(client: Client, words: str) -> None:
+    wait_until(lambda: words in " ".join(client.status().errors), f"the error: {words}")
 
 
 def wait_for_problem(follower: Client, words: str) -> None:

@@ -3,6 +3,8 @@
 import shutil
 from pathlib import Path
 
+from regatta.cluster.members.recovery import force_new_cluster
+from regatta.storage.opening import open_stores
 from testing.daemon import Daemon
 
 
@@ -25,3 +27,11 @@ def put_back(node: Daemon, copy: Path | None) -> None:
         if copy is not None:
             shutil.copytree(copy / directory.relative_to(node.directory), directory)
     node.start()
+
+
+def recover(node: Daemon) -> None:
+    stores = open_stores(*node.environments())
+    try:
+        force_new_cluster(stores, 1)
+    finally:
+        stores.close()

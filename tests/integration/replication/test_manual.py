@@ -21,6 +21,7 @@ from tests.integration.replication.clusters import (
     wait_for_state,
     wait_until_equal,
 )
+from tests.integration.replication.directories import put_back
 
 MANUAL = (Path(__file__).parents[3] / "docs/followers.md").read_text()
 STEP = re.compile(r"^\d+\. .*\n(?:(?:   .*)?\n)*", re.MULTILINE)
@@ -31,7 +32,7 @@ PROCEDURES = {
 }
 SET_UP, ROLL_OUT = "Set up a follower", "One region first"
 SWITCH_OVER, PROMOTE = "Switch over to another cluster", "Promote a follower"
-REWIND = "Rewind a cluster"
+REWIND, ADOPT = "Rewind a cluster", "Adopt a rebuilt leader"
 
 
 def pattern_of(shown: str) -> str:
@@ -78,7 +79,7 @@ class Operator:
 
 
 def test_every_procedure_is_run():
-    assert list(PROCEDURES) == [SET_UP, ROLL_OUT, SWITCH_OVER, PROMOTE, REWIND]
+    assert list(PROCEDURES) == [SET_UP, ROLL_OUT, SWITCH_OVER, PROMOTE, REWIND, ADOPT]
 
 
 @pytest.mark.long
@@ -136,3 +137,11 @@ def test_procedures_work_as_described(site):
     assert (lost["table"], lost["key"], lost["after"]["value"]) == ("prices", "pear", "3")
     wait_for(here, other)
     assert [pair.key for pair in content(other, "prices")] == [b"apple", b"pear", b"plum"]
+
+    def rebuild():
+        there.backup(site.directory / "backup")
+        put_back(hub, None)
+        site.client(hub).restore(site.directory / "backup")
+
+    operator.follow(ADOPT, {1: rebuild})
+    assert len(wait_until_equal(site.client(hub), here, "prices")) == 3

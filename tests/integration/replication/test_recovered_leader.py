@@ -5,10 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from regatta.cluster.members.recovery import force_new_cluster
-from regatta.storage.opening import open_stores
 from regatta_client import OutOfRange
-from testing.daemon import Daemon
 from testing.waiting import wait_until
 from tests.integration.replication.clusters import (
     Site,
@@ -16,6 +13,7 @@ from tests.integration.replication.clusters import (
     wait_for_state,
     wait_until_equal,
 )
+from tests.integration.replication.directories import recover
 
 pytestmark = pytest.mark.long
 
@@ -55,14 +53,6 @@ def test_fencing_tokens_rise_and_lost_writes_are_detected_after_recovery(site: S
     assert "lost" in ahead.table("table")
     behind.release()
     wait_until_equal(there, behind, "table")
-
-
-def recover(node: Daemon) -> None:
-    stores = open_stores(*node.environments())
-    try:
-        force_new_cluster(stores, 1)
-    finally:
-        stores.close()
 
 
 def test_fencing_tokens_rise_across_restores_and_promotion(site: Site, tmp_path: Path) -> None:

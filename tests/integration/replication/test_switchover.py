@@ -113,11 +113,14 @@ def test_switchover_waits_for_a_table_that_was_just_created(site):
         assert clients[1 - turn % 2].switchover().table_count == turn + 1
 
 
-def test_successor_must_not_lose_a_local_table_of_the_leader(site):
-    hub = site.member("hub", "--replication.local-tables=private")
+def test_successor_must_not_lose_a_table_that_the_leader_has_listed_later(site):
+    hub = site.member("hub")
     site.start(hub, eu := site.member("eu", leaders=(hub,)))
     site.client(hub).table("private").put("key", "1")
     wait_until_followed(here := site.client(eu), "private")
+    hub.flags += ("--replication.local-tables=private",)
+    hub.restart()
+    wait_until_followed(here, "private")
     with pytest.raises(FailedPrecondition, match="would lose table private"):
         here.switchover()
 

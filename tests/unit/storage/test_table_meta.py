@@ -290,3 +290,19 @@ def test_migration_stops_a_table_whose_upstream_position_is_damaged(tmp_path: Pa
     with ReadSnapshot(environment) as snapshot:
         assert snapshot.find(b"following").meta.upstream.has_diverged
     environment.close()
+
+
+@pytest.mark.parametrize("kind", [Command.HAND_OVER, Command.SET_UPSTREAM])
+def test_command_of_an_earlier_role_does_not_stop_a_table(machine, kind):
+    def stop(kind, seen):
+        command = upstream_command(kind, Upstream(CLUSTER, 1))
+        command.revision_floor = seen
+        return command
+
+    applier = created(machine, table_creation(b"table", INCARNATION))
+    seen = revision_of_put(applier)
+    back = Command(type=Command.TAKE_OVER, previous_revision=seen)
+    assert codes(applier, stop(Command.HAND_OVER, seen), back) == [0, 0]
+    assert codes(applier, stop(kind, seen)) == [Code.ABORTED]
+    assert codes(applier, stop(kind, revision_of_put(applier))) == [0]
+    assert applier.state().meta.role == TableRole.FOLLOWED

@@ -40,6 +40,7 @@ def parse_arguments() -> argparse.Namespace:
         ("--hub-nodes", shape.hub_nodes, "nodes of the hub"),
         ("--region-nodes", shape.region_nodes, "nodes of the first region"),
         ("--latency", shape.latency_s, "seconds from one cluster to another"),
+        ("--release", shape.release, "that every second cluster runs; `make upgrades` builds it"),
         ("--patience", TIMEOUT_S, "seconds until a wait or a command fails"),
     ):
         parser.add_argument(flag, type=type(default), default=default, help=f"{text} ({default})")
@@ -73,7 +74,12 @@ def print_errors(record: Record) -> None:
 def main() -> int:
     options = parse_arguments()
     shape = Shape(
-        options.regions, options.edges, options.hub_nodes, options.region_nodes, options.latency
+        options.regions,
+        options.edges,
+        options.hub_nodes,
+        options.region_nodes,
+        options.latency,
+        options.release,
     )
     place = Path(tempfile.mkdtemp(prefix="failovers-"))
     with ExitStack() as stack:

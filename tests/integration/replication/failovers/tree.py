@@ -15,6 +15,7 @@ from testing.nodes import set_members
 from testing.waiting import TIMEOUT_S
 from tests.integration.replication.clusters import Site, content
 from tests.integration.replication.failovers.links import Links
+from tests.integration.upgrade.releases import install
 
 # Only the last table has TTLs. It is rewound with a copy, and the others with their history.
 TABLES = "orders", "prices", "sessions"
@@ -30,6 +31,7 @@ class Shape(NamedTuple):
     hub_nodes: int = 1
     region_nodes: int = 1  # of the first region; all other followers are single nodes
     latency_s: float = 0.02  # between two clusters, in each direction
+    release: str = ""  # the commit that every second cluster runs
 
 
 class Node:
@@ -124,6 +126,8 @@ class Tree:
         partial.tables, delayed.is_delayed = SELECTED_TABLES, True
         partial.add_flags(f"--replication.tables={','.join(SELECTED_TABLES)}")
         delayed.add_flags(f"--replication.delay={DELAY_S}s")
+        if shape.release:
+            install(shape.release, *daemons(list(self.clusters.values())[1::2]))
         self.nodes = [node for cluster in self.clusters.values() for node in cluster.nodes]
 
     def _add(self, name: str, count: int) -> Cluster:

@@ -1,0 +1,35 @@
+"""Interrupts a switchover between the hand-over and the takeover."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+from testing.daemon import Daemon
+from testing.network import Line, Network
+from testing.waiting import wait_until
+from tests.integration.replication.clusters import Site
+
+HANDING_OVER = "handing the writes over"
+
+
+class SlowLinks:
+    """A hub and its follower, not yet started, that reach each other through proxies."""
+
+    def __init__(self, site: Site) -> None:
+        self._site, self._network = site, Network({})
+        site.stack.callback(self._network.close)
+        self.hub, self.eu = site.member("hub"), site.member("eu")
+        for number, node in enumerate((self.eu, self.hub)):
+            address = f"https://localhost:{self._network.add_line(number, 2, node.port, 0)}"
+            node.flags += (f"--api.advertise-address={address}",)
+        self.eu.flags += (f"--replication.leader-address={address}",)
+
+    def kill_during_switchover(self, former: Daemon, successor: Daemon) -> None:
+        count = former.stderr.count(HANDING_OVER)
+        self._network.do(lambda line: setattr(line, "delay_s", 0.3))
+        with ThreadPoolExecutor() as pool:
+            switching = pool.submit(self._site.client(successor).switchover)
+            wait_until(lambda: former.stderr.count(HANDING_OVER) > count, "the hand-over")
+            self._network.do(Line.block)
+            successor.kill_9()
+        assert switching.exception()
+        self._network.do(Line.cut)
+        self._network.heal()
