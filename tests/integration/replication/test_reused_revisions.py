@@ -164,7 +164,7 @@ def test_rewind_does_not_wait_for_a_table_that_needs_another_one(two):
     two.follower.start()
     wait_for_state(two.here, "table", "changes that the leader has lost")
     with pytest.raises(StartError, match="table table has more writes"):
-        wait_until_rewound(two.here, two.here.divergence())
+        wait_until_rewound(two.here, ["table"])
 
 
 def test_follower_of_a_rewound_follower_notices_that_it_is_ahead(two):
