@@ -14,7 +14,7 @@ cdef class Call:
     cdef Buffer received
     cdef int http_status, grpc_status
     cdef readonly int code
-    cdef readonly bytes answer, reason
+    cdef readonly bytes answer, reason, details
     cdef readonly bint is_refused
     cdef bint is_reset          # the server has sent RST_STREAM
     cdef public object waiter

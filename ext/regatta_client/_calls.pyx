@@ -287,6 +287,8 @@ cdef int on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint8_
         call.grpc_status = status_of(value, value_size)
     elif name_size == 12 and memcmp(name, b"grpc-message", 12) == 0:
         call.reason = (<const char *>value)[:value_size]
+    elif name_size == 23 and memcmp(name, b"grpc-status-details-bin", 23) == 0:
+        call.details = (<const char *>value)[:value_size]
     return 0
 
 

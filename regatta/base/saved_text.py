@@ -26,6 +26,10 @@ class NotText(ValueError):
     """The bytes are not text in one of these encodings; str() says why, and what to do."""
 
 
+class UnmarkedText(NotText):
+    """The bytes look like UTF-16 without a byte-order mark."""
+
+
 class Readable(Protocol):
     """A binary file, or a decompressing reader."""
 
@@ -71,7 +75,7 @@ def pieces_of(
             piece = normalizer.decode(data, final=not data)
         except UnicodeDecodeError as error:
             if b"\0" in error.object and not encoding and codec == "utf-8":
-                raise NotText(UNMARKED) from None
+                raise UnmarkedText(UNMARKED) from None
             valid = error.object[: error.start].decode(codec, "ignore")
             line = line_count + count_line_ends(valid) + 1
             raise NotText(
@@ -80,7 +84,7 @@ def pieces_of(
         except UnicodeError as error:  # the caller named UTF-16 or UTF-32, and the BOM is missing
             raise NotText(f"it is not {encoding} (line {line_count + 1}): {error}") from None
         if "\0" in piece and not encoding:
-            raise NotText(UNMARKED)
+            raise UnmarkedText(UNMARKED)
         if mark and piece:
             piece, mark = piece.removeprefix(mark), ""
         yield piece

@@ -85,6 +85,7 @@ if TYPE_CHECKING:
         Scan as Scan,
         TxnResult as TxnResult,
     )
+    from regatta_client.reasons import Outcome as Outcome, Reason as Reason
     from regatta_client.replacement import Replacement as Replacement
     from regatta_client.snapshot import Snapshot as Snapshot
     from regatta_client.values import Pair as Pair, Written as Written
@@ -165,6 +166,8 @@ _PLACES = {
     "Result": "operations",
     "Scan": "operations",
     "TxnResult": "operations",
+    "Outcome": "reasons",
+    "Reason": "reasons",
     "Replacement": "replacement",
     "Snapshot": "snapshot",
     "Pair": "values",

@@ -25,6 +25,9 @@ class Call:
     def reason(self) -> bytes:
         """The error message, percent-encoded."""
     @property
+    def details(self) -> bytes | None:
+        """The error's details in base64, if the server has sent any."""
+    @property
     def is_refused(self) -> bool:
         """Whether the call failed before a server could run it, so that it is safe to retry."""
 

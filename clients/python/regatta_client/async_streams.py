@@ -8,6 +8,7 @@ from typing import Any
 from regatta_client import clock, forks
 from regatta_client.connection import Connection
 from regatta_client.errors import Cancelled, RegattaError, Unavailable
+from regatta_client.reasons import Reason
 
 read_ahead = 4  # messages
 
@@ -60,7 +61,9 @@ class AsyncGrpcStream:
     def _finish(self, task: asyncio.Task[None]) -> None:
         self._call.cancel()
         failure = Cancelled("the call was cancelled") if task.cancelled() else task.exception()
-        self._received.put_nowait(failure or Unavailable("the node closed the stream"))
+        self._received.put_nowait(
+            failure or Unavailable("the node closed the stream", reason=Reason.CONNECTION_LOST)
+        )
 
 
 AsyncStream = AsyncGrpcStream  # asyncio has no other kind

@@ -46,7 +46,14 @@ class Dial:
     def result(self) -> Link | None:
         """Return the link after the attempt has ended. Raises NoConnection."""
         if self.error is not None:  # raise a copy, since each caller may modify it
-            raise NoConnection(self.error.text, self.error.address, self.error.remedy)
+            error = self.error
+            raise NoConnection(
+                error.text,
+                error.address,
+                error.remedy,
+                reason=error.reason,
+                metadata=error.metadata,
+            )
         return self.link
 
 

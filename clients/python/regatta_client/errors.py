@@ -1,26 +1,38 @@
 """The client's exceptions, with one class for each gRPC status code that a node returns."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
+from regatta_client.reasons import Outcome, Reason
+
 if TYPE_CHECKING:
     from regatta_client._calls import Call
-
-OLDEST = re.compile("no longer known, the oldest is ([0-9]+)")  # matches the node's message
-AVAILABLE = re.compile("the oldest available revision is ([0-9]+)")
 
 
 class RegattaError(Exception):
     """Base class of all errors that a node returns. str() is a single line."""
 
     code = "UNKNOWN"  # the name of the gRPC status code
+    reason: str = Reason.UNKNOWN  # a Reason, unless a later server has sent it
+    outcome = Outcome.UNKNOWN  # of a write
     _is_unsent = False  # the request is known not to have reached a node
     _is_by_proxy = False  # a proxy has lost the node's response, and may have other nodes
 
-    def __init__(self, text: str, address: str = "", remedy: str = "") -> None:
+    def __init__(
+        self,
+        text: str,
+        address: str = "",
+        remedy: str = "",
+        *,
+        reason: str | None = None,
+        outcome: Outcome | None = None,
+        metadata: Mapping[str, str] | None = None,
+    ) -> None:
         super().__init__(text)
+        self.reason, self.outcome = reason or self.reason, outcome or self.outcome
+        self.metadata = dict(metadata or {})  # further facts, which depend on the reason
         self.text = text  # the node's message
         self.address = address  # of the node that received the request
         self.remedy = remedy  # what to do, if known
@@ -34,52 +46,62 @@ class Cancelled(RegattaError):
     """The call was cancelled before its response arrived."""
 
     code = "CANCELLED"
+    reason = Reason.CANCELLED
 
 
 class InvalidArgument(RegattaError):
     """The request is invalid, regardless of the stored data."""
 
     code = "INVALID_ARGUMENT"
+    reason = Reason.INVALID_ARGUMENT
 
 
 class DeadlineExceeded(RegattaError):
     """The call timed out; a write may still take effect."""
 
     code = "DEADLINE_EXCEEDED"
+    reason = Reason.DEADLINE_EXCEEDED
 
 
 class NotFound(RegattaError):
     """The table does not exist."""
 
     code = "NOT_FOUND"
+    reason = Reason.NOT_FOUND
 
 
 class KeyNotFound(NotFound, KeyError):
     """The key in `table[key]` does not exist."""
+
+    reason = Reason.KEY_NOT_FOUND
 
 
 class PermissionDenied(RegattaError):
     """The caller is authenticated, but lacks the required permission."""
 
     code = "PERMISSION_DENIED"
+    reason = Reason.PERMISSION_DENIED
 
 
 class ResourceExhausted(RegattaError):
     """The request or its response is too large, or the node's disk or memory is nearly full."""
 
     code = "RESOURCE_EXHAUSTED"
+    reason = Reason.RESOURCE_EXHAUSTED
 
 
 class FailedPrecondition(RegattaError):
     """The request cannot be run in the current state, or a key or a value is too long."""
 
     code = "FAILED_PRECONDITION"
+    reason = Reason.FAILED_PRECONDITION
 
 
 class Aborted(RegattaError):
     """The request conflicted with another change: read the current state before retrying."""
 
     code = "ABORTED"
+    reason = Reason.ABORTED
 
 
 class OutOfRange(RegattaError):
@@ -89,16 +111,19 @@ class OutOfRange(RegattaError):
     """
 
     code = "OUT_OF_RANGE"
+    reason = Reason.OUT_OF_RANGE
 
     @property
     def oldest(self) -> int | None:
         """The oldest revision that a watch can start from; None if the table was replaced."""
-        found = OLDEST.search(self.text) or AVAILABLE.search(self.text)
-        return int(found[1]) if found else None
+        oldest = self.metadata.get("oldest_revision", "")
+        return int(oldest) if oldest.isdecimal() else None
 
 
 class Compacted(OutOfRange):
     """No node that responded has the requested revision or time in its history any more."""
+
+    reason = Reason.REVISION_COMPACTED
 
     @property
     def oldest_revision(self) -> int:
@@ -110,29 +135,37 @@ class Unimplemented(RegattaError):
     """The node has no such method, or only the leader cluster has it."""
 
     code = "UNIMPLEMENTED"
+    reason = Reason.UNIMPLEMENTED
 
 
 class Internal(RegattaError):
     """An internal error of the node. See its log."""
 
     code = "INTERNAL"
+    reason = Reason.INTERNAL
 
 
 class Unavailable(RegattaError):
     """The node is busy or stopping, or its response was lost on the way.
 
-    For a write, the text says whether it may still take effect.
+    For a write, `outcome` says whether it may still take effect.
     """
 
     code = "UNAVAILABLE"
+    reason = Reason.UNAVAILABLE
 
 
 class RevisionMissing(Unavailable):
     """The node lacks a revision that the client has written, and did not get it in time."""
 
+    reason = Reason.REVISION_MISSING
+
 
 class NoConnection(Unavailable):
     """The node is unreachable, so nothing was written."""
+
+    reason = Reason.NO_CONNECTION
+    outcome = Outcome.NOT_APPLIED
 
     def __str__(self) -> str:
         return f"{self.text}. {self.remedy}"
@@ -150,12 +183,18 @@ class DataLoss(RegattaError):
     """Stored data is damaged; the node's log names the table."""
 
     code = "DATA_LOSS"
+    reason = Reason.DATA_LOSS
 
 
 class Unauthenticated(RegattaError):
     """The call has no token or certificate that the node accepts."""
 
     code = "UNAUTHENTICATED"
+    reason = Reason.UNAUTHENTICATED
+
+
+class EmptyArgument(ValueError):
+    """An argument must not be empty."""
 
 
 BY_CODE = {
@@ -165,6 +204,9 @@ BY_CODE = {
         *(ResourceExhausted, FailedPrecondition, Aborted, OutOfRange, Unimplemented, Internal),
         *(Unavailable, DataLoss, Unauthenticated),
     )
+}
+BY_REASON: dict[tuple[str, str], type[RegattaError]] = {
+    (kind.code, kind.reason): kind for kind in (Compacted, RevisionMissing)
 }
 
 # The names of the gRPC status codes, indexed by number.
@@ -179,11 +221,8 @@ UNREADABLE = "cannot decode the response: is the server a Regatta node?"
 OUT_OF_TIME = "Deadline Exceeded"  # gRPC's text; a node's text is more detailed
 CLOSED = "the client was closed"
 
-# The prefix of a node's message if it lacks a revision.
-HAS_REVISION = "this node has revision "
-
-# Part of the message with which a follower cluster refuses to create or delete a table.
-AT_FOLLOWER = "not implemented for follower"
+# Part of the message with which both transports reject a response.
+TOO_LARGE = "Received message larger than max"
 
 # The prefixes of gRPC's messages for calls that were not sent because there was no connection.
 NOT_RESOLVED = ("errors resolving", "DNS resolution failed")
@@ -203,9 +242,7 @@ NO_TRAILERS = (
 )
 
 IN_DOUBT, NOT_WRITTEN = "a write may still take effect", "nothing was written"
-# The texts of a node that state the outcome of a write.
-OUTCOME = f"taken? effect|{NOT_WRITTEN}|^system is too busy try again later$"
-# The codes after which a write may take effect, unless the text says otherwise.
+# The codes that do not tell a reader the outcome of a write.
 DOUBTFUL = ("CANCELLED", "UNKNOWN", "DEADLINE_EXCEEDED", "INTERNAL", "UNAVAILABLE", "DATA_LOSS")
 
 # The HTTP statuses with which a proxy rejects a request: the class, the problem, and the remedy.
@@ -323,11 +360,18 @@ def error_of(failure: Any, address: str, proxy: str = "") -> RegattaError:
 
     *proxy* is the environment variable that configures a forward proxy for the node, if any.
     """
-    return error_for(failure.code().name, failure.details(), address, proxy)
+    from regatta_client.error_details import TRAILER  # rarely needed
+
+    details = next(
+        (value for key, value in failure.trailing_metadata() or () if key == TRAILER), b""
+    )
+    return error_for(failure.code().name, failure.details(), address, proxy, details)
 
 
 def error_of_call(call: "Call", address: str) -> RegattaError:
     """Return the error of a failed call on a link."""
+    from regatta_client.error_details import from_trailer  # rarely needed
+
     if call.is_refused:  # so even a write is safe to retry
         text = f"no connection to {address}: the request was not accepted"
         return NotAccepted(text, address, "Is the node stopping?")
@@ -337,30 +381,39 @@ def error_of_call(call: "Call", address: str) -> RegattaError:
 
         reason = unquote_to_bytes(reason)
     code = CODES[call.code] if call.code < len(CODES) else RegattaError.code
-    return error_for(code, reason.decode(errors="replace"), address)
+    details = from_trailer(call.details or b"")
+    return error_for(code, reason.decode(errors="replace"), address, details=details)
 
 
-def error_for(code: str, text: str | None, address: str, proxy: str = "") -> RegattaError:
-    """Return the error for the name of a status code and its message."""
-    text = text or "no reason was given"
-    if error := transport_error(code, text, address):
-        return error
-    if code == "OUT_OF_RANGE" and "has been compacted" in text:
-        return Compacted(text, address)
-    if code == "UNIMPLEMENTED" and text.endswith(AT_FOLLOWER):  # later nodes add the remedy
-        return Unimplemented(text, address, "Create and delete tables on the leader cluster.")
-    if code != "UNAVAILABLE":
-        return BY_CODE.get(code, RegattaError)(text, address)
-    if text.startswith(HAS_REVISION):
-        return RevisionMissing(text, address)
-    if not text.startswith(NOT_SENT):
-        return Unavailable(text, address)
+def error_for(
+    code: str, text: str | None, address: str, proxy: str = "", details: bytes = b""
+) -> RegattaError:
+    """Return the error for the name of a status code, its message and its google.rpc.Status."""
+    from regatta_client import error_details, released_texts  # rarely needed
+
+    text, found = text or "no reason was given", error_details.decode(details)
+    if found is None:
+        if error := transport_error(code, text, address) or dial_error(code, text, address, proxy):
+            return error
+        found = released_texts.details_of(code, text)
+    kind = BY_REASON.get((code, found.reason), BY_CODE.get(code, RegattaError))
+    error = kind(text, address, reason=found.reason, outcome=found.outcome, metadata=found.metadata)
+    if kind is Unimplemented and found.reason == Reason.NOT_LEADER_CLUSTER:
+        error.remedy = "Create and delete tables on the leader cluster."
+    return error
+
+
+def dial_error(code: str, text: str, address: str, proxy: str) -> RegattaError | None:
+    """Return the error for a call that gRPC has not sent, or None if it may have sent it."""
+    if code != "UNAVAILABLE" or not text.startswith(NOT_SENT):
+        return None
     if REFUSED not in text:
         return no_connection(text, address, proxy)
     return Unauthenticated(
         "the node rejected the client certificate, or requires one",
         address,
         "Set `cert` and `key` to the files that `regatta cert client` created.",
+        outcome=Outcome.NOT_APPLIED,
     )
 
 
@@ -378,7 +431,15 @@ def transport_error(code: str, text: str, address: str) -> RegattaError | None:
     if text.startswith(BROKEN) and (
         code in ("UNAVAILABLE", "UNKNOWN", "INTERNAL") or "GOAWAY" in text
     ):
-        return Unavailable("the connection was lost before the response arrived", address)
+        problem = "the connection was lost"
+        return Unavailable(
+            f"{problem} before the response arrived",
+            address,
+            reason=Reason.CONNECTION_LOST,
+            metadata={"problem": problem},
+        )
+    if code == "RESOURCE_EXHAUSTED" and TOO_LARGE in text:
+        return ResourceExhausted(text, address, reason=Reason.RESPONSE_TOO_LARGE)
     return None
 
 
@@ -387,34 +448,38 @@ def http_error(status: int, address: str) -> RegattaError:
     if not 300 <= status < 500 or status in TIMED_OUT_STATUSES:
         return lost_response(f"a proxy got no response from a node (HTTP {status})", address)
     kind, problem, remedy = REDIRECT if status < 400 else REJECTIONS.get(status, NO_GRPC)
-    return unsent(kind(f"{problem} (HTTP {status})", address, remedy))
+    return unsent(kind(f"{problem} (HTTP {status})", address, remedy, reason=Reason.PROXY_REJECTED))
 
 
 def lost_response(text: str, address: str) -> Unavailable:
     """Return the error for a call that a proxy has abandoned."""
-    error = Unavailable(text, address)
+    error = Unavailable(text, address, reason=Reason.CONNECTION_LOST)
     error._is_by_proxy = True
     return error
 
 
 def unsent(error: RegattaError) -> RegattaError:
     """Mark an error to show that its request never reached a node, and return it."""
-    error._is_unsent = True
+    error._is_unsent, error.outcome = True, Outcome.NOT_APPLIED
     return error
 
 
 def with_outcome(error: RegattaError) -> RegattaError:
-    """Make the text of a write's error say whether it may still take effect; return the error.
+    """Make the text of a write's error say whether it may still take effect; return the error."""
+    from regatta_client.released_texts import states_outcome  # rarely needed
 
-    A proxy can return any gRPC status, so a text without an outcome leaves the write in doubt.
-    """
-    if isinstance(error, NoConnection | RevisionMissing) or re.search(OUTCOME, error.text):
+    if isinstance(error, NoConnection | RevisionMissing) or states_outcome(error.text):
         return error
-    if error._is_unsent:
-        error.text = f"{error.text}: {NOT_WRITTEN}"
-    elif error.code in DOUBTFUL:
-        error.text = f"{error.text}: {IN_DOUBT}"
+    if error._is_unsent or error.code in DOUBTFUL:
+        error.metadata.setdefault("problem", error.text)
+        error.text += f": {NOT_WRITTEN if error.outcome is Outcome.NOT_APPLIED else IN_DOUBT}"
     return error
+
+
+def after_other_writes(error: RegattaError) -> None:
+    """Change the outcome of an error to that of a call whose earlier writes may have an effect."""
+    if error.outcome is Outcome.NOT_APPLIED:
+        error.outcome = Outcome.UNKNOWN
 
 
 def no_connection(text: str, address: str, proxy: str) -> NoConnection:
@@ -426,5 +491,16 @@ def no_connection(text: str, address: str, proxy: str) -> NoConnection:
             place = f"{address} through the proxy set in {proxy}"
             remedy = f"Set no_proxy={address.split('/')[2].rpartition(':')[0]} to bypass it."
             return NoConnection(f"no connection to {place}: {reason}", address, remedy)
-        return NoConnection(f"no connection to {address}: {reason}", address, remedy)
-    return NoConnection(f"no connection to {address}: {text}", address, "Is the node reachable?")
+        return unreachable(address, reason, remedy)
+    return unreachable(address, text, "Is the node reachable?")
+
+
+def unreachable(address: str, cause: str, remedy: str) -> NoConnection:
+    """Return the error for an address to which no connection could be opened."""
+    return NoConnection(
+        f"no connection to {address}: {cause}",
+        address,
+        remedy,
+        reason=Reason.HOST_NAME_MISMATCH if cause is OTHER_NAMES else None,
+        metadata={"cause": cause},
+    )

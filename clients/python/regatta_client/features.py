@@ -5,17 +5,12 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from regatta_client import pb
-from regatta_client.errors import (
-    FailedPrecondition,
-    InvalidArgument,
-    PermissionDenied,
-    RegattaError,
-    Unimplemented,
-)
+from regatta_client.errors import InvalidArgument, PermissionDenied, RegattaError, Unimplemented
+from regatta_client.reasons import Outcome, Reason
 from regatta_client.settings import MIB
 
 guarded_bytes_max = 4 * MIB - 2048  # a larger request has no space for a guard with a long key
-UNKNOWN_TARGET = "compare.target"  # in the error of a node that cannot compare revisions
+GUARD_FIELD = "compare.target"
 
 
 class Feature(NamedTuple):
@@ -25,18 +20,17 @@ class Feature(NamedTuple):
     supported_s: float = 0.0  # how long a successful probe of a node is cached
     missing_s: float = 0.0  # how long a probe that found an old node is cached
     version: str = "0.7"  # the first version that supports it, if its number tells
-    refusal: str = UNKNOWN_TARGET  # part of the error with which an older node rejects it
+    refusal: Reason = Reason.UNKNOWN_COMPARISON  # with which an older node rejects it
     is_probed: bool = True  # if not, the response shows whether the node supports it
 
     def missing_at(self, address: str) -> Unimplemented:
         """Return the error for a node that does not support the feature."""
-        if not self.version:
-            remedy = "Upgrade all nodes of the cluster."
-            return Unimplemented(f"the node does not support {self.name}", address, remedy)
+        text, remedy = f"the node does not support {self.name}", "Upgrade all nodes of the cluster"
+        if self.version:
+            text += "; nothing was written"
+            remedy += f" to version {self.version} or later"
         return Unimplemented(
-            f"the node does not support {self.name}; nothing was written",
-            address,
-            f"Upgrade all nodes of the cluster to version {self.version} or later.",
+            text, address, f"{remedy}.", reason=Reason.UPGRADE_REQUIRED, outcome=Outcome.NOT_APPLIED
         )
 
 
@@ -48,12 +42,14 @@ MAX_AGE_READS = Feature("a maximum age of reads (regatta-max-age)", supported_s=
 # The probe finds the nodes that would ignore the header. Later ones reject its parameter, except in
 # a linearizable transaction; but their response to that lacks the revision.
 END_TO_END_READS = MAX_AGE_READS._replace(
-    name="an end-to-end maximum age (end_to_end)", version="", refusal="regatta-max-age must be"
+    name="an end-to-end maximum age (end_to_end)", version="", refusal=Reason.INVALID_MAX_AGE
 )
 # Older nodes reject these on their own: they lack the method, or find no TTL in the request.
-COUNTER_TTL = Feature("a TTL for a counter (ttl_ms)", 60.0, version="0.8", refusal="unknown method")
-ADDED_TTL = Feature("adding a TTL (add_ttl_ms)", 60.0, version="0.8", refusal="ttl_ms must be set")
-HISTORY = Feature("history", version="", refusal="unknown ", is_probed=False)
+COUNTER_TTL = Feature(
+    "a TTL for a counter (ttl_ms)", 60.0, version="0.8", refusal=Reason.UNKNOWN_METHOD
+)
+ADDED_TTL = Feature("adding a TTL (add_ttl_ms)", 60.0, version="0.8", refusal=Reason.TTL_REQUIRED)
+HISTORY = Feature("history", version="", refusal=Reason.UNKNOWN_METHOD, is_probed=False)
 # Older nodes ignore these fields, which their responses show.
 READS_AT = HISTORY._replace(name="reads at a revision or time (at)")
 WATCH_HISTORY = HISTORY._replace(name="history in a watch (previous, every_key)")
@@ -102,13 +98,16 @@ def may_be_due_to_guard(error: RegattaError) -> bool:
     """
     return (
         isinstance(error, PermissionDenied)
-        or (isinstance(error, InvalidArgument) and "--txn.max-operations" in error.text)
-        or (isinstance(error, FailedPrecondition) and UNKNOWN_TARGET in error.text)
+        or (isinstance(error, InvalidArgument) and error.reason == Reason.TXN_TOO_LARGE)
+        or (
+            error.reason == Reason.UNSUPPORTED_BY_LEADER
+            and error.metadata.get("field") == GUARD_FIELD
+        )
     )
 
 
 def explained(error: RegattaError, feature: Feature | None) -> RegattaError:
     """Return *error*, or Unimplemented if it is an old node's rejection of *feature*."""
-    if feature is None or not isinstance(error, InvalidArgument | Unimplemented):
+    if feature is None or error.reason != feature.refusal:
         return error
-    return feature.missing_at(error.address) if feature.refusal in error.text else error
+    return feature.missing_at(error.address)

@@ -9,6 +9,7 @@ from regatta_client import clock
 from regatta_client._link import Link
 from regatta_client.errors import CLOSED, Cancelled, Unavailable, error_of_call
 from regatta_client.interrupts import take_first
+from regatta_client.reasons import Reason
 
 
 class LinkStream:
@@ -34,7 +35,9 @@ class LinkStream:
                 if call.code > 0:
                     raise error_of_call(call, self._url)
                 if call.code == 0:
-                    raise Unavailable("the node closed the stream", self._url)
+                    raise Unavailable(
+                        "the node closed the stream", self._url, reason=Reason.CONNECTION_LOST
+                    )
                 left_s = until_s - clock.monotonic()
                 if not link.receive() and call.code < 0:
                     if left_s <= 0:

@@ -10,6 +10,7 @@ from regatta_client.connection import Connection
 from regatta_client.errors import RegattaError, Unavailable
 from regatta_client.green import GreenWakeup, grpc_yields, start_grpc_reader, uses_gevent
 from regatta_client.interrupts import Wakeup, take_first
+from regatta_client.reasons import Reason
 
 read_ahead = 4  # messages
 exit_s_max = 1.0  # how long to wait for reader threads at exit
@@ -79,7 +80,9 @@ class GrpcStream:
                 self._ready.send()
                 while len(self._received) >= read_ahead and not self._is_closed:
                     self._room.wait()
-            self._received.append(Unavailable("the node closed the stream"))
+            self._received.append(
+                Unavailable("the node closed the stream", reason=Reason.CONNECTION_LOST)
+            )
         except Exception as error:
             self._received.append(error)
         if not _is_exiting:  # otherwise the reader would reconnect

@@ -17,10 +17,12 @@ from regatta_client.errors import (
     RevisionMissing,
     Unavailable,
     Unimplemented,
+    after_other_writes,
     error_of,
     with_outcome,
 )
 from regatta_client.proxies import proxy_variable
+from regatta_client.reasons import Outcome
 from regatta_client.settings import endless_s
 
 avoid_s = 10.0  # for this long, a node that did not respond is tried last
@@ -63,6 +65,7 @@ class Tries:
     _rounds = 0  # rounds in which every node has failed
     _resends = 0  # quick rounds, in which a server did not accept the call or a proxy lost it
     _is_resent = False  # the current round is a quick round
+    _is_in_doubt = False  # an attempt may have taken effect
     _missing: RevisionMissing | None = None  # the last such error from a node
     _reason: Unavailable | None = None  # the last failure that was not a timeout
     _lacking: frozenset[Node] = frozenset()  # nodes without the method or the revision
@@ -99,9 +102,13 @@ class Tries:
 
     def wait_s(self, failure: Any) -> float:
         """Return the delay before the next attempt. Raises the error if no attempt is left."""
+        failed = error_at(self.node, failure)
+        self._is_in_doubt |= failed.outcome is not Outcome.NOT_APPLIED
         try:
-            return self._schedule(error_at(self.node, failure))
+            return self._schedule(failed)
         except RegattaError as error:
+            if self._is_in_doubt:
+                after_other_writes(error)
             raise (error if self._may_repeat else with_outcome(error)) from None
 
     def _schedule(self, error: RegattaError) -> float:

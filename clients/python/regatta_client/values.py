@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
 from regatta_client.arguments import Text, to_bytes
+from regatta_client.errors import EmptyArgument
 
 Pairs = Mapping[str, Text] | Mapping[bytes, Text] | Iterable[tuple[Text, Text]]
 Write = tuple[bytes, bytes | None]  # a key with its new value, or with None to delete it
@@ -79,7 +80,7 @@ def watched_range(
     if not (prefix is start is end is None):
         raise ValueError("specify either a key, or a prefix, or start and end")
     if not key:
-        raise ValueError("key: must not be empty")
+        raise EmptyArgument("key: must not be empty")
     return to_bytes(key, "key"), b""
 
 

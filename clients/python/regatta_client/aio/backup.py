@@ -170,10 +170,8 @@ class AsyncBackup:
                 if before is None:
                     raise
                 before = None
-                reason = error.text.removeprefix("since_index: ").removesuffix(
-                    ": take a full backup"
-                )
-                self._listener.note(f"{name}: {reason}: taking a full backup")
+                problem = error.metadata.get("problem", error.text)
+                self._listener.note(f"{name}: {problem}: taking a full backup")
             except (NotFound, Unavailable, Aborted) as error:
                 self._was_disturbed = True
                 tries_left -= 1

@@ -5,6 +5,7 @@ from types import TracebackType
 from typing import Protocol, Self
 
 from regatta_client.arguments import Text, check_count, to_bytes
+from regatta_client.errors import RegattaError, after_other_writes
 from regatta_client.values import Write
 
 pending_bytes_max = 1 << 20  # a request is limited to 4 MiB, and a value to half of that
@@ -48,7 +49,12 @@ class AsyncBatch:
         """Send the pending writes, and wait until they are stored."""
         pending, self._pending, self._pending_bytes = self._pending, [], 0
         if pending:
-            await self._table._write_many(pending)
+            try:
+                await self._table._write_many(pending)
+            except RegattaError as error:
+                if self.count:
+                    after_other_writes(error)
+                raise
             self.count += len(pending)
 
     async def _add(self, write: Write, size_bytes: int) -> None:

@@ -9,6 +9,7 @@ from regatta_client import features, pb
 from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.errors import Compacted, NotFound
 from regatta_client.history import HistoryChange, TableHistory, to_history_change, to_history_status
+from regatta_client.reasons import Reason
 from regatta_client.tries import Affinity
 
 CHANGES = "/regatta.v1.History/Changes"
@@ -90,7 +91,10 @@ class AsyncChangeList:
             return False
         if since and is_stuck:
             oldest = f"the oldest available revision is {self._oldest}"
-            raise Compacted(f"revision {since} has been compacted: {oldest}")
+            raise Compacted(
+                f"revision {since} has been compacted: {oldest}",
+                metadata={"oldest_revision": str(self._oldest)},
+            )
         if since:  # the request itself finds a node that has this revision
             return True
         self._is_at_beginning = is_stuck or await self._find_older() is None
@@ -132,4 +136,4 @@ async def status_at(nodes: AsyncNodes, table: bytes, affinity: Affinity | None) 
     for found in to_history_status(answer).tables:
         if found.name == name:
             return found
-    raise NotFound("table not found")
+    raise NotFound("table not found", reason=Reason.TABLE_NOT_FOUND)

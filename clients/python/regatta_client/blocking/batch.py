@@ -6,6 +6,7 @@ from types import TracebackType
 from typing import Protocol, Self
 
 from regatta_client.arguments import Text, check_count, to_bytes
+from regatta_client.errors import RegattaError, after_other_writes
 from regatta_client.values import Write
 
 pending_bytes_max = 1 << 20  # a request is limited to 4 MiB, and a value to half of that
@@ -49,7 +50,12 @@ class Batch:
         """Send the pending writes, and wait until they are stored."""
         pending, self._pending, self._pending_bytes = self._pending, [], 0
         if pending:
-            self._table._write_many(pending)
+            try:
+                self._table._write_many(pending)
+            except RegattaError as error:
+                if self.count:
+                    after_other_writes(error)
+                raise
             self.count += len(pending)
 
     def _add(self, write: Write, size_bytes: int) -> None:

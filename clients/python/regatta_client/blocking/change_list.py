@@ -10,6 +10,7 @@ from regatta_client import features, pb
 from regatta_client.blocking.nodes import Nodes
 from regatta_client.errors import Compacted, NotFound
 from regatta_client.history import HistoryChange, TableHistory, to_history_change, to_history_status
+from regatta_client.reasons import Reason
 from regatta_client.tries import Affinity
 
 CHANGES = "/regatta.v1.History/Changes"
@@ -91,7 +92,10 @@ class ChangeList:
             return False
         if since and is_stuck:
             oldest = f"the oldest available revision is {self._oldest}"
-            raise Compacted(f"revision {since} has been compacted: {oldest}")
+            raise Compacted(
+                f"revision {since} has been compacted: {oldest}",
+                metadata={"oldest_revision": str(self._oldest)},
+            )
         if since:  # the request itself finds a node that has this revision
             return True
         self._is_at_beginning = is_stuck or self._find_older() is None
@@ -133,4 +137,4 @@ def status_at(nodes: Nodes, table: bytes, affinity: Affinity | None) -> TableHis
     for found in to_history_status(answer).tables:
         if found.name == name:
             return found
-    raise NotFound("table not found")
+    raise NotFound("table not found", reason=Reason.TABLE_NOT_FOUND)

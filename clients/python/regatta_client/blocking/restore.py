@@ -10,7 +10,15 @@ from regatta_client import clock
 from regatta_client.backup_files import NO_OPTIONS, check_restorable, name_of
 from regatta_client.backup_reader import BackupReader
 from regatta_client.blocking.nodes import Nodes
-from regatta_client.errors import DeadlineExceeded, Unavailable, Unimplemented, about
+from regatta_client.errors import (
+    DeadlineExceeded,
+    EmptyArgument,
+    RegattaError,
+    Unavailable,
+    Unimplemented,
+    about,
+    after_other_writes,
+)
 from regatta_client.features import RESTORED_TTLS
 from regatta_client.listener import BackupListener, CopiedTable
 from regatta_client.pb.maintenance_pb2 import RestoreInfo, RestoreMessage, RestoreResponse
@@ -60,7 +68,11 @@ class Restore:
     def _restore(self, name: str, point: RestorePoint) -> CopiedTable:
         check_restorable(self._source, point.table, point.files)
         with about(name):
-            answer = self._insist(name, point)
+            try:
+                answer = self._insist(name, point)
+            except RegattaError as error:  # earlier requests create tables, and stage their keys
+                after_other_writes(error)
+                raise
         if answer.index < raised_revision_min:
             self._listener.note(
                 f"{name}: revisions and lock tokens may be lower than before the backup, "
@@ -132,7 +144,7 @@ def restored_names(tables: list[str], as_name: str | None) -> list[str]:
     if as_name is None:
         return tables
     if not as_name:
-        raise ValueError("as_name must not be empty")
+        raise EmptyArgument("as_name must not be empty")
     if len(tables) != 1:
         raise ValueError(f"as_name applies to one table, not {len(tables)}: select it with tables")
     return [as_name]

@@ -17,12 +17,12 @@ from regatta_client.errors import (
     Unimplemented,
 )
 from regatta_client.features import Feature
+from regatta_client.reasons import Reason
 from regatta_client.settings import Metadata
 from regatta_client.snapshot import Snapshot
 from regatta_client.values import ZERO, behind, includes
 
 SCAN = "/regatta.v1.KV/IterateRange"
-EXPIRED = "snapshot expired"  # begins the error of a node that loses the revision during a scan
 first_page_s = 600.0  # the timeout of a call's first response, if the scan has no timeout
 futile_calls_max = 5  # consecutive calls that break before their first key
 
@@ -84,7 +84,7 @@ class Scanning:
         )
 
     def _may_resume(self, error: RegattaError) -> bool:
-        if isinstance(error, ResourceExhausted) and not error.text.startswith(EXPIRED):
+        if isinstance(error, ResourceExhausted) and error.reason != Reason.SNAPSHOT_EXPIRED:
             return False
         return self._futile_calls <= futile_calls_max and clock.monotonic() < self._until_s
 

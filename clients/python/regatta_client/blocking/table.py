@@ -58,6 +58,7 @@ from regatta_client.operations import (
     to_result,
     written_ranges,
 )
+from regatta_client.reasons import Outcome, Reason
 from regatta_client.revisions import Revisions
 from regatta_client.settings import Metadata, Settings, answer_bytes_max
 from regatta_client.snapshot import At, Snapshot, to_snapshot
@@ -512,7 +513,9 @@ class Table(Past, Replaceable):
             done = self.txn(when=Key(key).mod_revision == if_revision, then=write)
             if not done.succeeded:
                 raise Aborted(
-                    f"revision mismatch for {to_bytes(key, 'key')!r:.100}: nothing was written"
+                    f"revision mismatch for {to_bytes(key, 'key')!r:.100}: nothing was written",
+                    reason=Reason.CONDITION_FAILED,
+                    outcome=Outcome.NOT_APPLIED,
                 )
             return Written(done.revision, done.results[0].pair)
         request = pb.PutRequest(
