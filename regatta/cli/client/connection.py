@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from regatta.base.errors import TABLE_NOT_FOUND
+from regatta.base.errors import TABLE_NOT_FOUND, Reason
 from regatta.base.printable import printable
 from regatta.cli.client import target
 from regatta.cli.client.factory import client_of, load_messages, settings_of
@@ -138,7 +138,7 @@ def explained(error: "RegattaError", table: str = "", found: Target | None = Non
 
     *table* and *found* are the table and the nodes that the request was sent to.
     """
-    from regatta_client.errors import AT_FOLLOWER, NoConnection
+    from regatta_client.errors import NoConnection
 
     is_list = found is not None and bool(found.others)
     if found is not None and is_list and EXIT_CODES.get(error.code) == NO_ANSWER:
@@ -153,27 +153,26 @@ def explained(error: "RegattaError", table: str = "", found: Target | None = Non
         from regatta.cli.client.diagnosis import diagnose
 
         error = diagnose(error, found)
-    if error.text == TABLE_NOT_FOUND and table:
+    # Scripts expect FAILED from `replication hold` and `rewind`, whose errors name the table.
+    is_missing = error.reason == Reason.TABLE_NOT_FOUND and "table" not in error.metadata
+    if is_missing and table:
         remedy = "Run `regatta tables` to list the tables. The table name comes before the key."
         return CommandError(f"{error.text}: {table}", remedy, exit_code=NOT_FOUND)
-    if error.text.startswith(f"{TABLE_NOT_FOUND}: it was deleted"):
+    if error.reason == Reason.TABLE_DELETED:
         problem = f"{TABLE_NOT_FOUND}: {table} was deleted" if table else error.text
         remedy = "Run `regatta tables undelete` to bring it back." if table else ""
         return CommandError(problem, remedy, exit_code=NOT_FOUND)
-    # Multi-table commands prefix the table name, and undelete adds where the node has looked.
-    if error.text.endswith(TABLE_NOT_FOUND) or f"{TABLE_NOT_FOUND} in the history" in error.text:
+    if is_missing or error.reason == Reason.TABLE_NOT_IN_HISTORY:
         return CommandError(error.text, exit_code=NOT_FOUND)
     if error.code == "OUT_OF_RANGE":
-        if re.search("has been compacted|is in the future", error.text):
+        if error.reason in (Reason.REVISION_COMPACTED, Reason.FUTURE_REVISION):
             remedy = "`regatta history TABLE` shows the revisions and times that can be read."
             return CommandError(with_local_time(as_flags(error.text)), remedy)
         problem, _, remedy = as_flags(error.text).rpartition(": ")
         if not problem:
             return CommandError(remedy)
         return CommandError(problem, f"{remedy.capitalize()}.")
-    text, remedy = error.text, as_flags(error.remedy)
-    if not remedy and AT_FOLLOWER not in text:  # a follower's text has its own remedy
-        remedy = REMEDIES.get(error.code, "")
+    text, remedy = error.text, as_flags(error.remedy) or REMEDIES.get(error.code, "")
     for names, flags in FLAGS_OF.items():
         text = text.replace(names, flags)
     if is_list and error.address:
@@ -229,12 +228,14 @@ def refused_argument(error: Exception) -> CommandError | None:
     """Return a usage error if the client library rejected an argument, otherwise None."""
     import traceback
 
+    from regatta_client.errors import EmptyArgument
+
     modules = (
         frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_tb(error.__traceback__)
     )
     if not any(module.startswith("regatta_client.") for module in modules):
         return None
-    remedy = "Is a shell variable empty?" if "empty" in str(error) else ""
+    remedy = "Is a shell variable empty?" if isinstance(error, EmptyArgument) else ""
     return CommandError(f"invalid argument: {as_flags(str(error))}", remedy, exit_code=WRONG_USAGE)
 
 

@@ -10,12 +10,12 @@ import ssl
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from regatta.base.errors import Reason
 from regatta.base.printable import printable
 from regatta.cli.client.factory import client_of, load_messages
 from regatta.cli.client.target import Target
 from regatta.config.flags import Address
 from regatta_client.address import parse_address
-from regatta_client.errors import OTHER_NAMES
 
 if TYPE_CHECKING:
     from regatta_client import RegattaError
@@ -32,7 +32,9 @@ def diagnose(error: "RegattaError", found: Target) -> "RegattaError":
         return error
     host, port = address.host, address.port
     error = error_at_listeners(found, host, port) or error
-    if OTHER_NAMES in error.text and (names := certificate_names(found, host, port)):
+    if error.reason == Reason.HOST_NAME_MISMATCH and (
+        names := certificate_names(found, host, port)
+    ):
         text = f"no connection to {found.address}: its certificate is for {', '.join(names)}"
         example = f"--address=https://{Address(names[0], int(port))}"
         remedy = f"Connect using one of these names, for example {example}"
@@ -57,10 +59,9 @@ def error_at_listeners(found: Target, host: str, port: str) -> "RegattaError | N
         fault = connection_error(found._replace(address=url, timeout_s=attempt_s_max))
         if fault is None:
             return None
-        reason = fault.text.removeprefix(f"no connection to {url}: ")
-        if reason != fault.text:
-            text = f"no connection to {found.address}: {reason}"
-            fault = type(fault)(text, found.address, fault.remedy)
+        if cause := fault.metadata.get("cause"):
+            fault.text, fault.address = f"no connection to {found.address}: {cause}", found.address
+        reason = cause or fault.text
         faults[reason], places[reason] = fault, address
     if len(faults) < 2:
         return next(iter(faults.values()), None)

@@ -15,7 +15,7 @@ from regatta_client import (
     Unavailable,
     Unimplemented,
 )
-from regatta_client.errors import IN_DOUBT, NOT_WRITTEN, DeadlineExceeded
+from regatta_client.errors import DeadlineExceeded
 
 HEALTH_CHECK = "/grpc.health.v1.Health/Check"  # it needs no permission
 SERVING = b"\x08\x01"  # an encoded response: `regatta get` starts without protobuf
@@ -85,6 +85,6 @@ def fault_of(client: Client, address: str, timeout_s: float) -> RegattaError | N
     except (Unimplemented, PermissionDenied):
         return None  # a proxy might not forward health checks
     except RegattaError as error:
-        error.text = error.text.removesuffix(f": {IN_DOUBT}").removesuffix(f": {NOT_WRITTEN}")
+        error.text = error.metadata.get("problem", error.text)  # without the outcome of a write
         return error
     return None if response == SERVING else NotServing("the node is starting or stopping", address)

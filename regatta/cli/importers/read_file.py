@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import BinaryIO
 
-from regatta.base.saved_text import UNMARKED, NotText, pieces_of
+from regatta.base.saved_text import NotText, UnmarkedText, pieces_of
 from regatta.cli.formats._puts import Puts
 from regatta.cli.importers._line_ends import count_line_ends
 from regatta.cli.importers._seen_keys import SeenKeys
@@ -78,7 +78,9 @@ def explained(pieces: Iterator[str]) -> Iterator[str]:
     try:
         yield from pieces
     except NotText as error:
-        raise Refused(str(error), ZERO_BYTES if str(error) == UNMARKED else NOT_UTF_8) from None
+        raise Refused(
+            str(error), ZERO_BYTES if isinstance(error, UnmarkedText) else NOT_UTF_8
+        ) from None
 
 
 def in_lists(pairs: Iterable[Records]) -> Iterator[Puts]:

@@ -3,7 +3,6 @@
 import argparse
 import codecs
 import os
-import re
 import shlex
 import signal
 import stat
@@ -15,7 +14,7 @@ from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
-from regatta.base.errors import StartError
+from regatta.base.errors import Outcome, Reason, StartError
 from regatta.base.printable import printable
 from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.arguments.percentages import percentage
@@ -57,8 +56,6 @@ read. An interrupted replacement changes nothing, and `regatta rollback` undoes 
 FORMATS_HELP = "input format (default: detect); " + "; ".join(map(": ".join, FORMATS.items()))
 UNCHANGED = "Nothing was changed."
 IN_DOUBT = "The table may have been replaced: `regatta history` shows if so. It is safe to repeat."
-DOUBTFUL_CODES = ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "INTERNAL", "UNKNOWN")
-GUARD = re.compile(r"max_deleted: (.*?), and nothing was changed")
 max_deleted = 0.5  # the default share of keys that a replacement may delete
 shown_every = 256  # keys between progress updates
 
@@ -263,7 +260,11 @@ def replace(options: argparse.Namespace, wanted: ImportOptions, file: BinaryIO) 
                             max_deleted=share, force=options.force, dry_run=options.dry_run
                         )
             except RegattaError as error:
-                if error.code not in DOUBTFUL_CODES:
+                if error.reason == Reason.QUOTA_EXCEEDED:
+                    outcome = ""  # its message has it
+                elif (
+                    error.outcome is Outcome.NOT_APPLIED or error.reason == Reason.STAGING_DISCARDED
+                ):
                     outcome = UNCHANGED
                 if options.dry_run and error.code == "NOT_FOUND":
                     problem = f"table {options.table} not found"
@@ -274,16 +275,16 @@ def replace(options: argparse.Namespace, wanted: ImportOptions, file: BinaryIO) 
         print_notice(f"regatta: interrupted. {outcome}")
         raise
     except StartError as error:
-        is_said = "nothing was changed" in str(error)
-        remedy = f"{error.remedy} {'' if is_said else outcome}".strip()
+        remedy = f"{error.remedy} {outcome}".strip()
         raise CommandError(str(error), remedy, exit_code=exit_code_of(error)) from None
 
 
 def guard_error(error: "RegattaError") -> CommandError | None:
     """Return the error for a replacement that would delete too many keys; None for others."""
     remedy = "Check that the input is complete. If it is, add --force or raise --max-deleted."
-    refused = GUARD.match(error.text)
-    return CommandError(refused[1], remedy) if refused else None
+    if error.reason != Reason.TOO_MANY_DELETES:
+        return None
+    return CommandError(error.metadata.get("problem", error.text), remedy)
 
 
 def after(count: int, pairs: Iterable[Puts]) -> Iterator[Puts]:

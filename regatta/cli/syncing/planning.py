@@ -7,6 +7,7 @@ from tempfile import SpooledTemporaryFile
 from typing import NamedTuple
 
 from regatta.base import limits
+from regatta.base.errors import Reason
 from regatta.cli.exits import NO_ANSWER, CommandError
 from regatta.cli.syncing.directory import Directory
 from regatta.cli.syncing.exclusions import Exclusions
@@ -14,7 +15,6 @@ from regatta_client import Difference, NotFound, Pair, Snapshot, Table, Unavaila
 from regatta_client.values import ZERO, behind, key_range
 
 memory_bytes_max = 16 * limits.MIB  # of a difference; a larger one goes to a temporary file
-LAGGING = "this follower cluster may be missing writes"
 
 
 class Scope(NamedTuple):
@@ -140,7 +140,7 @@ def catch_up(table: Table, key: bytes) -> None:
     except Unimplemented:
         return  # an older node; the comparisons of the write still detect a stale read
     except Unavailable as error:
-        if LAGGING not in error.text:
+        if error.reason != Reason.STALE_FOLLOWER:
             raise
         raise CommandError(
             "this follower cluster has not caught up with its leader, so nothing was compared",

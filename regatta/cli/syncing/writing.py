@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from regatta.base import limits
+from regatta.base.errors import Reason
 from regatta.cli.exits import DENIED, CommandError
 from regatta.cli.syncing.guards import TxnGuard, guards_of
 from regatta.cli.syncing.planning import SyncPlan, catch_up
@@ -58,7 +59,7 @@ def transact(table: Table, plan: SyncPlan) -> SyncStep | None:
         try:
             done = table.txn(when=guard.conditions, then=operations)
         except (InvalidArgument, ResourceExhausted) as error:
-            if is_too_large(error):
+            if error.reason == Reason.TXN_TOO_LARGE:
                 continue
             raise
         if not done.succeeded:
@@ -78,12 +79,6 @@ def fits(guard: TxnGuard, operations: list[Put | Delete]) -> bool:
 def encoded_size(parts: Iterable[Condition | Put | Delete]) -> int:
     """Return an upper bound for the bytes that these parts take in a request."""
     return sum(one.to_message().ByteSize() + field_bytes_max for one in parts)
-
-
-def is_too_large(error: RegattaError) -> bool:
-    """Return whether a node has rejected a transaction because of its size."""
-    signs = "--txn.max-operations", "comparisons read more than", "transaction visits more than"
-    return any(sign in error.text for sign in signs)
 
 
 def stage(table: Table, plan: SyncPlan) -> SyncStep:

@@ -10,9 +10,6 @@ from regatta.cli.output.text import print_notice
 if TYPE_CHECKING:
     from regatta_client import Update
 
-WRITE_OUTCOME = (
-    " before the response arrived"  # the rest of such an error is relevant only to writes
-)
 behind_s_min = 10.0  # a follower cluster's lag is reported from here on, until it has halved
 
 
@@ -26,7 +23,7 @@ async def with_notices(updates: "AsyncIterator[Update]", table: str) -> "AsyncIt
         if update.error is not None:
             if update.error.text != reason:
                 reason = update.error.text
-                shown = printable(reason.partition(WRITE_OUTCOME)[0])
+                shown = printable(update.error.metadata.get("problem", reason))
                 print_notice(f"regatta: {shown}; retrying")
             is_waiting = True
             continue

@@ -62,9 +62,12 @@ function draw(found, before, elapsed_s, text) {
   ];
 }
 
+// The obstacles that only an operator can remove.
+const stopping = ["record", "truncate", "settings"];
+
 function describe(topic, isConnected, per_s) {
   const [kind, lag] = topic.obstacle
-    ? ["warn", topic.problem.startsWith("stopped") ? "stopped" : "waiting"]
+    ? ["warn", stopping.includes(topic.obstacle) ? "stopped" : "waiting"]
     : topic.lag < 0 || !isConnected
       ? ["warn", "lag unknown"]
       : topic.lag
