@@ -89,35 +89,11 @@ HTTP_STATUS = {
 }
 
 
-# Errors for plain HTTP requests that are rejected before routing, by HTTP status.
-HTTP_FAULTS = {
-    400: (Code.INVALID_ARGUMENT, "invalid HTTP request"),
-    408: (Code.DEADLINE_EXCEEDED, "timed out reading the request"),
-    413: (
-        Code.RESOURCE_EXHAUSTED,
-        f"the request body exceeds {limits.rest_body_bytes_max // limits.MIB} MiB",
-    ),
-    417: (Code.INVALID_ARGUMENT, "invalid Expect header: only 100-continue is supported"),
-    431: (
-        Code.RESOURCE_EXHAUSTED,
-        f"the request headers exceed {limits.header_list_bytes_max // limits.KIB} KiB",
-    ),
-}
-
-
-def as_json(code: Code, text: str) -> bytes:
-    """Return the JSON body of an error response over REST."""
-    import json  # imported here so that commands start faster
-
-    body = {"error": text, "code": int(code), "message": text}
-    return json.dumps(body, separators=(",", ":")).encode()
-
-
 class RegattaError(Exception):
     """Base class of all errors that are sent to clients; str() is the response's message.
 
     The outcome is that of the step that has failed. The response also accounts for the earlier
-    steps of its request.
+    steps of its request; see `regatta.base.effects`.
     """
 
     code = Code.UNKNOWN
@@ -251,6 +227,26 @@ class DataLoss(RegattaError):
     reason = Reason.DATA_LOSS
 
 
+KINDS = {int(kind.code): kind for kind in RegattaError.__subclasses__()}
+
+# Errors for plain HTTP requests that are rejected before routing, by HTTP status.
+HTTP_FAULTS = {
+    400: InvalidArgument("invalid HTTP request"),
+    408: DeadlineExceeded(
+        "timed out reading the request", reason=Reason.CLIENT_TOO_SLOW, outcome=Outcome.NOT_APPLIED
+    ),
+    413: ResourceExhausted(
+        f"the request body exceeds {limits.rest_body_bytes_max // limits.MIB} MiB",
+        reason=Reason.REQUEST_TOO_LARGE,
+    ),
+    417: InvalidArgument("invalid Expect header: only 100-continue is supported"),
+    431: ResourceExhausted(
+        f"the request headers exceed {limits.header_list_bytes_max // limits.KIB} KiB",
+        reason=Reason.REQUEST_TOO_LARGE,
+    ),
+}
+
+
 class StartError(Exception):
     """The node cannot start. str() is one line; *remedy* says what to do, and may be empty."""
 
@@ -271,9 +267,17 @@ def too_long(field: str, size: int) -> FailedPrecondition:
     )
 
 
-def table_not_found() -> NotFound:
-    """Return the error for a table that does not exist."""
-    return NotFound(TABLE_NOT_FOUND, reason=Reason.TABLE_NOT_FOUND)
+def table_not_found(name: str = "") -> NotFound:
+    """Return the error for a missing table. Only a request for several tables gives its *name*."""
+    text, metadata = (
+        (f"{TABLE_NOT_FOUND}: {name}", {"table": name}) if name else (TABLE_NOT_FOUND, {})
+    )
+    return NotFound(text, reason=Reason.TABLE_NOT_FOUND, metadata=metadata)
+
+
+def table_read_only() -> InvalidArgument:
+    """Return the error for a write to a table that Kafka fills."""
+    return InvalidArgument(TABLE_READ_ONLY, reason=Reason.TABLE_READ_ONLY)
 
 
 def handed_over() -> Unavailable:
@@ -281,9 +285,12 @@ def handed_over() -> Unavailable:
     return Unavailable(HANDED_OVER, reason=Reason.HANDED_OVER, outcome=Outcome.NOT_APPLIED)
 
 
-def error_of(code: int, text: str) -> RegattaError:
+def error_of(
+    code: int,
+    text: str,
+    reason: str | None = None,
+    outcome: Outcome = Outcome.UNKNOWN,
+    metadata: Mapping[str, str] | None = None,
+) -> RegattaError:
     """Return an error with the gRPC code *code*, or an Internal if no class has that code."""
-    for kind in RegattaError.__subclasses__():
-        if kind.code == code:
-            return kind(text)
-    return Internal(text)
+    return KINDS.get(code, Internal)(text, reason=reason, outcome=outcome, metadata=metadata)

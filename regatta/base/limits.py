@@ -85,6 +85,9 @@ connection_stalled_bytes_max = 256 * KIB
 connection_making_bytes_max = 4 * MIB  # responses being built: a page, or those of one transaction
 connection_waiting_bytes_max = 16 * MIB  # requests that wait for memory for their responses
 header_list_bytes_max = 16 * KIB
+# An error's details repeat its message. Both must fit into the 4 KiB that nginx has for headers.
+grpc_message_bytes_max = 1200  # percent-encoded
+error_metadata_bytes_max = 400  # of a value
 http1_head_bytes_max = 64 * KIB  # the request line, headers and trailers of an HTTP/1.1 request
 authorization_bytes_max = KIB  # of the authorization header; each connection caches one
 access_file_bytes_max = MIB

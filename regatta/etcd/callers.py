@@ -6,7 +6,13 @@ from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass
 
 from regatta.base import limits
-from regatta.base.errors import InvalidArgument, PermissionDenied, RegattaError, Unauthenticated
+from regatta.base.errors import (
+    InvalidArgument,
+    PermissionDenied,
+    Reason,
+    RegattaError,
+    Unauthenticated,
+)
 from regatta.base.paced_log import PacedLog
 from regatta.base.printable import client_name
 from regatta.etcd import errors
@@ -103,7 +109,7 @@ class Authenticator:
         if context.rights is None and token:
             raise Unauthenticated(errors.INVALID_TOKEN)
         if context.rights is None and not name:
-            raise InvalidArgument(errors.NO_USER)
+            raise InvalidArgument(errors.NO_USER, reason=Reason.UNAUTHENTICATED)
         if context.rights is None or not context.rights.concerns(self._table):
             raise PermissionDenied(errors.PERMISSION_DENIED)
 
@@ -111,15 +117,12 @@ class Authenticator:
         """Return the token for a subject's name and token. Raises InvalidArgument."""
         rights = self._find("", password.encode())
         if rights is None or rights.subject != name:
-            raise InvalidArgument(errors.AUTHENTICATION_FAILED)
+            raise InvalidArgument(errors.AUTHENTICATION_FAILED, reason=Reason.UNAUTHENTICATED)
         return password
 
     def note(self, error: RegattaError, method: str, context: Context) -> None:
         """Log an error if it says that the client was denied."""
-        if str(error) in (
-            *(errors.PERMISSION_DENIED, errors.NO_USER),
-            *(errors.INVALID_TOKEN, errors.AUTHENTICATION_FAILED),
-        ):
+        if error.reason in (Reason.PERMISSION_DENIED, Reason.UNAUTHENTICATED):
             who = context.caller_name if context.rights else client_name(context.peer)
             self._denials.info("%s is denied %s: %s", who, method, error)
 

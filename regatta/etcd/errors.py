@@ -1,6 +1,9 @@
-"""The errors of etcd's API. Its clients recognize them by their whole text."""
+"""The errors of etcd's API. Its clients recognize them by their whole text.
 
-from regatta.base.errors import TOO_BUSY, Code
+They are sent without details: gRPC for Go would no longer find them equal to etcd's errors.
+"""
+
+from regatta.base.errors import Code, Outcome, Reason, RegattaError, error_of
 
 PREFIX = "etcdserver: "
 
@@ -33,22 +36,21 @@ PERMISSION_DENIED = PREFIX + "permission denied"
 EMPTY_WATCH_RANGE = "mvcc: watcher range is empty"
 DUPLICATE_WATCH_ID = "mvcc: duplicate watch ID provided on the WatchStream"
 
+BY_REASON: dict[str, tuple[Code, str]] = {
+    Reason.DATA_LOSS: (Code.DATA_LOSS, CORRUPT),
+    Reason.DISK_FULL: (Code.RESOURCE_EXHAUSTED, NO_SPACE),
+    Reason.TOO_MANY_WRITES: (Code.RESOURCE_EXHAUSTED, TOO_MANY_REQUESTS),
+    Reason.NODE_STOPPING: (Code.UNAVAILABLE, STOPPED),
+    Reason.NO_LEADER: (Code.UNAVAILABLE, TIMED_OUT),
+    Reason.LEADER_CHANGED: (Code.UNAVAILABLE, LEADER_CHANGED),
+}
 
-def translated(code: Code, text: str, *, is_write: bool) -> tuple[Code, str]:
-    """Return etcd's code and text for an error, or the error itself if etcd has no such error."""
-    if text.startswith(PREFIX):
-        return code, text
-    if code is Code.DATA_LOSS:
-        return code, CORRUPT
-    if code is Code.RESOURCE_EXHAUSTED and text.startswith("the disk is "):
-        return code, NO_SPACE
-    if code is Code.UNAVAILABLE:
-        if text == TOO_BUSY:
-            return Code.RESOURCE_EXHAUSTED, TOO_MANY_REQUESTS
-        if "is stopping" in text:
-            return code, STOPPED
-        if text.startswith("no node leads"):
-            return code, TIMED_OUT
-        if "leader" in text and "leader cluster" not in text:
-            return code, TIMED_OUT if is_write and "may still" in text else LEADER_CHANGED
-    return code, text
+
+def translated(error: RegattaError) -> RegattaError:
+    """Return an error with etcd's code and text, or the error itself if etcd has no such error."""
+    if error.reason not in BY_REASON:
+        return error
+    code, text = BY_REASON[error.reason]
+    if error.reason == Reason.LEADER_CHANGED and error.outcome is not Outcome.NOT_APPLIED:
+        text = TIMED_OUT  # clients repeat a request after a change of leader
+    return error_of(code, text, error.reason, error.outcome)

@@ -5,7 +5,14 @@ from contextlib import aclosing
 from typing import TypeVar
 
 from regatta.base import limits
-from regatta.base.errors import DEADLINE_PASSED, Code, DeadlineExceeded, Unimplemented
+from regatta.base.errors import (
+    DEADLINE_PASSED,
+    Code,
+    DeadlineExceeded,
+    RegattaError,
+    Unavailable,
+    Unimplemented,
+)
 from regatta.base.http2 import Call
 from regatta.etcd import errors
 from regatta.etcd.duplex import PREFIX, Duplex
@@ -64,9 +71,9 @@ class EtcdExchange(Exchange):
         self.ending = text
         self.task.cancel()
 
-    def stopped_text(self) -> str:
-        """Return the error message for a call that the node has ended."""
-        return self.ending
+    def stop_error(self) -> RegattaError:
+        """Return the error for a call that the node has ended."""
+        return Unavailable(self.ending)
 
     def _on_change(self) -> None:
         super()._on_change()
@@ -104,7 +111,7 @@ class EtcdGrpcExchange(EtcdExchange, GrpcExchange):
             async with self.connection.router.wheel.limit(self.timeout_s, self._expired):
                 await self._serve()
         except Exception as error:
-            self._end(*self._gate.explain(error, self.method, self.context))
+            self.refuse(self._gate.explain(error, self.method, self.context))
         else:
             self._end(Code.OK)
         finally:
@@ -112,6 +119,10 @@ class EtcdGrpcExchange(EtcdExchange, GrpcExchange):
                 self.method.counts.received += self.duplex.received_count
                 self.method.counts.sent += self.duplex.sent_count
                 self.duplex = None
+
+    def refuse(self, error: RegattaError) -> None:
+        """End the call with an error, without details."""
+        self._end(error.code, str(error))
 
     def _expired(self) -> DeadlineExceeded:
         return DeadlineExceeded(DEADLINE_PASSED)

@@ -1,10 +1,15 @@
-"""Runs the requests that follower clusters forward. Every node does so, on its API port."""
+"""Runs the requests that follower clusters forward. Every node does so, on its API port.
+
+A forwarded request never waits for an earlier one. During a switchover, it can return to a node
+that it has passed, where it would wait for itself.
+"""
 
 from typing import TYPE_CHECKING, NamedTuple
 
 from google.protobuf.message import DecodeError, Message
 
 from regatta.base import limits
+from regatta.base.error_encoding import encode_details
 from regatta.base.errors import InvalidArgument, RegattaError
 from regatta.etcd import errors
 from regatta.etcd.callers import Caller
@@ -57,15 +62,19 @@ class ForwardedRequests:
                 caller.require_writer()  # opening it changes the table
             return await run(table, request, caller)
         except RegattaError as error:
-            code, text = errors.translated(*explain(error, request.operation), is_write=True)
-            return ForwardResponse(code=code, error=text)
+            sent = errors.translated(explain(error, request.operation))
+            return ForwardResponse(code=sent.code, error=str(sent), response=encode_details(sent))
 
     def _table(self, name: bytes) -> ServedTable:
         if name not in self._tables:
             if len(self._tables) == tables_kept_max:
                 del self._tables[next(iter(self._tables))]
             engine, follower = self._engine, self._follower
-            origin = None if follower is None else LeaderCluster(engine, follower, name)
+            origin = (
+                None
+                if follower is None
+                else LeaderCluster(engine, follower, name, batches_reads=False)
+            )
             space = KeySpace(engine, name, origin, is_topic=name in self._topics)
             self._tables[name] = ServedTable(space, EtcdKV(space), EtcdLease(space))
         return self._tables[name]
@@ -84,7 +93,7 @@ async def run(table: ServedTable, request: ForwardRequest, caller: Caller) -> Fo
             if not leases:
                 raise InvalidArgument("request: it names no lease")
             await require_use(space, leases, caller)
-            revision, ttls_s, _ = await table.lease.renewer.renew(leases)
+            revision, ttls_s = await table.lease.renewer.renew_now(sorted(set(leases)))
             response = Renewals(ttls_s=[ttls_s[one] for one in leases], revision=revision)
             return ForwardResponse(response=response.SerializeToString())
         case "Txn":

@@ -7,7 +7,15 @@ from urllib.parse import parse_qs
 from google.protobuf.message import Message
 
 from regatta.base import clock, limits
-from regatta.base.errors import HTTP_STATUS, Code, DeadlineExceeded, InvalidArgument, as_json
+from regatta.base.errors import (
+    HTTP_STATUS,
+    Code,
+    DeadlineExceeded,
+    InvalidArgument,
+    NotFound,
+    RegattaError,
+    Unimplemented,
+)
 from regatta.base.http2 import Call
 from regatta.etcd import errors
 from regatta.etcd.duplex import Duplex, messages_in
@@ -119,11 +127,11 @@ class GatewayExchange(EtcdExchange):
         if path in ("/version", "/health", "/readyz", "/livez"):
             await self._report(path, parse_qs(query).get("serializable") == ["true"])
         elif not target:
-            self.refuse(Code.NOT_FOUND, "Not Found")
+            self.refuse(NotFound("Not Found"))
         elif self.call.method != b"POST":
-            self._respond(405, as_json(Code.UNIMPLEMENTED, "Method Not Allowed"))
+            self._respond(405, error_body(Code.UNIMPLEMENTED, "Method Not Allowed"))
         elif (method := self._methods.get(target)) is None:
-            self.refuse(Code.UNIMPLEMENTED, not_served(target) or "Not Found")
+            self.refuse(Unimplemented(not_served(target) or "Not Found"))
         else:
             await self._count(method)
 
@@ -147,8 +155,9 @@ class GatewayExchange(EtcdExchange):
             await self._call(method)
             code = Code.OK
         except Exception as error:
-            code, text = self._gate.explain(error, method, self.context)
-            self.refuse(code, text)
+            explained = self._gate.explain(error, method, self.context)
+            code = explained.code
+            self.refuse(explained)
         finally:
             self.duplex = None
             method.counts.finish(code, clock.monotonic() - self.context.begun_s)
@@ -215,19 +224,25 @@ class GatewayExchange(EtcdExchange):
         self.call.send_data(b"]," + tail[1:], encoded=False)
         self.call.end_response()
 
-    def refuse(self, code: Code, text: str) -> None:
+    def refuse(self, error: RegattaError) -> None:
         """Respond with an error. Once a response has begun, only a stream can report it."""
-        code, text = errors.translated(code, text, is_write=self.context.proposed)
+        error = errors.translated(error)
+        code, text = error.code, str(error)
         if self._is_in_parts:
             self.call.end_response(complete=False)
         elif self._lines is not None and self._lines.has_begun:
             self._lines.send_line(dumped({"error": {"code": int(code), "message": text}}))
             self.call.end_response()
         else:
-            self._respond(HTTP_STATUS[code], as_json(code, text))
+            self._respond(HTTP_STATUS[code], error_body(code, text))
 
     def _respond(self, status: int, body: bytes, kind: list[tuple[bytes, bytes]] = JSON) -> None:
         self.call.respond(status, [*kind, (b"content-length", b"%d" % len(body))], body)
+
+
+def error_body(code: Code, text: str) -> bytes:
+    """Return an error in the form of etcd's gateway."""
+    return dumped({"error": text, "code": int(code), "message": text})
 
 
 def encoded_requests(method: Method, body: bytes) -> list[bytes]:

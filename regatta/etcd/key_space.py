@@ -2,7 +2,7 @@
 
 import asyncio
 import hashlib
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Protocol, TypeVar
 
@@ -11,11 +11,11 @@ from google.protobuf.message import Message
 from regatta.base import limits
 from regatta.base.errors import (
     NO_KEY_SPACES,
-    TABLE_READ_ONLY,
     FailedPrecondition,
-    InvalidArgument,
     OutOfRange,
+    Reason,
     Unavailable,
+    table_read_only,
 )
 from regatta.base.printable import table_name
 from regatta.etcd import errors
@@ -27,6 +27,7 @@ from regatta.storage import TableState
 from regatta.storage.table_meta import TableRole
 from regatta.tables.engine import Engine, Moment, ReadSnapshot, Replica, Timeline, readable
 
+T = TypeVar("T")
 Response = TypeVar("Response", bound=Message)
 
 cluster_id_bytes = 12  # the rest of a cluster's id changes with each promotion
@@ -43,6 +44,11 @@ class Origin(Protocol):
     @property
     def is_connected(self) -> bool:
         """Whether this node is following that cluster."""
+
+    async def route(
+        self, local: Callable[[], Awaitable[T]], forward: Callable[[], Awaitable[T]]
+    ) -> T:
+        """Run *local* if this cluster accepts the table's writes, and otherwise *forward*."""
 
     async def call(self, operation: str, request: bytes, author: bytes) -> bytes:
         """Run an operation there, and return its response once this node has its effect."""
@@ -117,10 +123,14 @@ class KeySpace:
         if table is None:
             raise Unavailable(
                 f"table {table_name(self.name)} does not exist: if it was deleted, run "
-                "`regatta tables undelete`, or create it again"
+                "`regatta tables undelete`, or create it again",
+                reason=Reason.TABLE_NOT_FOUND,
             )
         if not readable(table).meta.key_space.changed:
-            raise Unavailable(f"table {table_name(self.name)} was just replaced: retry")
+            raise Unavailable(
+                f"table {table_name(self.name)} was just replaced: retry",
+                reason=Reason.TABLE_REPLACED,
+            )
         return table
 
     @property
@@ -160,19 +170,20 @@ class KeySpace:
         await engine.catch_up(self.name)
         await self._require_feature()
         await engine.cluster_id()
-        if not self._is_open() and self.origin is not None:
-            await self.origin.catch_up()
-        elif not self._is_open():
-            with engine.snapshot() as snapshot:
-                if Timeline(snapshot, self.name).deleted or self._is_topic:
-                    self._require_table(snapshot)
-            replica = await engine.tables.for_write(
-                self.name, is_explicit=True, client="etcd's API"
-            )
-            await engine.change(replica, Command(type=Command.ETCD_TXN))
+        if not self._is_open():
+            origin = self._origin
+            await (origin.route(self._create, origin.catch_up) if origin else self._create())
         if not self._is_open():
             self.state()  # raises the reason
             raise Unavailable(f"table {table_name(self.name)} is not open yet: retry")
+
+    async def _create(self) -> None:
+        engine = self.engine
+        with engine.snapshot() as snapshot:
+            if Timeline(snapshot, self.name).deleted or self._is_topic:
+                self._require_table(snapshot)
+        replica = await engine.tables.for_write(self.name, is_explicit=True, client="etcd's API")
+        await engine.change(replica, Command(type=Command.ETCD_TXN))
 
     def _require_table(self, snapshot: ReadSnapshot) -> None:
         if snapshot.find(self.name) is None:
@@ -185,7 +196,7 @@ class KeySpace:
                 while not self.engine.peers.all_have(KEY_SPACES):
                     await asyncio.sleep(features_poll_s)
         except TimeoutError:
-            raise FailedPrecondition(NO_KEY_SPACES) from None
+            raise FailedPrecondition(NO_KEY_SPACES, reason=Reason.UPGRADE_REQUIRED) from None
 
     # Reading.
 
@@ -208,28 +219,52 @@ class KeySpace:
         try:
             view = Timeline(snapshot, self.name).view(Moment(revision))
         except OutOfRange:
-            raise OutOfRange(errors.COMPACTED) from None
+            raise OutOfRange(errors.COMPACTED, reason=Reason.REVISION_COMPACTED) from None
         return view.table_id, view.past
 
     # Writing.
 
-    async def forward(self, operation: str, request: Message, caller: Caller) -> bytes | None:
-        """Return the leader cluster's response to a write, or None if this cluster accepts it."""
-        if self._is_topic:
-            raise InvalidArgument(TABLE_READ_ONLY)
-        await self.open()
-        if (origin := self.origin) is None:
-            if self.state().meta.role == TableRole.KAFKA:
-                raise InvalidArgument(TABLE_READ_ONLY)
-            return None
-        caller.context.proposed = True
-        return await origin.call(operation, request.SerializeToString(), caller.author)
+    async def write(
+        self,
+        operation: str,
+        request: Message,
+        kind: type[Response],
+        caller: Caller,
+        local: Callable[[], Awaitable[Response]],
+    ) -> Response:
+        """Route a client's write, and return its response with this cluster's header."""
 
-    def localized(self, response: Response) -> Response:
-        """Put this cluster into the header of a response from the leader cluster."""
+        async def unless_read_only() -> Response:
+            if self.state().meta.role == TableRole.KAFKA:
+                raise table_read_only()
+            return await local()
+
+        if self._is_topic:
+            raise table_read_only()
+        response = await self.route(operation, request, kind, caller.author, unless_read_only)
         header: ResponseHeader = response.header  # type: ignore[attr-defined]
         header.CopyFrom(self.header(header.revision))
         return response
+
+    async def route(
+        self,
+        operation: str,
+        request: Message,
+        kind: type[Response],
+        author: bytes,
+        local: Callable[[], Awaitable[Response]],
+    ) -> Response:
+        """Run *local* if this cluster accepts the table's writes, or else forward *request*."""
+        await self.open()
+        if (origin := self._origin) is None:
+            return await local()
+
+        async def forward() -> Response:
+            return kind.FromString(
+                await origin.call(operation, request.SerializeToString(), author)
+            )
+
+        return await origin.route(local, forward)
 
     async def propose(
         self, command: Command, caller: Caller | None, *, adds_data: bool = False
@@ -242,8 +277,6 @@ class KeySpace:
             adds_data=adds_data,
             author=caller.author if caller else b"",
         )
-        if caller is not None:
-            caller.context.proposed = True
         async with waiting():
             return CommandResult.FromString((await applied).result)
 
@@ -261,6 +294,6 @@ async def waiting() -> AsyncIterator[None]:
 def check_revision(table: TableState, revision: int) -> None:
     """Raise OutOfRange if a revision above 0 is outside those that clients may read."""
     if revision > table.meta.key_space.changed:
-        raise OutOfRange(errors.FUTURE_REVISION)
+        raise OutOfRange(errors.FUTURE_REVISION, reason=Reason.FUTURE_REVISION)
     if 0 < revision < table.meta.key_space.compacted:
-        raise OutOfRange(errors.COMPACTED)
+        raise OutOfRange(errors.COMPACTED, reason=Reason.REVISION_COMPACTED)

@@ -2,9 +2,10 @@
 
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
+from functools import partial
 
 from regatta.base import limits
-from regatta.base.errors import InvalidArgument, OutOfRange, Unimplemented
+from regatta.base.errors import InvalidArgument, OutOfRange, Reason, Unimplemented
 from regatta.etcd import errors
 from regatta.etcd._requests import has_few_operations
 from regatta.etcd.callers import WRITE, Caller
@@ -96,12 +97,14 @@ class EtcdKV:
     async def compact(self, request: CompactionRequest, caller: Caller) -> CompactionResponse:
         """Make the revisions below the given one unreadable through this API."""
         caller.require(WRITE, NO_END, NO_END)
-        if (forwarded := await self._space.forward("Compact", request, caller)) is not None:
-            return self._space.localized(CompactionResponse.FromString(forwarded))
+        local = partial(self._compact, request, caller)
+        return await self._space.write("Compact", request, CompactionResponse, caller, local)
+
+    async def _compact(self, request: CompactionRequest, caller: Caller) -> CompactionResponse:
         if request.revision <= 0:
             await self._space.catch_up()
             if request.revision or self._space.state().meta.key_space.compacted:
-                raise OutOfRange(errors.COMPACTED)
+                raise OutOfRange(errors.COMPACTED, reason=Reason.REVISION_COMPACTED)
             return CompactionResponse(header=self._space.header())
         command = Command(type=Command.COMPACT_KEY_SPACE, revision_floor=request.revision)
         result = await self._space.propose(command, caller)

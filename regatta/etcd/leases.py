@@ -2,6 +2,7 @@
 
 import asyncio
 import secrets
+from functools import partial
 
 from regatta.base import limits
 from regatta.base.errors import NotFound, OutOfRange, ResourceExhausted
@@ -38,12 +39,14 @@ class EtcdLease:
 
     async def lease_grant(self, request: LeaseGrantRequest, caller: Caller) -> LeaseGrantResponse:
         """Create a lease."""
-        space = self._space
         caller.require_writer()
         if limits.lease_ttl_s_max < request.TTL:
             raise OutOfRange(errors.TTL_TOO_LARGE)
-        if (forwarded := await space.forward("LeaseGrant", request, caller)) is not None:
-            return space.localized(LeaseGrantResponse.FromString(forwarded))
+        local = partial(self._grant, request, caller)
+        return await self._space.write("LeaseGrant", request, LeaseGrantResponse, caller, local)
+
+    async def _grant(self, request: LeaseGrantRequest, caller: Caller) -> LeaseGrantResponse:
+        space = self._space
         lease = request.ID or 1 + secrets.randbelow(2**63 - 1)
         ttl_s = max(request.TTL, limits.lease_ttl_s_min)
         record = KeyValue(key=leases.lease_key(lease), value=leases.ttl_value(ttl_s))
@@ -56,10 +59,12 @@ class EtcdLease:
         self, request: LeaseRevokeRequest, caller: Caller
     ) -> LeaseRevokeResponse:
         """End a lease, and delete its keys in one revision."""
+        await require_use(self._space, [request.ID], caller)
+        local = partial(self._revoke, request, caller)
+        return await self._space.write("LeaseRevoke", request, LeaseRevokeResponse, caller, local)
+
+    async def _revoke(self, request: LeaseRevokeRequest, caller: Caller) -> LeaseRevokeResponse:
         space = self._space
-        await require_use(space, [request.ID], caller)
-        if (forwarded := await space.forward("LeaseRevoke", request, caller)) is not None:
-            return space.localized(LeaseRevokeResponse.FromString(forwarded))
         if not request.ID:
             raise NotFound(errors.LEASE_NOT_FOUND)
         command = Command(type=Command.REVOKE_LEASE, kv=KeyValue(key=leases.lease_key(request.ID)))

@@ -7,7 +7,7 @@ from typing import Any
 from google.protobuf.descriptor import ServiceDescriptor
 
 from regatta.base import limits
-from regatta.base.errors import Code, InvalidArgument, RegattaError, Unavailable
+from regatta.base.errors import InvalidArgument, RegattaError, Unavailable
 from regatta.etcd import errors
 from regatta.etcd.callers import Authenticator, Caller
 from regatta.etcd.key_space import KeySpace
@@ -62,11 +62,11 @@ class Gate:
         if method.path.rpartition("/")[2] not in OPEN:
             self._authenticator.admit(context)
 
-    def explain(self, error: Exception, method: Method, context: Context) -> tuple[Code, str]:
-        """Return etcd's code and text for the error of a call."""
+    def explain(self, error: Exception, method: Method, context: Context) -> RegattaError:
+        """Return the error of a call, with etcd's code and text."""
         if isinstance(error, RegattaError):
             self._authenticator.note(error, method.path[1:], context)
-        return errors.translated(*explain(error, method.path), is_write=context.proposed)
+        return errors.translated(explain(error, method.path))
 
 
 def needs_leader(context: Context) -> bool:

@@ -156,7 +156,7 @@ class LeaseRenewer:
             return 0
         outcome: Renewed | Exception = Unavailable(errors.STOPPED)
         try:
-            revision, ttls_s = await self._renew(sorted(leases))
+            revision, ttls_s = await self.renew_now(sorted(leases))
             header = LeaseKeepAliveResponse(header=self._space.header(revision))
             outcome = Renewed(revision, ttls_s, header.SerializeToString())
         except Exception as error:
@@ -171,13 +171,14 @@ class LeaseRenewer:
                     renewal.respond(outcome)
         return len(leases)
 
-    async def _renew(self, leases: list[int]) -> tuple[int, dict[int, int]]:
+    async def renew_now(self, leases: list[int]) -> tuple[int, dict[int, int]]:
+        """Renew distinct leases without queueing. Return the revision, and the TTL of each."""
+        local = partial(self._renew_here, leases)
+        done = await self._space.route("Renew", Renewals(leases=leases), Renewals, b"", local)
+        return done.revision, dict(zip(leases, done.ttls_s, strict=True))
+
+    async def _renew_here(self, leases: list[int]) -> Renewals:
         space = self._space
-        await space.open()
-        if (origin := space.origin) is not None:
-            request = Renewals(leases=leases).SerializeToString()
-            done = Renewals.FromString(await origin.call("Renew", request, b""))
-            return done.revision, dict(zip(leases, done.ttls_s, strict=True))
         revision, records = self._read(leases)
         if len(records) < len(leases):  # another node may have granted them
             await space.catch_up()
@@ -193,7 +194,8 @@ class LeaseRenewer:
             if (await space.propose(command, None)).number < len(records):
                 revision, left = self._read(list(records))
                 records = {lease: one for lease, one in records.items() if left.get(lease) == one}
-        return revision, dict.fromkeys(leases, 0) | {one: ttl for one, (ttl, _) in records.items()}
+        ttls_s = [records[one][0] if one in records else 0 for one in leases]
+        return Renewals(revision=revision, ttls_s=ttls_s)
 
     def _read(self, leases: list[int]) -> tuple[int, dict[int, tuple[int, int]]]:
         """Return the revision, and the TTL and create revision of each lease that exists."""

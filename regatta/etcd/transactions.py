@@ -9,16 +9,11 @@ import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from copy import copy
+from functools import partial
 from typing import TypeVar
 
 from regatta.base import limits
-from regatta.base.errors import (
-    ETCD_RESPONSE_TOO_LARGE,
-    Aborted,
-    InvalidArgument,
-    OutOfRange,
-    ResourceExhausted,
-)
+from regatta.base.errors import Aborted, InvalidArgument, OutOfRange, Reason, ResourceExhausted
 from regatta.etcd import errors
 from regatta.etcd._reads import EtcdReadTxn
 from regatta.etcd.callers import Caller
@@ -103,21 +98,22 @@ class Transactions:
             raise InvalidArgument(errors.REQUEST_TOO_LARGE)
         if plan.leases:
             await require_use(self._space, plan.leases, caller)
-        if not plan.writes:
-            # As in etcd, a nested transaction is always linearizable.
-            is_flat = all(
-                one.HasField("request_range") for one in (*request.success, *request.failure)
-            )
-            await self._space.catch_up(serializable=plan.is_serializable and is_flat)
-        elif (forwarded := await self._space.forward("Txn", request, caller)) is not None:
-            return self._space.localized(TxnResponse.FromString(forwarded))
-        elif plan.earlier:
+        if plan.writes:
+            local = partial(self._run_here, plan, caller)
+            return await self._space.write("Txn", request, TxnResponse, caller, local)
+        # As in etcd, a nested transaction is always linearizable.
+        is_flat = all(one.HasField("request_range") for one in (*request.success, *request.failure))
+        await self._space.catch_up(serializable=plan.is_serializable and is_flat)
+        return await self._run_here(plan, caller)
+
+    async def _run_here(self, plan: Plan, caller: Caller) -> TxnResponse:
+        if plan.writes and plan.earlier:
             await self._space.catch_up()
         if not plan.earlier:
             try:
                 return await self._run(plan, caller, limits.etcd_small_bytes_max)
             except ResourceExhausted as error:
-                if str(error) != ETCD_RESPONSE_TOO_LARGE:
+                if error.reason != Reason.RESPONSE_TOO_LARGE:
                     raise
         async with caller.reserve(limits.txn_answer_bytes_max):
             return await self._run(plan, caller, limits.txn_answer_bytes_max)
@@ -139,7 +135,7 @@ class Transactions:
             try:
                 found[place] = await self._ranges.whole(asked, caller)
             except OutOfRange as error:
-                logged.revision = -1 if str(error) == errors.COMPACTED else 1
+                logged.revision = -1 if error.reason == Reason.REVISION_COMPACTED else 1
                 continue
             if (size := size + found[place].ByteSize()) > limits.etcd_held_bytes_max:
                 raise ResourceExhausted(TOO_MUCH_TO_HOLD)

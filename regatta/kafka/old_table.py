@@ -8,7 +8,7 @@ the table.
 
 from collections.abc import Iterable
 
-from regatta.base.errors import Aborted
+from regatta.base.errors import Aborted, Reason
 from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.regatta_pb2 import RangeRequest, RangeResponse
 from regatta.tables.engine import Engine
@@ -40,7 +40,9 @@ class OldTable:
         with self._engine.snapshot() as snapshot:
             table = snapshot.find(self._name)
             if table is None or (table.group, table.incarnation) != self._identity:
-                raise Aborted("the table was reset or replaced in the meantime")
+                raise Aborted(
+                    "the table was reset or replaced in the meantime", reason=Reason.TABLE_REPLACED
+                )
             for key in keys:
                 scan = snapshot.scan(table.table_id, RangeRequest(key=key))
                 scan.finish_page()

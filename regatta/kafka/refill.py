@@ -25,7 +25,14 @@ from confluent_kafka import (
 )
 
 from regatta.base import clock, limits
-from regatta.base.errors import Aborted, FailedPrecondition, Internal, RegattaError, Unavailable
+from regatta.base.errors import (
+    Aborted,
+    FailedPrecondition,
+    Internal,
+    Reason,
+    RegattaError,
+    Unavailable,
+)
 from regatta.cluster.replica.table_commands import sources_of
 from regatta.config.topic_settings import TopicSettings
 from regatta.kafka.catch_up import duration
@@ -132,7 +139,10 @@ class Refill:
     def _run(self) -> None:
         try:
             if self._is_done_by_others():
-                raise Aborted("another node is refilling or restoring the table")
+                raise Aborted(
+                    "another node is refilling or restoring the table",
+                    reason=Reason.OPERATION_IN_PROGRESS,
+                )
             self.result.set_result(self._fill())
         except Exception as error:
             trace = None if isinstance(error, KafkaException | RegattaError) else error
@@ -193,7 +203,7 @@ class Refill:
                         log.warning("%s", order.disorder_warning)
                     self._finish()
                     return Refilled(previous_count, self._key_count(), skipped_count)
-            raise Unavailable("the node is stopping")
+            raise Unavailable("the node is stopping", reason=Reason.NODE_STOPPING)
         finally:
             client.close()
 
@@ -226,7 +236,7 @@ class Refill:
         while not wait([future], poll_s).done:
             if self._stopping.is_set():
                 future.cancel()
-                raise Unavailable("the node is stopping")
+                raise Unavailable("the node is stopping", reason=Reason.NODE_STOPPING)
         return future.result()
 
     def _pieces(self, messages: list[Message]) -> Iterator[Piece]:
@@ -337,7 +347,8 @@ def check_loss(outcome: Refilled) -> None:
         raise FailedPrecondition(
             f"the refill skipped {outcome.skipped_count:,} records, and would leave "
             f"{outcome.key_count:,} of {outcome.previous_key_count:,} keys, so nothing was "
-            "changed: check the topic's settings and the node's log, or force the refill"
+            "changed: check the topic's settings and the node's log, or force the refill",
+            reason=Reason.TOO_MANY_DELETES,
         )
 
 

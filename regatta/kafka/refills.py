@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from confluent_kafka import Consumer as Client, KafkaException
 
 from regatta.base import clock
-from regatta.base.errors import FailedPrecondition, Unavailable
+from regatta.base.errors import FailedPrecondition, Outcome, Reason, Unavailable
 from regatta.kafka.client import SILENT, partitions_in
 from regatta.kafka.descriptions import unix_ms
 from regatta.kafka.obstacles import Obstacle, changed_settings, old_members
@@ -75,12 +75,17 @@ class Refills:
         Raises FailedPrecondition or Unavailable.
         """
         if not self._engine.peers.all_have(DECODED_TOPICS if topic.fingerprint else TOPIC_ENDS):
-            raise FailedPrecondition("a refill needs a newer version: upgrade all nodes first")
+            raise FailedPrecondition(
+                "a refill needs a newer version: upgrade all nodes first",
+                reason=Reason.UPGRADE_REQUIRED,
+            )
         positions = [Position(topic.name, one, 0, 0, 0, b"") for one in self._partitions(topic)]
         with self._lock:
             last = self._started.get(topic.name)
             if self._is_stopped:
-                raise Unavailable("the node is stopping")
+                raise Unavailable(
+                    "the node is stopping", reason=Reason.NODE_STOPPING, outcome=Outcome.NOT_APPLIED
+                )
             if not last or last.refill.result.done():
                 return self._start(
                     topic,
@@ -91,7 +96,10 @@ class Refills:
                     is_guarded=not force,
                 )
             if not last.is_confirmed:
-                raise FailedPrecondition("the table is being refilled: try again when that ends")
+                raise FailedPrecondition(
+                    "the table is being refilled: try again when that ends",
+                    reason=Reason.OPERATION_IN_PROGRESS,
+                )
             return last.refill
 
     def _partitions(self, topic: Topic) -> list[int]:

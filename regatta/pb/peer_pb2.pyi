@@ -164,7 +164,7 @@ class PieceRequest(_message.Message):
     def __init__(self, group: _Optional[int] = ..., table: _Optional[bytes] = ..., index: _Optional[int] = ..., last_key: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., for_backup: _Optional[bool] = ..., reads_table_meta: _Optional[bool] = ..., for_reports: _Optional[bool] = ...) -> None: ...
 
 class PieceAnswer(_message.Message):
-    __slots__ = ("problem", "is_too_old", "piece", "is_last", "index", "term", "membership", "sources", "reports")
+    __slots__ = ("problem", "is_too_old", "piece", "is_last", "index", "term", "membership", "sources", "reports", "is_restoring")
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
     IS_TOO_OLD_FIELD_NUMBER: _ClassVar[int]
     PIECE_FIELD_NUMBER: _ClassVar[int]
@@ -174,6 +174,7 @@ class PieceAnswer(_message.Message):
     MEMBERSHIP_FIELD_NUMBER: _ClassVar[int]
     SOURCES_FIELD_NUMBER: _ClassVar[int]
     REPORTS_FIELD_NUMBER: _ClassVar[int]
+    IS_RESTORING_FIELD_NUMBER: _ClassVar[int]
     problem: str
     is_too_old: bool
     piece: bytes
@@ -183,4 +184,5 @@ class PieceAnswer(_message.Message):
     membership: bytes
     sources: bytes
     reports: bytes
-    def __init__(self, problem: _Optional[str] = ..., is_too_old: _Optional[bool] = ..., piece: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., index: _Optional[int] = ..., term: _Optional[int] = ..., membership: _Optional[bytes] = ..., sources: _Optional[bytes] = ..., reports: _Optional[bytes] = ...) -> None: ...
+    is_restoring: bool
+    def __init__(self, problem: _Optional[str] = ..., is_too_old: _Optional[bool] = ..., piece: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., index: _Optional[int] = ..., term: _Optional[int] = ..., membership: _Optional[bytes] = ..., sources: _Optional[bytes] = ..., reports: _Optional[bytes] = ..., is_restoring: _Optional[bool] = ...) -> None: ...

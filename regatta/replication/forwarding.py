@@ -1,19 +1,22 @@
-"""Forwards writes to the leader cluster, and waits until they are replicated to this node."""
+"""Routes each write to the cluster that accepts it, and waits until it has reached this node."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from typing import TypeVar
 
 from regatta.base import limits
 from regatta.base.errors import (
-    HANDED_OVER,
     DeadlineExceeded,
     FailedPrecondition,
     NotFound,
+    Outcome,
     PermissionDenied,
+    Reason,
     RegattaError,
     Unauthenticated,
     Unavailable,
+    handed_over,
 )
 from regatta.pb.following_pb2 import TablePosition
 from regatta.pb.regatta_pb2 import PutRequest, ResetResponse
@@ -26,13 +29,15 @@ from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine
 from regatta.tables.history.revisions import wait_for_origin
 
+Response = TypeVar("Response")
 HeaderOnly = ResetResponse  # reads the header of any response
 table_poll_s = 0.005  # while waiting for a table that the write created
 RENEWAL = "/regatta.v1.KV/Touch"  # the only write that may be applied twice
 attempts_max = 3
+reroutes_max = 3  # of one write: a switchover reaches the nodes on its way one by one
 retry_pause_s = 0.05  # lets the follower notice that its own stream has failed, too
 DELAYED = (
-    "nothing was written: this cluster delays the table, so a client could not read its own write. "
+    "this cluster delays the table, so a client could not read its own write. "
     "Write to the leader cluster, or list the table in --replication.undelayed-tables"
 )
 time_share = 0.9  # of the client's timeout; the rest is left for reporting the outcome
@@ -52,6 +57,19 @@ class UpstreamWriter:
     def __init__(self, engine: Engine, follower: Follower) -> None:
         self._engine, self._follower = engine, follower
 
+    def is_local(self, name: bytes) -> bool:
+        """Return whether to handle a write locally; one without a table is rejected locally."""
+        return not name or self._follower.is_local(name)
+
+    async def has_moved(self, name: bytes, error: RegattaError, *, was_local: bool) -> bool:
+        """Return whether a write has failed without effect because of a change of roles."""
+        if error.outcome is not Outcome.NOT_APPLIED:
+            return False
+        if error.reason in (Reason.HANDED_OVER, Reason.NOT_LEADER_CLUSTER):
+            await self._engine.tables.refresh()
+            self._engine.tables.note_origin(name)
+        return error.reason == Reason.HANDED_OVER or self.is_local(name) != was_local
+
     async def check(self, name: bytes) -> None:
         """Wait until a write to a table can be forwarded. Raises RegattaError if it cannot."""
         follower = self._follower
@@ -59,14 +77,16 @@ class UpstreamWriter:
             async with asyncio.timeout(limits.leader_wait_s):
                 while not (follower.link.responsive.is_set() and follower.connected.is_set()):
                     if follower.accepts_writes:
-                        raise Unavailable(HANDED_OVER)
+                        raise handed_over()
                     self._check_table(name)
                     await follower.link.responsive.wait()
                     await follower.wait_for_beat()
         except TimeoutError:
             problem = follower.problem or f"{follower.link.address}: {SILENT}"
             raise Unavailable(
-                f"not following the leader cluster, so nothing was written: {problem}"
+                f"not following the leader cluster, so nothing was written: {problem}",
+                reason=Reason.LEADER_CLUSTER_UNREACHABLE,
+                outcome=Outcome.NOT_APPLIED,
             ) from None
         self._check_table(name)
 
@@ -74,9 +94,17 @@ class UpstreamWriter:
         """Raise FailedPrecondition if a write would not come back to this cluster soon."""
         follower = self._follower
         if reason := stop_reason(self._origin(name)):
-            raise FailedPrecondition(f"nothing was written: the table {reason}")
+            raise FailedPrecondition(
+                f"nothing was written: the table {reason}",
+                reason=Reason.TABLE_NOT_FOLLOWED,
+                metadata={"problem": f"the table {reason}"},
+            )
         if follower.delay_of(name) and follower.options.selected.selects(name):
-            raise FailedPrecondition(DELAYED)
+            raise FailedPrecondition(
+                f"nothing was written: {DELAYED}",
+                reason=Reason.TABLE_DELAYED,
+                metadata={"problem": DELAYED},
+            )
 
     def _origin(self, name: bytes) -> Upstream:
         table = self._follower.tables.get(name)
@@ -110,13 +138,17 @@ class UpstreamWriter:
             code = error.code.name.title().replace("_", "")
             text = f"leader error: rpc error: code = {code} desc = {error}"
             is_denied = isinstance(error, PermissionDenied | Unauthenticated)
-            if is_denied and not str(error).startswith("leader error"):
+            if is_denied and error.reason != Reason.FOLLOWER_DENIED:  # or one further up is denied
                 text = denied_at_leader(self._follower, text)
-            raise type(error)(text) from None
+            raise error.replace(
+                text, reason=Reason.FOLLOWER_DENIED if is_denied else None
+            ) from None
         revision = HeaderOnly.FromString(response).header.revision
         if 0 < revision <= before:
             raise FailedPrecondition(
-                f"the write has taken effect at the leader, but not here: the table {DIVERGED}"
+                f"the write has taken effect at the leader, but not here: the table {DIVERGED}",
+                reason=Reason.DIVERGED,
+                outcome=Outcome.APPLIED,
             )
         self._follower.poller.hurry(name)
         try:
@@ -125,8 +157,12 @@ class UpstreamWriter:
         except TimeoutError:
             raise DeadlineExceeded(
                 f"the write has taken effect at the leader as revision {revision}, but was not "
-                "replicated here in time: see `regatta replication status`"
+                "replicated here in time: see `regatta replication status`",
+                reason=Reason.REPLICATION_TIMEOUT,
+                outcome=Outcome.APPLIED,
             ) from None
+        except RegattaError as error:
+            raise error.replace(outcome=Outcome.APPLIED) from None
         return response
 
     async def _send(
@@ -142,13 +178,11 @@ class UpstreamWriter:
         A retry waits until the follower has verified that the next node is of the same cluster.
         """
         link, loop = self._follower.link, asyncio.get_running_loop()
-        attempts, repeats = attempts_max if link.has_choice else 1, attempts_max
+        attempts = attempts_max if link.has_choice else 1
         while True:
             try:
                 return await link.call(path, request, end_s - loop.time(), metadata)
             except Unavailable as error:
-                if str(error) == HANDED_OVER and (repeats := repeats - 1):
-                    continue  # that node knows its new role by now
                 attempts -= 1
                 if not attempts or not (path == RENEWAL or isinstance(error, NotSent)):
                     raise
@@ -186,3 +220,30 @@ class UpstreamWriter:
             except (NotFound, PermissionDenied):
                 return False
         return True
+
+
+async def route_write(
+    upstream: UpstreamWriter | None,
+    name: bytes,
+    local: Callable[[], Awaitable[Response]],
+    forward: Callable[[UpstreamWriter], Awaitable[Response]],
+) -> Response:
+    """Run a write here or at the leader cluster, and again if a switchover has changed which.
+
+    It is repeated only after an error with the outcome NOT_APPLIED, so *local* and *forward* must
+    not raise one after a step that may not be repeated. Without *upstream*, all writes are local.
+    """
+    if upstream is None:
+        return await local()
+    reroutes = reroutes_max
+    while True:
+        is_local = upstream.is_local(name)
+        try:
+            if is_local:
+                return await local()
+            await upstream.check(name)
+            return await forward(upstream)
+        except RegattaError as error:
+            if not (reroutes and await upstream.has_moved(name, error, was_local=is_local)):
+                raise
+        reroutes -= 1

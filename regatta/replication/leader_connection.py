@@ -13,10 +13,12 @@ from typing import Any, TypeVar
 
 from google.protobuf.message import Message
 
-from regatta.base import clock, limits
+from regatta.base import clock, effects, limits
 from regatta.base.errors import (
     Code,
     FailedPrecondition,
+    Outcome,
+    Reason,
     RegattaError,
     StartError,
     Unavailable,
@@ -49,6 +51,7 @@ import grpc
 
 Answer = TypeVar("Answer", bound=Message)
 SERVICE = "/regatta.following.v1.Leader"
+READS = {f"{SERVICE}/{method}" for method in ("Digests", "Report", "Locate", "Identify")}
 HEALTH = "/grpc.health.v1.Health/Check"
 SILENT = "the node has stopped responding"
 NO_ADDRESS = "the leader's address is not known: set --replication.leader-address"
@@ -57,6 +60,9 @@ reason_characters_max = 500
 
 class NotSent(Unavailable):
     """A request did not reach the node, so even a write can be retried."""
+
+    reason = Reason.LEADER_CLUSTER_UNREACHABLE
+    outcome = Outcome.NOT_APPLIED
 
 
 @dataclass(frozen=True, slots=True)
@@ -218,10 +224,16 @@ class LeaderConnection:
                 self._note_response()
                 yield response
         except TimeoutError:
-            raise Unavailable(f"no response for {silence_s:g} s") from None
+            raise Unavailable(
+                f"no response for {silence_s:g} s", reason=Reason.LEADER_CLUSTER_UNREACHABLE
+            ) from None
         except (grpc.RpcError, asyncio.CancelledError) as failure:
             error = self._error_of(failure)
-            raise (Unavailable(SILENT) if self._is_silent else error) from None
+            raise (
+                Unavailable(SILENT, reason=Reason.LEADER_CLUSTER_UNREACHABLE)
+                if self._is_silent
+                else error
+            ) from None
         finally:
             call.cancel()
 
@@ -232,12 +244,16 @@ class LeaderConnection:
         begin: Any = (await self._open()).unary_unary(path)
         calls, ended = self._calls, asyncio.get_running_loop().create_future()
         calls.add(ended)
+        steps = effects.Effects() if path in READS else effects.current()
+        steps.begin_step()
         try:
             response: bytes = await begin(
                 request, timeout=timeout_s, metadata=[*self._metadata, *metadata]
             )
         except (grpc.RpcError, asyncio.CancelledError) as failure:
-            raise self._error_of(failure, is_write=not path.startswith(f"{SERVICE}/")) from None
+            error = self._error_of(failure, is_write=not path.startswith(f"{SERVICE}/"))
+            steps.fail_step(error)
+            raise error from None
         finally:
             calls.discard(ended)
             ended.set_result(None)
@@ -251,14 +267,19 @@ class LeaderConnection:
             if task is None or task.cancelling():
                 raise failure
             cause = SILENT if self._is_silent else "the connection was closed"
-            return Unavailable(f"{cause}: a write may still take effect" if is_write else cause)
+            return Unavailable(
+                f"{cause}: a write may still take effect" if is_write else cause,
+                reason=Reason.LEADER_CLUSTER_UNREACHABLE,
+            )
         found = client_errors.error_of(failure, self.address)
         if is_write:
             client_errors.with_outcome(found)
         text = printable(found.text[:reason_characters_max])
         if isinstance(found, client_errors.NoConnection):
             return NotSent(text)
-        return error_of(Code[found.code], text)
+        is_lost = found.reason in (Reason.CONNECTION_LOST, Reason.PROXY_REJECTED)
+        reason = Reason.LEADER_CLUSTER_UNREACHABLE if is_lost else found.reason
+        return error_of(Code[found.code], text, reason, found.outcome, found.metadata)
 
     def _note_response(self) -> None:
         self._heard_s = clock.monotonic()

@@ -30,7 +30,7 @@ class ReadTxn:
     def work(self, slice_ns: int) -> bool:
         """Continue for *slice_ns*, without the GIL. Returns True at the end, or when cancelled."""
     def result(self) -> tuple[int, bool, bytes]:
-        """Return (gRPC code, failure branch, CommandResult or error text)."""
+        """Return (packed status, failure branch, CommandResult or error text)."""
 
 def extend_hash(data: bytes | bytearray, hash: int = ...) -> int:
     """Return the hash of a HashScan that continues with *data*, or that begins with it."""

@@ -24,6 +24,7 @@ from regatta.base.wire._etcd cimport (
 from regatta.base.wire._reader cimport KIND_BYTES, Field, Slice, field_next
 from regatta.base.wire._sized cimport far_number_write, head_write, message_field_size, number_write
 from regatta.base.wire._stamps cimport stamp_size, stamp_write
+from regatta.base.wire._status cimport STATUS_WITHOUT_DETAILS
 from regatta.base.wire._varint cimport varint_write
 from regatta.cluster.replica._cluster_clock cimport ClusterClock
 from regatta.cluster.replica._leaders cimport Leader, Leaders
@@ -40,7 +41,8 @@ from regatta.tables.kv._permissions cimport Access, Rights
 from regatta.tables.kv._work cimport WORK_SINGLE_US
 
 from regatta.base import limits
-from regatta.base.errors import ETCD_RESPONSE_TOO_LARGE, Code
+from regatta.base.error_encoding import native_error, rejection
+from regatta.base.errors import Code, Reason
 from regatta.etcd.errors import TIMED_OUT, translated
 
 cdef enum:
@@ -51,10 +53,12 @@ cdef enum:
 
 cdef const char *SERVICE = "/etcdserverpb.KV/"
 cdef bytes timed_out = TIMED_OUT.encode()
-cdef bytes too_large = ETCD_RESPONSE_TOO_LARGE.encode()
 cdef int OK = Code.OK
 cdef int CANCELLED = Code.CANCELLED
 cdef int UNAVAILABLE = Code.UNAVAILABLE
+cdef int RESPONSE_TOO_LARGE = rejection(Code.RESOURCE_EXHAUSTED, Reason.RESPONSE_TOO_LARGE)
+cdef int HANDED_OVER = rejection(Code.UNAVAILABLE, Reason.HANDED_OVER)
+cdef int NOT_LEADER_CLUSTER = rejection(Code.FAILED_PRECONDITION, Reason.NOT_LEADER_CLUSTER)
 cdef size_t request_bytes_max = limits.slice_bytes_max
 cdef size_t call_pairs_max = limits.slice_pairs_max + 1
 cdef size_t call_bytes_max = limits.native_call_bytes_max
@@ -99,13 +103,14 @@ cdef class PendingCall:
             return
         self.calls.end_pending(CANCELLED if self.stream == NULL else code, clock_ns() - self.begun_ns)
         if self.stream != NULL:
-            self.responder.answer_pending(self.stream, response.data, response.size, code, text)
+            self.responder.answer_pending(self.stream, response.data, response.size,
+                                          code | STATUS_WITHOUT_DETAILS if code else OK, text)
         self.responder = self.calls = None
 
-    cdef int fail(self, int code, str text, bint is_write) except -1:
-        code, text = translated(Code(code), text, is_write=is_write)
-        cdef bytes encoded = text.encode()
-        self.end(&made, code, encoded)
+    cdef int fail(self, object error) except -1:
+        error = translated(error)
+        cdef bytes encoded = str(error).encode()
+        self.end(&made, error.code, encoded)
         return 0
 
     cdef void decline(self, Slice request) noexcept:
@@ -148,7 +153,7 @@ cdef class ConfirmedRead:
 
     def fail(self, error):
         """Send an error."""
-        self.call.fail(error.code, str(error), False)
+        self.call.fail(error)
 
     @property
     def is_wanted(self):
@@ -166,10 +171,12 @@ cdef class EtcdWrite(PendingWrite):
     cdef Slice request          # within the command
 
     cpdef int complete(self, int code, bint failure_branch, bytes payload) except -1:
-        if code != 0 and payload == too_large:
+        if code == RESPONSE_TOO_LARGE:
             self.call.decline(self.request)     # the router reserves memory for the response
+        elif code == HANDED_OVER or code == NOT_LEADER_CLUSTER:
+            self.call.decline(self.request)     # the router forwards it
         elif code != 0:
-            self.call.fail(code, payload.decode(), True)
+            self.call.fail(native_error(code, payload))
         elif self.write_response(Slice(<const uint8_t *>PyBytes_AS_STRING(payload), len(payload))) < 0:
             self.call.end(&made, UNAVAILABLE, timed_out)
         else:
@@ -195,7 +202,7 @@ cdef class EtcdWrite(PendingWrite):
         return self.handler.append_header(&made, revision) or buffer_append(&made, body.data, body.size)
 
     cpdef int fail(self, object error) except -1:
-        return self.call.fail(error.code, str(error), True)
+        return self.call.fail(error)
 
     cpdef int check_deadline(self, int64_t time_ns, bint is_dropped) except -1:
         return WAITS if self.call.is_waiting(time_ns) else OVER

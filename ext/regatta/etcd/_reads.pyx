@@ -20,7 +20,7 @@ from regatta.storage._txn cimport reading_begin
 from regatta.storage._undo cimport Past, user_key
 
 from regatta.base import limits
-from regatta.base.errors import error_of
+from regatta.base.error_encoding import native_error
 
 cdef size_t slice_steps = limits.slice_pairs_max
 cdef size_t page_steps_max = limits.scan_visits_max
@@ -136,5 +136,5 @@ cdef class EtcdReadTxn:
 
     def result(self):
         if self.status.code != 0:
-            raise error_of(self.status.code, self.status.text.decode())
+            raise native_error(self.status.code, self.status.text)
         return content_of(&self.response)

@@ -16,6 +16,7 @@ from regatta.base.wire._command cimport (
     next_message, pair_decode,
 )
 from regatta.base.wire._format6 cimport creation_upgrade
+from regatta.base.wire._status cimport status_in_doubt
 from regatta.base.wire._table_meta cimport (
     ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, KeySpace, Promotion, has_handed_over,
 )
@@ -73,7 +74,8 @@ from regatta.storage._txn cimport transact
 from regatta.storage._writer_thread cimport ITEM_UNDONE
 
 from regatta.base import errors
-from regatta.base.errors import Code
+from regatta.base.error_encoding import rejection
+from regatta.base.errors import Code, Reason
 
 cdef enum:
     SEQUENCE_DEPTH_MAX = 4
@@ -86,11 +88,16 @@ cdef struct FollowedPart:       # a followed table to which upstream entries are
     Group *group
 
 cdef int ABORTED = Code.ABORTED
-cdef int FAILED_PRECONDITION = Code.FAILED_PRECONDITION
 cdef int INTERNAL = Code.INTERNAL
-cdef int UNAVAILABLE = Code.UNAVAILABLE
+cdef int CONFLICT = rejection(Code.ABORTED, Reason.CONFLICT)
+cdef int HANDED_OVER = rejection(Code.UNAVAILABLE, Reason.HANDED_OVER)
+cdef int TABLE_GONE = rejection(Code.UNAVAILABLE, Reason.TABLE_GONE)
+cdef int TABLE_NOT_FOLLOWED = rejection(Code.FAILED_PRECONDITION, Reason.TABLE_NOT_FOLLOWED)
+cdef int NOT_LEADER_CLUSTER = rejection(Code.FAILED_PRECONDITION, Reason.NOT_LEADER_CLUSTER)
+cdef int NOT_AN_INTEGER = rejection(Code.FAILED_PRECONDITION, Reason.NOT_AN_INTEGER)
+cdef int INTEGER_OVERFLOW = rejection(Code.FAILED_PRECONDITION, Reason.INTEGER_OVERFLOW)
 cdef bytes handed_over = errors.HANDED_OVER.encode()
-cdef const char *HANDED_OVER = handed_over
+cdef const char *HANDED_OVER_TEXT = handed_over
 
 
 cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, uint64_t revision,
@@ -188,7 +195,7 @@ cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Comman
                 and memcmp(catalogue.incarnation, command.kv.value.data, INCARNATION_SIZE) == 0):
             memcpy(catalogue.incarnation, command.kv.value.data + INCARNATION_SIZE, INCARNATION_SIZE)
         else:
-            status.code, status.text = ABORTED, b"the cluster id was changed concurrently"
+            status.code, status.text = CONFLICT, b"the cluster id was changed concurrently"
         return 0
     if command.type == COMMAND_DELETE:
         return table_delete(run.tables, txn, command.kv, status)
@@ -220,24 +227,24 @@ cdef inline bint is_allowed(const Execution *run, const Group *group, const Comm
     """Reject writes to closed tables, local writes to followed ones, upstream writes to others."""
     cdef bint is_followed = group.meta.role == ROLE_FOLLOWED
     if group.closed_index:
-        status.code, status.text = UNAVAILABLE, b"the table is being deleted: nothing was written"
+        status.code, status.text = TABLE_GONE, b"the table is being deleted: nothing was written"
         return False
     if command.type == COMMAND_REPLICATED or (
             command.type == COMMAND_FINISH_RESTORE and command.meta.role == ROLE_FOLLOWED):
         if (is_followed and run.depth == 0 and not group.meta.upstream.is_held
                 and (command.has_restore or not group.meta.upstream.needs_copy)):
             return True
-        status.text = b"the table is held, or does not follow a cluster"
+        status.code, status.text = TABLE_NOT_FOLLOWED, b"the table is held, or does not follow a cluster"
     elif has_handed_over(&group.meta) and (
             command.type == COMMAND_FINISH_RESTORE or changes_pairs(command.type)):
-        status.code, status.text = UNAVAILABLE, HANDED_OVER
+        status.code, status.text = HANDED_OVER, HANDED_OVER_TEXT
         return False
     elif not is_followed or command.has_restore and not command.is_replacement or not (
             command.is_replacement or changes_pairs(command.type) or command.type == COMMAND_RAISE_REVISION):
         return True
     else:
         status.text = b"the table follows a leader cluster: write there; nothing was written"
-    status.code = FAILED_PRECONDITION
+        status.code = NOT_LEADER_CLUSTER
     return False
 
 
@@ -428,7 +435,7 @@ cdef int increment(Execution *run, MDB_txn *txn, Group *group, const Command *co
     code = number_load(txn, run.data, group.table.id, pair.key, command.time_ms if has_ttl else 0,
                        &number, &deadline_ms)
     if code == NOT_A_NUMBER or code == 0 and not sum_fits(number, command.by):
-        status.code = FAILED_PRECONDITION
+        status.code = NOT_AN_INTEGER if code == NOT_A_NUMBER else INTEGER_OVERFLOW
         status.text = (b"the value is not a 64-bit integer; nothing was changed"
                        if code == NOT_A_NUMBER else
                        b"the sum does not fit into 64 bits; nothing was changed")
@@ -618,6 +625,7 @@ cdef int run_sequence(Execution *run, MDB_txn *txn, Group *group, Slice rest, ui
         code = command_run(run, txn, group, message, revision, &one)
         if one.code != 0:
             status[0] = one
+            status.code = status_in_doubt(one.code)
     run.depth -= 1
     return code
 
@@ -641,7 +649,7 @@ cdef int write_differences(Execution *run, MDB_txn *txn, Group *group, Slice mes
                            uint64_t revision, CommandStatus *status) noexcept nogil:
     """End a replacement with the writes that its proposer has computed as of the previous entry."""
     if revision != command.previous_revision + 1:
-        status.code, status.text = ABORTED, b"another entry was applied first"
+        status.code, status.text = CONFLICT, b"another entry was applied first"
         marks_set(&run.marks, MARK_NOTHING)
         return 0
     return cancel_restore(run, txn, group) or execute(run, txn, group, message, command, revision, status)
@@ -677,6 +685,7 @@ cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
         if code == 0 and command.is_replacement and hidden_exceeds_quota(
                 &group.meta, &table, &found.table, group.local.is_staging, run.quota_text, status):
             return ITEM_UNDONE
+    status.code = status_in_doubt(status.code)      # even a part that has failed advances the position
     found.position = part.next
     return restoring_store(txn, run.tables.meta, group.id, &found) if code == 0 else code
 

@@ -22,7 +22,7 @@ from regatta.storage._seal cimport page_seal
 from typing import NamedTuple
 
 from regatta.base import limits
-from regatta.base.errors import ResourceExhausted, StartError
+from regatta.base.errors import Reason, ResourceExhausted, StartError
 from regatta.base.files import open_own, sync_directory
 from regatta.base.measure import disk_bounds_s
 from regatta.storage.checkpoint import CheckpointFile, missing_checkpoint, note_newest
@@ -481,7 +481,7 @@ cdef class Environment:
         if code == 0:
             return
         if code == MDB_READERS_FULL:
-            raise ResourceExhausted("too many concurrent reads: retry later")
+            raise ResourceExhausted("too many concurrent reads: retry later", reason=Reason.OVERLOADED)
         if code in (MDB_INVALID, MDB_VERSION_MISMATCH, MDB_CORRUPTED, MDB_PAGE_NOTFOUND):
             remedy = "restore the directory from a backup, or use an empty directory"
         else:

@@ -27,7 +27,8 @@ from regatta.storage._record cimport (
 from regatta.storage._scan cimport Query, Scan, compare_bytes, scan_begin, scan_next, work_count_pair
 
 from regatta.base import limits
-from regatta.base.errors import ETCD_RESPONSE_TOO_LARGE, Code
+from regatta.base.error_encoding import rejection
+from regatta.base.errors import ETCD_RESPONSE_TOO_LARGE, Code, Reason
 
 cdef enum:
     REJECTED = -28              # distinct from LMDB's codes: run.status has the error
@@ -39,10 +40,12 @@ cdef enum:
 ctypedef int (*Visit)(EtcdRun *run, const EtcdOperation *operation) noexcept nogil
 
 cdef int INTERNAL = Code.INTERNAL
-cdef int INVALID_ARGUMENT = Code.INVALID_ARGUMENT
-cdef int NOT_FOUND = Code.NOT_FOUND
-cdef int OUT_OF_RANGE = Code.OUT_OF_RANGE
-cdef int RESOURCE_EXHAUSTED = Code.RESOURCE_EXHAUSTED
+cdef int INVALID_ARGUMENT = rejection(Code.INVALID_ARGUMENT, Reason.KEY_NOT_FOUND)
+cdef int NOT_FOUND = rejection(Code.NOT_FOUND)
+cdef int COMPACTED = rejection(Code.OUT_OF_RANGE, Reason.REVISION_COMPACTED)
+cdef int FUTURE_REVISION = rejection(Code.OUT_OF_RANGE, Reason.FUTURE_REVISION)
+cdef int RESPONSE_TOO_LARGE = rejection(Code.RESOURCE_EXHAUSTED, Reason.RESPONSE_TOO_LARGE)
+cdef int RESOURCE_EXHAUSTED = rejection(Code.RESOURCE_EXHAUSTED)
 cdef uint64_t lease_bytes_max = limits.lease_keys_bytes_max
 
 cdef bytes too_large = ETCD_RESPONSE_TOO_LARGE.encode()
@@ -180,9 +183,9 @@ cdef int _check(EtcdRun *run, const EtcdOperation *operation) noexcept nogil:
     if operation.type == ETCD_RANGE:
         # The proposer leaves a revision in the request only if it could not read it.
         if operation.revision < 0:
-            return _reject(run, OUT_OF_RANGE, b"etcdserver: mvcc: required revision has been compacted")
+            return _reject(run, COMPACTED, b"etcdserver: mvcc: required revision has been compacted")
         if operation.revision > 0:
-            return _reject(run, OUT_OF_RANGE, b"etcdserver: mvcc: required revision is a future revision")
+            return _reject(run, FUTURE_REVISION, b"etcdserver: mvcc: required revision is a future revision")
         return 0
     if run.recorder == NULL:
         return _malformed(run)
@@ -266,7 +269,7 @@ cdef int _read(EtcdRun *run, const EtcdOperation *operation, uint32_t number) no
     code = etcd_range_step(&scan, run.out, number, True, <size_t>-1, run.size_max)
     cursor_close(cursor)
     if code == RANGE_PAUSED:
-        return _reject(run, RESOURCE_EXHAUSTED, TOO_LARGE)
+        return _reject(run, RESPONSE_TOO_LARGE, TOO_LARGE)
     return ENOMEM if code == 0 and operation.type == ETCD_RANGE and etcd_range_end(&scan, run.out) < 0 else code
 
 

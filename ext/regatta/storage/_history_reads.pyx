@@ -26,7 +26,7 @@ from regatta.storage._undo cimport (
 )
 
 from regatta.base import limits
-from regatta.base.errors import ResourceExhausted
+from regatta.base.errors import Reason, ResourceExhausted
 from regatta.storage import eras
 
 cdef uint64_t ENDLESS = <uint64_t>-1
@@ -216,7 +216,7 @@ def version_at(ReadSnapshot snapshot not None, uint64_t table_id, bytes key not 
         while code == PAST_WALKING and not snapshot.cancelled:
             code = past_step(&past, &stored, &value)
     if code == PAST_WALKING:
-        raise ResourceExhausted("snapshot expired")
+        raise ResourceExhausted("snapshot expired", reason=Reason.SNAPSHOT_EXPIRED)
     if code == MDB_NOTFOUND:
         return None, past.next
     check(code or (UNDO_DAMAGED if record_open(&stored, &value, &record) < 0 else 0))

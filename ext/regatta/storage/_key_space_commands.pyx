@@ -26,13 +26,15 @@ from regatta.storage._txn cimport writing_begin
 from regatta.storage._writer_thread cimport ITEM_UNDONE
 
 from regatta.base import limits
-from regatta.base.errors import Code
+from regatta.base.error_encoding import rejection
+from regatta.base.errors import Code, Reason
 
-cdef int ABORTED = Code.ABORTED
-cdef int FAILED_PRECONDITION = Code.FAILED_PRECONDITION
+cdef int FAILED_PRECONDITION = rejection(Code.FAILED_PRECONDITION)
 cdef int INTERNAL = Code.INTERNAL
-cdef int NOT_FOUND = Code.NOT_FOUND
-cdef int OUT_OF_RANGE = Code.OUT_OF_RANGE
+cdef int NOT_FOUND = rejection(Code.NOT_FOUND)
+cdef int COMPACTED = rejection(Code.OUT_OF_RANGE, Reason.REVISION_COMPACTED)
+cdef int FUTURE_REVISION = rejection(Code.OUT_OF_RANGE, Reason.FUTURE_REVISION)
+cdef int CONFLICT = rejection(Code.ABORTED, Reason.CONFLICT)
 cdef size_t answer_bytes_max = limits.txn_answer_bytes_max
 cdef uint64_t pairs_max = limits.delete_step_pairs_max
 
@@ -89,7 +91,7 @@ cdef int _check_guards(MDB_txn *txn, const Execution *run, const Group *group, S
         if code != 0 and code != MDB_NOTFOUND:
             return code
         if pair.mod_revision != (record.mod_revision if code == 0 and record_parse(&value, &record) == 0 else 0):
-            status.code, status.text = ABORTED, b"a key has changed since its value was read"
+            status.code, status.text = CONFLICT, b"a key has changed since its value was read"
     return 0
 
 
@@ -152,8 +154,8 @@ cdef int _revoke(Execution *run, MDB_txn *txn, Group *group, Slice key, CommandS
 
 cdef void _compact(KeySpace *key_space, uint64_t revision, CommandStatus *status) noexcept nogil:
     if revision <= key_space.compacted:
-        status.code, status.text = OUT_OF_RANGE, b"etcdserver: mvcc: required revision has been compacted"
+        status.code, status.text = COMPACTED, b"etcdserver: mvcc: required revision has been compacted"
     elif revision > key_space.changed:
-        status.code, status.text = OUT_OF_RANGE, b"etcdserver: mvcc: required revision is a future revision"
+        status.code, status.text = FUTURE_REVISION, b"etcdserver: mvcc: required revision is a future revision"
     else:
         key_space.compacted = revision

@@ -72,7 +72,7 @@ cdef int pairs_discard(MDB_txn *txn, MDB_dbi dbi, uint64_t table, size_t *pairs_
                        size_t *bytes_left) noexcept nogil
 
 cdef struct CommandStatus:      # the status of a command, in addition to its result message
-    int code                    # gRPC code
+    int code                    # gRPC code, reason and outcome, as a packed status (_status.pxd)
     bint failure_branch         # for a transaction: a comparison was false
     const char *text            # outlives the batch; NULL if code is 0
 

@@ -26,14 +26,16 @@ from regatta.storage._scan cimport (
 )
 from regatta.storage._undo cimport UNDO_DELETED, UNDO_TTL_ADDED
 
-from regatta.base.errors import Code
+from regatta.base.error_encoding import rejection
+from regatta.base.errors import Code, Reason
 
 cdef enum:
     STEP_PAGE_BYTES = 4096      # as in lmdb-leaves.patch
 
 cdef int CANCELLED = Code.CANCELLED
-cdef int RESOURCE_EXHAUSTED = Code.RESOURCE_EXHAUSTED
 cdef int DATA_LOSS = Code.DATA_LOSS
+cdef int RESPONSE_TOO_LARGE = rejection(Code.RESOURCE_EXHAUSTED, Reason.RESPONSE_TOO_LARGE)
+cdef int TXN_TOO_LARGE = rejection(Code.RESOURCE_EXHAUSTED, Reason.TXN_TOO_LARGE)
 
 
 cdef int pair_put(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, const Pair *pair,
@@ -494,11 +496,11 @@ cdef int pairs_discard(MDB_txn *txn, MDB_dbi dbi, uint64_t table, size_t *pairs_
 
 cdef int status_from_code(int code, const Work *work, CommandStatus *status) noexcept nogil:
     if code == PAIRS_TOO_LARGE:
-        status.code = RESOURCE_EXHAUSTED
+        status.code = RESPONSE_TOO_LARGE
         status.text = b"the previous values exceed 4 MiB; nothing was changed"
         return 0
     if code == PAIRS_TOO_MANY:
-        status.code = RESOURCE_EXHAUSTED
+        status.code = RESPONSE_TOO_LARGE
         status.text = b"there are more than 150,000 previous values; nothing was changed"
         return 0
     if code == PAIRS_DAMAGED:
@@ -506,7 +508,7 @@ cdef int status_from_code(int code, const Work *work, CommandStatus *status) noe
         status.text = b"a stored record is damaged; nothing was changed"
         return 0
     if code == WORK_EXHAUSTED:
-        status.code, status.text = RESOURCE_EXHAUSTED, work.text
+        status.code, status.text = TXN_TOO_LARGE, work.text
         return 0
     if code == WORK_CANCELLED:
         status.code, status.text = CANCELLED, b"the transaction was cancelled"

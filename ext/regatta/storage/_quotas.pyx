@@ -1,9 +1,10 @@
 from libc.stdint cimport uint64_t
 from libc.stdio cimport snprintf
 
-from regatta.base.errors import Code
+from regatta.base.error_encoding import rejection
+from regatta.base.errors import Code, Reason
 
-cdef int RESOURCE_EXHAUSTED = Code.RESOURCE_EXHAUSTED
+cdef int QUOTA_EXCEEDED = rejection(Code.RESOURCE_EXHAUSTED, Reason.QUOTA_EXCEEDED)
 
 
 cdef bint exceeds_quota(const TableMeta *meta, const Table *before, const Table *after, char *text,
@@ -33,4 +34,4 @@ cdef void _reject(uint64_t quota, const char *unit, char *text, CommandStatus *s
              b"the table would exceed its quota of %llu %s, and nothing was changed: delete keys, or ask "
              b"an administrator to raise the quota with `regatta tables set-quota`",
              <unsigned long long>quota, unit)
-    status[0] = CommandStatus(RESOURCE_EXHAUSTED, False, text)
+    status[0] = CommandStatus(QUOTA_EXCEEDED, False, text)

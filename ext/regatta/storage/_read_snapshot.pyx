@@ -33,7 +33,7 @@ from regatta.storage._undo cimport UNDO_DAMAGED, Past, user_key
 from typing import NamedTuple
 
 from regatta.base import limits
-from regatta.base.errors import DataLoss, Internal, ResourceExhausted
+from regatta.base.errors import DataLoss, Internal, Reason, ResourceExhausted
 from regatta.storage import eras, table_meta
 
 cdef enum:
@@ -138,7 +138,7 @@ cdef class ReadSnapshot:
 
     cdef int check_open(self) except -1:
         if self.txn == NULL:
-            raise ResourceExhausted("snapshot expired")
+            raise ResourceExhausted("snapshot expired", reason=Reason.SNAPSHOT_EXPIRED)
         return 0
 
     def find(self, bytes name not None):
@@ -509,7 +509,7 @@ cdef int check(int code) except -1:
     if code == 0:
         return 0
     if code == MDB_READERS_FULL:
-        raise ResourceExhausted("too many concurrent reads: retry later")
+        raise ResourceExhausted("too many concurrent reads: retry later", reason=Reason.OVERLOADED)
     if code == CATALOGUE_DAMAGED or code == UNDO_DAMAGED:
         raise DataLoss("a stored record is damaged")
     if tells_damage(code):

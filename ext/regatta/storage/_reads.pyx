@@ -33,13 +33,14 @@ from regatta.storage._txn cimport comparison_holds, reading_begin
 from regatta.storage._undo cimport Past
 
 from regatta.base import limits
-from regatta.base.errors import Code
+from regatta.base.error_encoding import rejection
+from regatta.base.errors import Code, Reason
 
 cdef enum:
     PAUSED = 0                  # the time slice ended before the end of the table
 
 cdef int INTERNAL = Code.INTERNAL
-cdef int RESOURCE_EXHAUSTED = Code.RESOURCE_EXHAUSTED
+cdef int RESPONSE_TOO_LARGE = rejection(Code.RESOURCE_EXHAUSTED, Reason.RESPONSE_TOO_LARGE)
 cdef uint64_t FNV_OFFSET = 14695981039346656037U
 cdef uint64_t FNV_PRIME = 1099511628211U
 cdef size_t slice_pairs = limits.slice_pairs_max
@@ -230,7 +231,7 @@ cdef class ReadTxn:
         return done
 
     def result(self):
-        """Return (gRPC code, failure branch, CommandResult or error text)."""
+        """Return (packed status, failure branch, CommandResult or error text)."""
         if self.status.code != 0:
             return self.status.code, False, <bytes>self.status.text
         return (0, self.status.failure_branch,
@@ -312,7 +313,7 @@ cdef class ReadTxn:
                 or message_end(&self.answer, self.response) < 0):
             return ENOMEM
         if self.answer.size > answer_bytes_max:
-            self.status.code = RESOURCE_EXHAUSTED
+            self.status.code = RESPONSE_TOO_LARGE
             self.status.text = b"the transaction's response exceeds 16 MiB; nothing was changed"
             # The response is discarded: skip the other operations.
             self.operations.size = 0

@@ -15,6 +15,7 @@ from regatta.base.wire._command cimport (
 )
 from regatta.base.wire._format6 cimport incarnation_upgrade
 from regatta.base.wire._reader cimport Slice
+from regatta.base.wire._status cimport status_code
 from regatta.base.wire._table_meta cimport TableMeta
 from regatta.base.wire._writer cimport write_varint
 from regatta.raft._message cimport Entry
@@ -68,7 +69,8 @@ from regatta.storage._tables cimport Tables
 from regatta.storage._writer_thread cimport ITEM_UNDONE, BatchWriter, load_acquire, store_release
 
 from regatta.base import limits
-from regatta.base.errors import Code
+from regatta.base.error_encoding import pack_status
+from regatta.base.errors import Code, Reason
 
 cdef enum:
     ITEM_APPLY = 1
@@ -95,8 +97,8 @@ cdef uint64_t TRIMS_OF = <uint64_t>1 << 61      # OR with a group id: the lane t
 
 cdef int ABORTED = Code.ABORTED
 cdef int INTERNAL = Code.INTERNAL
-cdef int RESOURCE_EXHAUSTED = Code.RESOURCE_EXHAUSTED
 cdef int DATA_LOSS = Code.DATA_LOSS
+cdef int TXN_TOO_LARGE = pack_status(Code.RESOURCE_EXHAUSTED, Reason.TXN_TOO_LARGE)
 cdef uint32_t UNIMPLEMENTED = Code.UNIMPLEMENTED
 cdef size_t batch_bytes_max = limits.commit_batch_bytes_max
 
@@ -276,10 +278,11 @@ cdef class StateMachine(BatchWriter):
 
     def take_results(self):
         """Return a list of (gRPC code, failure branch, result or error text), oldest first."""
-        return [result for _, results in self.take_group_results() for result in results]
+        return [(status_code(status), failure_branch, payload)
+                for _, results in self.take_group_results() for status, failure_branch, payload in results]
 
     def take_group_results(self):
-        """Return (group, its results) for each run of results of one group, oldest first."""
+        """Return (group, its results) for each run of results of one group, with packed statuses."""
         cdef Buffer taken
         cdef ResultHead head
         cdef size_t offset = 0
@@ -502,10 +505,11 @@ cdef class StateMachine(BatchWriter):
             self.tables.avoids_history = True   # replicas without history may apply the entry
             return True
         self.refusal.group, self.refusal.index = item.group, item.index
+        # The outcome stays unknown, since other replicas may apply the entry.
         memset(&self.refusal.status, 0, sizeof(CommandStatus))
         self.refusal.by_damage = code == MDB_CORRUPTED or code == MDB_PAGE_NOTFOUND
         if code == MDB_TXN_FULL or code == MDB_CURSOR_FULL or code == MDB_PAGE_FULL:
-            self.refusal.status.code = RESOURCE_EXHAUSTED
+            self.refusal.status.code = TXN_TOO_LARGE
             self.refusal.status.text = (b"the command's changes do not fit into one storage "
                                         b"transaction; nothing was changed")
         elif self.refusal.by_damage:

@@ -26,10 +26,11 @@ from regatta.storage._undo cimport PAST_WALKING, UNDO_DAMAGED
 from regatta.storage._writer_thread cimport ITEM_UNDONE
 
 from regatta.base import limits
-from regatta.base.errors import Code
+from regatta.base.error_encoding import rejection
+from regatta.base.errors import Code, Reason
 
 cdef int INTERNAL = Code.INTERNAL
-cdef int RESOURCE_EXHAUSTED = Code.RESOURCE_EXHAUSTED
+cdef int RESPONSE_TOO_LARGE = rejection(Code.RESOURCE_EXHAUSTED, Reason.RESPONSE_TOO_LARGE)
 cdef size_t answer_bytes_max = limits.txn_answer_bytes_max
 cdef uint64_t pairs_max = limits.txn_pairs_max
 cdef uint64_t read_bytes_max = limits.txn_read_bytes_max
@@ -145,7 +146,7 @@ cdef int _run(MDB_txn *txn, MDB_dbi dbi, MDB_cursor **puts, Table *table, Record
         if code != 0:
             return status_from_code(code, work, status)
         if result.size - result_before > bytes_max:
-            status.code, status.text = RESOURCE_EXHAUSTED, ANSWER_TOO_LONG
+            status.code, status.text = RESPONSE_TOO_LARGE, ANSWER_TOO_LONG
             if command.answer_bytes_max:
                 status.text = ANSWER_TOO_LONG_FOR_CLIENTS
             return 0

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from regatta.base.errors import FailedPrecondition, InvalidArgument, NotFound
+from regatta.base.errors import FailedPrecondition, InvalidArgument, NotFound, Reason
 from regatta.base.printable import listed
 from regatta.cluster.members.members_record import find
 from regatta.pb.members_pb2 import Member, Members
@@ -36,7 +36,9 @@ def replace(members: Members, old: int, new: int, address: str) -> Members:
         return changed
     leaving = get_member(changed, old)
     if leaving.role == Member.LEAVING:
-        raise FailedPrecondition(f"node {old} is already leaving the cluster")
+        raise FailedPrecondition(
+            f"node {old} is already leaving the cluster", reason=Reason.OPERATION_IN_PROGRESS
+        )
     learns = leaving.role == Member.LEARNER
     leaving.role = Member.LEAVING
     changed = add(changed, new, address, learns=learns)
@@ -55,7 +57,9 @@ def remove(members: Members, node: int) -> Members:
         stays.role, leaving.replaces = leaving.role, 0
     leaving.role = Member.LEAVING
     if not voters_of(changed):
-        raise FailedPrecondition(f"cannot remove node {node}: it is the only voter")
+        raise FailedPrecondition(
+            f"cannot remove node {node}: it is the only voter", reason=Reason.QUORUM_AT_RISK
+        )
     return changed
 
 
@@ -79,7 +83,9 @@ def drain(members: Members, node: int, *, undo: bool = False) -> Members:
     changed = copy_of(members)
     get_member(changed, node).is_drained = not undo
     if all(member.is_drained for member in changed.members if member.role == Member.VOTER):
-        raise FailedPrecondition(f"cannot drain node {node}: no other node could lead")
+        raise FailedPrecondition(
+            f"cannot drain node {node}: no other node could lead", reason=Reason.QUORUM_AT_RISK
+        )
     return changed
 
 
@@ -91,10 +97,11 @@ def check_new(members: Members, node: int, address: str) -> None:
         raise InvalidArgument(f"address must be host:port, got {address[:address_bytes_max]!r}")
     if node in members.removed:
         raise FailedPrecondition(
-            f"node {node} was removed, and ids cannot be reused: give the new node another id"
+            f"node {node} was removed, and ids cannot be reused: give the new node another id",
+            reason=Reason.MEMBER_EXISTS,
         )
     if find(members, node) is not None:
-        raise FailedPrecondition(f"node {node} is a member already")
+        raise FailedPrecondition(f"node {node} is a member already", reason=Reason.MEMBER_EXISTS)
     if member := member_at(members, address):
         raise InvalidArgument(f"address {address} is already used by node {member.id}")
     if len(members.members) >= members_max:
@@ -125,7 +132,8 @@ def check_quorum(members: Members, is_reachable: Callable[[int], bool]) -> None:
     if 2 * len(missing) >= len(voters):
         raise FailedPrecondition(
             f"the change would lose quorum: of voters {listed(voters)}, these are unreachable: "
-            f"{listed(missing)}. Start or replace them first"
+            f"{listed(missing)}. Start or replace them first",
+            reason=Reason.QUORUM_AT_RISK,
         )
 
 
@@ -138,7 +146,9 @@ def get_member(members: Members, node: int) -> Member:
     """Return the member with id *node*. Raises NotFound if there is none."""
     member = find(members, node)
     if member is None:
-        raise NotFound(f"node {node} is not a member of this cluster")
+        raise NotFound(
+            f"node {node} is not a member of this cluster", reason=Reason.MEMBER_NOT_FOUND
+        )
     return member
 
 

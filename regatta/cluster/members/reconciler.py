@@ -13,7 +13,14 @@ from itertools import islice
 from operator import and_
 
 from regatta.base import limits
-from regatta.base.errors import Aborted, FailedPrecondition, RegattaError, Unavailable
+from regatta.base.errors import (
+    Aborted,
+    FailedPrecondition,
+    Outcome,
+    Reason,
+    RegattaError,
+    Unavailable,
+)
 from regatta.cluster.members import member_changes
 from regatta.cluster.members.balance import Balance
 from regatta.cluster.members.members_record import Record, find, read, replace_command
@@ -204,21 +211,30 @@ class Reconciler:
         for _ in range(change_tries_max):
             await self._driver.wait_until_latest(self._catalogue)
             if not self.record.index:
-                raise FailedPrecondition(self._why_no_record())
+                raise self._no_record_error()
             try:
                 await self._replace(edit(self.record.members))
                 return
             except Aborted:
                 continue
-        raise Unavailable("another membership change is in progress: try again")
+        raise Unavailable(
+            "another membership change is in progress: try again",
+            reason=Reason.OPERATION_IN_PROGRESS,
+            outcome=Outcome.NOT_APPLIED,
+        )
 
-    def _why_no_record(self) -> str:
+    def _no_record_error(self) -> FailedPrecondition:
         for node in self._catalogue.core.conf_state.voters:
             if node not in self._announced:
-                return f"node {node} has not connected yet: start it first"
+                return FailedPrecondition(f"node {node} has not connected yet: start it first")
             if not self._announced[node].features & self._feature:
-                return f"node {node} does not support membership changes: upgrade it first"
-        return "the cluster is still starting: try again in a moment"
+                return FailedPrecondition(
+                    f"node {node} does not support membership changes: upgrade it first",
+                    reason=Reason.UPGRADE_REQUIRED,
+                )
+        return FailedPrecondition(
+            "the cluster is still starting: try again in a moment", reason=Reason.NODE_STARTING
+        )
 
     async def _replace(self, members: Members) -> None:
         if members != self.record.members:

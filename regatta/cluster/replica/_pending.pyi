@@ -71,7 +71,7 @@ class PendingWrite:
     def term(self) -> int:
         """The term of its log entry; 0 until it is appended."""
     def complete(self, code: int, failure_branch: bool, payload: bytes) -> int:
-        """Deliver the result: an encoded CommandResult, or an error message."""
+        """Deliver the result: an encoded CommandResult, or a packed status and its message."""
     def fail(self, error: RegattaError) -> int:
         """Report that the write was not applied, or that its outcome is unknown."""
     def check_deadline(self, time_ns: int, is_dropped: bool) -> Deadline:
@@ -127,6 +127,9 @@ def forward_again(forwarded: dict[int, PendingWrite], run: bytes, term: int) -> 
 
 def take_new(entries: list[Entry], taken: dict[bytes, int]) -> list[Entry]:
     """Return the *entries* not received before. *taken* holds each run's last write number."""
+
+def has_waiter(data: bytes) -> bool:
+    """Return whether the data of an entry ends with the id of a forwarded write."""
 
 def take_back(
     forwarded: dict[int, PendingWrite], run: bytes, entries: list[Entry]

@@ -3,7 +3,14 @@
 import logging
 
 from regatta.base import limits
-from regatta.base.errors import TOO_BUSY, ResourceExhausted, StartError, Unavailable
+from regatta.base.errors import (
+    TOO_BUSY,
+    Outcome,
+    Reason,
+    ResourceExhausted,
+    StartError,
+    Unavailable,
+)
 from regatta.cluster.replica._pending import Backlog, Taken
 from regatta.storage.disk_reserve import DiskReserve
 
@@ -40,9 +47,11 @@ class WriteAdmission:
         if taken == Taken.NO_ROOM and adds_data and self._has_room_again(command_bytes, count):
             taken = self._backlog.take(share, command_bytes, work_us, adds_data, count)
         if taken == Taken.BUSY:
-            raise Unavailable(TOO_BUSY)
+            raise Unavailable(TOO_BUSY, reason=Reason.TOO_MANY_WRITES, outcome=Outcome.NOT_APPLIED)
         if taken == Taken.NO_ROOM:
-            raise ResourceExhausted(no_room if adds_data else no_room_at_all)
+            raise ResourceExhausted(
+                no_room if adds_data else no_room_at_all, reason=Reason.DISK_FULL
+            )
 
     def take_own(self, share: Backlog, command_bytes: int) -> None:
         """Admit an internal command, which adds no data, regardless of the backlog limit.
@@ -50,7 +59,7 @@ class WriteAdmission:
         Raises ResourceExhausted when the disk is full.
         """
         if not self._reserve_room(command_bytes, 1, adds_data=False):
-            raise ResourceExhausted(no_room_at_all)
+            raise ResourceExhausted(no_room_at_all, reason=Reason.DISK_FULL)
         for backlog in (self._backlog, share):
             backlog.add(1, command_bytes, 0)
 

@@ -9,7 +9,15 @@ import select
 from collections.abc import Callable, Collection
 
 from regatta.base import clock, limits
-from regatta.base.errors import Internal, RegattaError, ResourceExhausted, StartError, Unavailable
+from regatta.base.errors import (
+    Internal,
+    Outcome,
+    Reason,
+    RegattaError,
+    ResourceExhausted,
+    StartError,
+    Unavailable,
+)
 from regatta.base.wire._stamps import stamp
 from regatta.cluster.replica._cluster_clock import ClusterClock
 from regatta.cluster.replica.admission import WriteAdmission
@@ -509,7 +517,7 @@ class Driver:
         ):
             await asyncio.sleep(0.005)
         self.backlog.is_open = False
-        self.handler.abandon("the node is stopping", Unavailable)
+        self.handler.abandon(Unavailable("the node is stopping", reason=Reason.NODE_STOPPING))
         for timer in (self._deadline_timer, self._look, self._commit_timer, self._ticking):
             if timer is not None:
                 timer.cancel()
@@ -538,7 +546,11 @@ class Driver:
         """
         if not self.backlog.is_open:
             is_early = self._loop is None
-            raise Unavailable("the node is starting" if is_early else "the node is stopping")
+            raise Unavailable(
+                "the node is starting" if is_early else "the node is stopping",
+                reason=Reason.NODE_STARTING if is_early else Reason.NODE_STOPPING,
+                outcome=Outcome.NOT_APPLIED,
+            )
         command += stamp(self.clock.stamp_ms(), author)
         try:
             if is_own:
@@ -607,7 +619,13 @@ class Driver:
             elif group > self._newest:  # the read found the table before this thread opened it
                 self._early.append((group, read))
             else:
-                read.fail(Unavailable("the table was deleted"))
+                read.fail(
+                    Unavailable(
+                        "the table was deleted",
+                        reason=Reason.TABLE_GONE,
+                        outcome=Outcome.NOT_APPLIED,
+                    )
+                )
 
     def schedule(self, replica: Replica) -> None:
         """Run *replica* at the end of this iteration of the loop."""
@@ -759,7 +777,7 @@ class Driver:
         logger.error("storage has failed permanently: %s", failure)
         self._crash_report.write(failure)
         self.renewals.release()
-        self.handler.abandon(failure, Internal)
+        self.handler.abandon(Internal(failure, reason=Reason.REPLICA_FAILED))
         self._on_failure(failure)
 
     def _note_stall(self) -> None:

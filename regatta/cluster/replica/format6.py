@@ -6,7 +6,7 @@ translation is `regatta.base.wire._format6`, which describes the encoding.
 
 import struct
 
-from regatta.base.errors import NO_TABLE_META, FailedPrecondition
+from regatta.base.errors import NO_TABLE_META, FailedPrecondition, Reason
 from regatta.pb.mvcc_pb2 import Command, KeyValue, TableMeta
 from regatta.storage import TableState
 
@@ -37,7 +37,7 @@ def downgrade(command: Command) -> Command:
         case Command.CREATE_TABLE:
             return creation(command)
         case Command.PROMOTE | Command.RAISE_REVISION | Command.SET_OPTIONS:
-            raise FailedPrecondition(NO_TABLE_META)
+            raise FailedPrecondition(NO_TABLE_META, reason=Reason.UPGRADE_REQUIRED)
     return command
 
 

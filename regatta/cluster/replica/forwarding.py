@@ -7,18 +7,23 @@ unapplied writes of earlier terms never will be applied, and may be forwarded ag
 After a reconnect, all outstanding writes are sent again. Their numbers increase and a connection
 preserves their order, so the leader drops duplicates by comparing with the last number. The leader
 sends rejected writes back. If that message is lost, the writes wait until their deadline.
+
+A rejection has its gRPC code and text in the message's context, and its details in one more entry.
+That entry has no write's id, so versions up to 0.8 ignore it.
 """
 
 from collections.abc import Callable
 
 from regatta.base import limits
-from regatta.base.errors import RegattaError, error_of
+from regatta.base.error_encoding import encode_details, received_error
+from regatta.base.errors import Outcome, RegattaError
 from regatta.cluster.replica._pending import (
     Deadline,
     PendingWrite,
     complete_forwarded,
     forward,
     forward_again,
+    has_waiter,
     take_back,
     take_lost,
     take_new,
@@ -102,6 +107,7 @@ class WriteForwarder:
                 replica.dropped_proposal_count += len(entries)
             except RegattaError as error:
                 reason = bytes([error.code]) + str(error).encode()
+                entries = [*entries, Entry(data=encode_details(error))]
             else:
                 replica.add_pending(writes)
                 replica.awaited[message.sender] = core.last_index
@@ -117,7 +123,9 @@ class WriteForwarder:
         if not message.context:
             replica.proposed.extend(writes)
             return []
-        error = error_of(message.context[0], message.context[1:].decode())
+        details = b"".join(one.data for one in message.entries[-1:] if not has_waiter(one.data))
+        error = received_error(message.context[0], message.context[1:].decode(), details)
+        error.outcome = Outcome.NOT_APPLIED  # the writes are in no log
         for write in writes:
             write.fail(error)
         return writes

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from itertools import islice
 
 from regatta.base import limits
-from regatta.base.errors import Internal, RegattaError, StartError, Unavailable
+from regatta.base.errors import Internal, Outcome, Reason, RegattaError, StartError, Unavailable
 from regatta.cluster.replica._leaders import Leaders
 from regatta.cluster.replica._pending import (
     Backlog,
@@ -50,6 +50,10 @@ logger = logging.getLogger("regatta.raft")
 
 VOTE, APP, PROP = int(MessageType.VOTE), int(MessageType.APP), int(MessageType.PROP)
 APP_RESP, SNAP = int(MessageType.APP_RESP), int(MessageType.SNAP)
+
+REPLACED = Unavailable(
+    "the table was replaced by a snapshot from another node", reason=Reason.REPLICA_REPLACED
+)
 
 
 class Append:
@@ -165,7 +169,7 @@ class ReadyHandler:
         self.replicas.remove(replica)
         del self.by_group[replica.id]
         replica.failure, replica.is_deleted = "the table was deleted", True
-        self.fail_pending(replica, replica.failure, Unavailable)
+        self.fail_pending(replica, replica.stop_error())
         self._notify_listeners(replica, [], [])
         self.compactor.remove(replica)
 
@@ -227,7 +231,9 @@ class ReadyHandler:
             read.begin()
             return
         if replica.failure:
-            read.fail(Internal(replica.failure))
+            read.fail(
+                Internal(replica.failure, reason=Reason.REPLICA_FAILED, outcome=Outcome.NOT_APPLIED)
+            )
             return
         if replica.reads is None:
             replica.reads = PendingReads(self._run_id)
@@ -455,9 +461,7 @@ class ReadyHandler:
         self.schedule(replica)
 
     def _continue_after_replacement(self, replica: Replica, copied: Snapshot) -> None:
-        self._release_backlog(
-            replica, replica.give_up("the table was replaced by a snapshot from another node")
-        )
+        self._release_backlog(replica, replica.give_up(REPLACED))
         replica.queued_index = replica.done = copied.index
         self._notify_listeners(replica, [], [])
         self.release(replica)
@@ -576,8 +580,7 @@ class ReadyHandler:
     def _continue_after_install(self, replica: Replica, snapshot: Snapshot) -> None:
         """Write the appends that were held back until the snapshot was installed."""
         # The snapshot may include forwarded writes, whose entries will then not be applied here.
-        reason = "the table was replaced by a snapshot from another node"
-        self._release_backlog(replica, replica.give_up(reason))
+        self._release_backlog(replica, replica.give_up(REPLACED))
         replica.applied = replica.queued_index = replica.done = snapshot.index
         self._notify_listeners(replica, [], [])  # all data may have changed
         replica.update_members()
@@ -661,23 +664,23 @@ class ReadyHandler:
             self._stop_replica(replica, error)
             return None
 
-    def abandon(self, reason: str, kind: type[RegattaError]) -> None:
-        """Fail all pending requests with an error of this *kind*."""
+    def abandon(self, cause: RegattaError) -> None:
+        """Fail all pending requests."""
         for replica in self.replicas:
-            self.fail_pending(replica, reason, kind)
+            self.fail_pending(replica, cause)
 
     def _stop_replica(self, replica: Replica, error: Exception) -> None:
         """Stop *replica* after an error; the others continue."""
         if replica.failure:
             return  # only the first error is reported
         replica.failure = f"the replica of group {replica.id} has stopped: {error}"
-        self.fail_pending(replica, replica.failure, Internal)
+        self.fail_pending(replica, replica.stop_error())
         self._notify_listeners(replica, [], [])
         self._on_broken(replica, error)
 
-    def fail_pending(self, replica: Replica, reason: str, kind: type[RegattaError]) -> None:
+    def fail_pending(self, replica: Replica, cause: RegattaError) -> None:
         """Fail all pending writes and reads of *replica*."""
-        self._release_backlog(replica, replica.give_up(reason, kind))
-        self._release_backlog(replica, replica.refuse(reason, kind))
+        self._release_backlog(replica, replica.give_up(cause))
+        self._release_backlog(replica, replica.refuse(cause))
         if replica.reads is not None:
-            replica.reads.fail(kind(reason))
+            replica.reads.fail(cause.replace(outcome=Outcome.NOT_APPLIED))

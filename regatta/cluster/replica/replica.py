@@ -7,14 +7,16 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from regatta.base.errors import Internal, RegattaError, Unavailable, error_of
+from regatta.base import effects
+from regatta.base.error_encoding import native_error
+from regatta.base.errors import Internal, Outcome, Reason, RegattaError, Unavailable
 from regatta.base.wire._command import revision_of_result
 from regatta.cluster.replica._pending import Backlog, Deadline, PendingWrite, assign_indexes
 from regatta.raft import Core, Entry, Message, ProposalDropped, Role, StableLog
 
 rounds_max = 10  # rounds of 0.1 s until a read index request counts as lost
 
-Result: TypeAlias = tuple[int, bool, bytes]  # an entry's status code, failure branch and payload
+Result: TypeAlias = tuple[int, bool, bytes]  # an entry's packed status, failure branch and payload
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,18 +36,19 @@ class Applied:
 class FutureWrite(PendingWrite):
     """A write whose result is set in a future. The caller checks its deadline."""
 
-    __slots__ = ("waiter",)
+    __slots__ = ("effects", "waiter")
 
     def __init__(self, command: bytes, work_us: int, waiter: asyncio.Future[Applied]) -> None:
         super().__init__(command, work_us)
-        self.waiter = waiter
+        self.waiter, self.effects = waiter, effects.current()
+        self.effects.begin_step()
 
     def complete(self, code: int, failure_branch: bool, payload: bytes) -> int:
         """Set the result: an encoded CommandResult, or an error message."""
         if self.waiter.done():
             return 0
         if code:
-            self.waiter.set_exception(error_of(code, payload.decode()))
+            self.fail(native_error(code, payload))
         else:
             self.waiter.set_result(Applied(self.index, failure_branch, payload))
         return 0
@@ -53,6 +56,7 @@ class FutureWrite(PendingWrite):
     def fail(self, error: RegattaError) -> int:
         """Set the error: the write was not applied, or its outcome is unknown."""
         if not self.waiter.done():
+            self.effects.fail_step(error)
             self.waiter.set_exception(error)
         return 0
 
@@ -197,17 +201,18 @@ class Replica:
             return []
         leader = self.core.leader
         if self.failure:
-            return self.refuse(self.failure, Unavailable if self.is_deleted else Internal)
+            return self.refuse(self.stop_error())
         if leader != self.node:
             # Without a leader they wait for one.
-            return self.refuse(f"node {leader} leads the table") if leader else []
+            moved = Unavailable(f"node {leader} leads the table", reason=Reason.LEADER_CHANGED)
+            return self.refuse(moved) if leader else []
         if self.core.lead_transferee:
             return []  # they wait for the end of the transfer
         try:
             self.core.propose_batch([write.command for write in self.proposed])
         except ProposalDropped:
             self.dropped_proposal_count += len(self.proposed)
-            return self.refuse("the table is not accepting writes right now")
+            return self.refuse(Unavailable("the table is not accepting writes right now"))
         self.add_pending(self.proposed)
         self.proposed.clear()
         return []
@@ -220,22 +225,30 @@ class Replica:
         else:
             self.pending.extend(writes)
 
-    def refuse(self, reason: str, kind: type[RegattaError] = Unavailable) -> list[PendingWrite]:
+    def stop_error(self) -> RegattaError:
+        """Return the error for requests to a replica that has stopped."""
+        if self.is_deleted:
+            return Unavailable(self.failure, reason=Reason.TABLE_GONE)
+        return Internal(self.failure, reason=Reason.REPLICA_FAILED)
+
+    def refuse(self, cause: RegattaError) -> list[PendingWrite]:
         """Fail the writes that are not in the log, and return them."""
         refused = self.proposed.copy()
         self.proposed.clear()
         for write in refused:
-            write.fail(kind(f"{reason}: nothing was written"))
+            write.fail(cause.replace(f"{cause}: nothing was written", outcome=Outcome.NOT_APPLIED))
         return refused
 
-    def give_up(self, reason: str, kind: type[RegattaError] = Unavailable) -> list[PendingWrite]:
+    def give_up(self, cause: RegattaError) -> list[PendingWrite]:
         """Fail the writes that are in a log, and may still take effect; return them."""
         given_up = [*self.pending, *self.in_doubt, *self.forwarded.values()]
         self.pending = ()
         self.in_doubt.clear()
         self.forwarded.clear()
         for write in given_up:
-            write.fail(kind(f"{reason}: the write may still take effect"))
+            write.fail(
+                cause.replace(f"{cause}: the write may still take effect", outcome=Outcome.UNKNOWN)
+            )
         return given_up
 
 

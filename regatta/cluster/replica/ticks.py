@@ -11,7 +11,7 @@ from functools import partial
 from itertools import islice
 
 from regatta.base import limits
-from regatta.base.errors import Unavailable
+from regatta.base.errors import Reason, Unavailable
 from regatta.base.printable import listed
 from regatta.cluster.replica.cluster_config import ClusterConfig
 from regatta.cluster.replica.cluster_time import ClusterTime
@@ -143,7 +143,8 @@ class Ticker:
             cause = (
                 f"no response from nodes {listed(silent)}" if silent else "an election is under way"
             )
-            self._handler.fail_pending(replica, f"no node leads the table: {cause}", Unavailable)
+            error = Unavailable(f"no node leads the table: {cause}", reason=Reason.NO_LEADER)
+            self._handler.fail_pending(replica, error)
 
     def send_keepalives(self) -> None:
         """Send this node's condition and snapshot progress to its peers."""

@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import AsyncGenerator, Iterable, Iterator
 
 from regatta.base import clock, limits
-from regatta.base.errors import TABLE_NOT_FOUND, Aborted, NotFound, OutOfRange
+from regatta.base.errors import Aborted, OutOfRange, Reason, table_not_found
 from regatta.pb.following_pb2 import CopyResponse
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.regatta_pb2 import Change, WatchResponse
@@ -43,13 +43,15 @@ class TableServer:
     async def _catch_up(self) -> None:
         await self._engine.catch_up(self._name)
         if self._name not in self._engine.tables or not self._offers.is_listed(self._name):
-            raise NotFound(TABLE_NOT_FOUND)
+            raise table_not_found()
 
     def _find(self, snapshot: ReadSnapshot) -> Offer:
         """Return the table. Raises Aborted if it was replaced since the first call."""
         offer = self._offers.require(snapshot, self._name)
         if self._incarnation not in (b"", offer.table.incarnation):
-            raise Aborted("the table was restored or reset during the request")
+            raise Aborted(
+                "the table was restored or reset during the request", reason=Reason.TABLE_REPLACED
+            )
         self._incarnation = offer.table.incarnation
         return offer
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from google.protobuf.message import DecodeError, Message
 from google.protobuf.message_factory import GetMessageClass
 
-from regatta.base.errors import FailedPrecondition, InvalidArgument
+from regatta.base.errors import FailedPrecondition, InvalidArgument, Reason
 from regatta.pb.regatta_pb2 import DESCRIPTOR
 
 FIRST_OWN = 100  # fields and enum values that Go Regatta lacks are numbered from here
@@ -16,7 +16,9 @@ def check_known(path: str, request: bytes) -> None:
     name = path.rpartition("/")[2]
     method = DESCRIPTOR.services_by_name["KV"].methods_by_name.get(name)
     if method is None:
-        raise FailedPrecondition(f"the leader runs Go Regatta, which has no {name}")
+        raise FailedPrecondition(
+            f"the leader runs Go Regatta, which has no {name}", reason=Reason.UNSUPPORTED_BY_LEADER
+        )
     try:
         message = GetMessageClass(method.input_type).FromString(request)
     except DecodeError:
@@ -24,7 +26,9 @@ def check_known(path: str, request: bytes) -> None:
     if name := next(own_fields(message), ""):
         raise FailedPrecondition(
             f"{name}: the leader runs Go Regatta, which would ignore this field; "
-            "nothing was written"
+            "nothing was written",
+            reason=Reason.UNSUPPORTED_BY_LEADER,
+            metadata={"field": name},
         )
 
 

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, ClassVar
 
 from regatta.base import clock, limits
 from regatta.base.errors import (
-    TABLE_NOT_FOUND,
-    TABLE_READ_ONLY,
     Aborted,
     FailedPrecondition,
     InvalidArgument,
-    NotFound,
+    Reason,
     ResourceExhausted,
     Unavailable,
+    table_not_found,
+    table_read_only,
 )
 from regatta.pb.maintenance_pb2 import (
     DESCRIPTOR,
@@ -117,19 +117,27 @@ class Backups:
                 async with asyncio.timeout(limits.backup_timeout_s):
                     await self._engine.tables.refresh()  # the id may have just been created
             except TimeoutError:
-                raise Unavailable("cannot identify the cluster: it has no leader") from None
+                raise Unavailable(
+                    "cannot identify the cluster: it has no leader", reason=Reason.NO_LEADER
+                ) from None
             if expected != self._cluster:
-                raise Aborted("cluster: the backup began at another cluster: take it again")
+                raise Aborted(
+                    "cluster: the backup began at another cluster: take it again",
+                    reason=Reason.OTHER_CLUSTER,
+                )
 
     async def record_backup(
         self, request: RecordBackupRequest, context: Context
     ) -> RecordBackupResponse:
         """Record that the caller has stored a backup of all tables."""
         if not self._engine.peers.all_have(LAST_BACKUP):
-            raise FailedPrecondition("backups are only recorded once all nodes are upgraded")
+            raise FailedPrecondition(
+                "backups are only recorded once all nodes are upgraded",
+                reason=Reason.UPGRADE_REQUIRED,
+            )
         await self._check_cluster(request.cluster)
         if lack := self._lack():
-            raise Unavailable(f"the backup is incomplete: {lack}")
+            raise Unavailable(f"the backup is incomplete: {lack}", reason=Reason.TABLE_NOT_READY)
         context.proposed = True
         await self._engine.tables.record_backup(int(clock.unix_time() * 1000))
         return RecordBackupResponse()
@@ -142,10 +150,11 @@ class Backups:
         if first is None or first.WhichOneof("data") != "info":
             raise InvalidArgument("first message should contain info")
         if first.info.table in self._read_only:
-            raise InvalidArgument(TABLE_READ_ONLY)
+            raise table_read_only()
         if self._follower is not None and not self._follower.is_local(first.info.table):
             raise FailedPrecondition(
-                "this is a follower cluster: restore the table on the leader cluster"
+                "this is a follower cluster: restore the table on the leader cluster",
+                reason=Reason.NOT_LEADER_CLUSTER,
             )
         context.proposed = not first.info.asks
         with self._slot():
@@ -156,7 +165,7 @@ class Backups:
         if not (request.table or request.reset_all):
             raise InvalidArgument("table must be set")
         if not (request.reset_all or request.table in self._engine.tables):
-            raise NotFound(TABLE_NOT_FOUND)
+            raise table_not_found()
         if self._engine.peers.is_alone:
             raise FailedPrecondition(
                 "there is no other node to copy the tables from; "
@@ -170,7 +179,8 @@ class Backups:
     def _slot(self) -> Iterator[None]:
         if self._count >= limits.backups_at_once_max:
             raise ResourceExhausted(
-                f"{self._count} backups or restores are already running on this node: retry later"
+                f"{self._count} backups or restores are already running on this node: retry later",
+                reason=Reason.OVERLOADED,
             )
         self._count += 1
         try:

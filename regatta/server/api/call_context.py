@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Hashable, Iterable
 
-from regatta.base import clock
+from regatta.base import clock, effects
 from regatta.base.errors import DEADLINE_PASSED, DEADLINE_PASSED_IN_WRITE, DeadlineExceeded
 from regatta.base.http2 import Call
 from regatta.base.printable import client_name
@@ -19,6 +19,7 @@ class Context:
 
     __slots__ = (
         "_headers",
+        "_proposed",
         "begun_s",
         "call",
         "client",
@@ -26,7 +27,6 @@ class Context:
         "hint",
         "is_handed_over",
         "peer",
-        "proposed",
         "rights",
         "table_read",
     )
@@ -50,9 +50,7 @@ class Context:
         self.deadline_s = deadline_s
         # Not the event loop's clock, which does not advance within an iteration.
         self.begun_s = clock.monotonic()
-        # Set by handlers once they have proposed a write, which may then take effect after an
-        # error.
-        self.proposed = False
+        self._proposed = False
         # The underlying call, if it is a gRPC stream without a timeout. The handler may hand the
         # stream over to native code, which is then responsible for ending it.
         self.call: Call | None = None
@@ -61,6 +59,17 @@ class Context:
         self.rights: Rights | None = None
         # Set by Range: the revision and the incarnation of the table in its read snapshot.
         self.table_read = 0, b""
+
+    @property
+    def proposed(self) -> bool:
+        """Whether the handler has proposed a write, which may then take effect after an error."""
+        return self._proposed
+
+    @proposed.setter
+    def proposed(self, proposed: bool) -> None:
+        """Record that errors no longer imply that nothing was done."""
+        self._proposed = proposed
+        effects.current().is_writing |= proposed
 
     def metadata(self, name: str) -> str | None:
         """Return the first value of the metadata key *name* (in lower case), or None."""

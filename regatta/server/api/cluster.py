@@ -70,9 +70,9 @@ class ClusterService:
             visible = visible_tables(figures, context)
             answer = await asyncio.to_thread(status_response, visible)
         except ResourceExhausted as error:
-            raise Unavailable(str(error)) from None
+            raise Unavailable(str(error), reason=error.reason) from None
         except DataLoss as error:
-            raise FailedPrecondition(str(error)) from None
+            raise FailedPrecondition(str(error), reason=error.reason) from None
         answer.id, answer.version = str(self._engine.node), __version__
         if problem := self._problem():
             answer.errors.append(problem)

@@ -90,7 +90,7 @@ async def events(
             async for response in responses:
                 yield await encoder.encode(response)
     except Exception as error:
-        yield last_event(*explain(error, "/v1/watch"))
+        yield last_event(explain(error, "/v1/watch"))
 
 
 class Encoder:

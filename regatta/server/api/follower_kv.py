@@ -4,13 +4,7 @@ from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from regatta.base import limits
-from regatta.base.errors import (
-    HANDED_OVER,
-    FailedPrecondition,
-    InvalidArgument,
-    Unavailable,
-    Unimplemented,
-)
+from regatta.base.errors import FailedPrecondition, InvalidArgument, Reason, Unimplemented
 from regatta.pb.regatta_pb2 import (
     DeleteRangeRequest,
     IncrementRequest,
@@ -21,7 +15,7 @@ from regatta.pb.regatta_pb2 import (
     TouchResponse,
 )
 from regatta.replication.follower_node import Follower
-from regatta.replication.forwarding import UpstreamWriter
+from regatta.replication.forwarding import UpstreamWriter, route_write
 from regatta.server.api import response_sizes
 from regatta.server.api.call_context import Context
 from regatta.server.api.kv import KV, SingleRequest, ttl_field
@@ -39,7 +33,7 @@ class FollowerKV(KV):
         self, engine: Engine, follower: Follower, read_only: frozenset[bytes], age_s_max: float
     ) -> None:
         super().__init__(engine, read_only, age_s_max, follower)
-        self._follower, self._forwarder = follower, UpstreamWriter(engine, follower)
+        self._forwarder = UpstreamWriter(engine, follower)
 
     async def put(self, request: PutRequest, context: Context) -> PutResponse:
         """Store a key and its value."""
@@ -63,26 +57,19 @@ class FollowerKV(KV):
             return await super().txn(request, context)
         return await self._route(super().txn, self._forward_txn, request, context)
 
-    async def _route(
+    def _route(
         self,
         local: Handler[Request, Response],
         forward: Handler[Request, Response],
         request: Request,
         context: Context,
-    ) -> Response:
-        """Run a write here or at the leader, and again if a switchover has just changed which."""
-        try:
-            return await (local if self._is_local(request.table) else forward)(request, context)
-        except Unavailable as error:
-            if str(error) != HANDED_OVER:
-                raise
-        await self._engine.tables.refresh()
-        self._engine.tables.note_origin(request.table)
-        return await (local if self._is_local(request.table) else forward)(request, context)
-
-    def _is_local(self, table: bytes) -> bool:
-        """Return whether to handle a write locally; one without a table is rejected locally."""
-        return not table or self._follower.is_local(table)
+    ) -> Awaitable[Response]:
+        return route_write(
+            self._forwarder,
+            request.table,
+            lambda: local(request, context),
+            lambda _: forward(request, context),
+        )
 
     async def _forward_put(self, request: PutRequest, context: Context) -> PutResponse:
         self._check_new_name(request.table, context)
@@ -95,7 +82,7 @@ class FollowerKV(KV):
         try:
             return TouchResponse.FromString(await self._forward("Touch", request, context))
         except InvalidArgument as error:
-            if request.add_ttl_ms and "ttl_ms must be set" in str(error):
+            if request.add_ttl_ms and error.reason == Reason.TTL_REQUIRED:
                 raise leader_too_old(request) from None
             raise
 
@@ -118,7 +105,6 @@ class FollowerKV(KV):
     async def _forward(
         self, method: str, request: SingleRequest | TxnBytes, context: Context
     ) -> bytes:
-        await self._forwarder.check(request.table)
         encoded = request.message if isinstance(request, TxnBytes) else request.SerializeToString()
         left_s = context.left_s(limits.write_timeout_s)
         metadata = [response_sizes.forwarded_limit(context)] if method == "Txn" else []
@@ -132,5 +118,6 @@ def leader_too_old(request: SingleRequest) -> FailedPrecondition:
     """Return the error for a write that adds a TTL if the leader cluster is too old for that."""
     return FailedPrecondition(
         f"{ttl_field(request)}: the leader cluster runs a version that cannot add a TTL to a key, "
-        "and nothing was written: upgrade the leader cluster"
+        "and nothing was written: upgrade the leader cluster",
+        reason=Reason.UPGRADE_REQUIRED,
     )

@@ -5,7 +5,7 @@ from contextlib import aclosing, suppress
 from typing import ClassVar
 
 from regatta.base import limits
-from regatta.base.errors import InvalidArgument, Unavailable
+from regatta.base.errors import InvalidArgument, Reason, Unavailable
 from regatta.pb.replication_pb2 import (
     DESCRIPTOR,
     MetadataRequest,
@@ -42,7 +42,8 @@ def check_caller(context: Context) -> None:
     """Raise Unavailable if one of our own follower clusters has fallen back to this protocol."""
     if context.metadata(OWN_FOLLOWER):
         raise Unavailable(
-            "some nodes of the leader cluster are too old to serve follower clusters: upgrade them"
+            "some nodes of the leader cluster are too old to serve follower clusters: upgrade them",
+            reason=Reason.UPGRADE_REQUIRED,
         )
 
 
@@ -62,7 +63,7 @@ class Metadata(Handlers):
         """List the tables. Fail if the list may be incomplete: callers delete unlisted tables."""
         check_caller(context)
         if lack := self._offers.lack:
-            raise Unavailable(lack)
+            raise Unavailable(lack, reason=Reason.TABLE_NOT_READY)
         tables, response = self._engine.tables, MetadataResponse()
         await tables.refresh()
         for name in sorted(tables.intact.keys() | tables.damaged.keys()):

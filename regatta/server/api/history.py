@@ -9,13 +9,14 @@ from typing import TYPE_CHECKING, ClassVar
 
 from regatta.base import limits
 from regatta.base.errors import (
-    TABLE_READ_ONLY,
     DataLoss,
     FailedPrecondition,
     InvalidArgument,
     NotFound,
+    Reason,
     Unavailable,
     Unimplemented,
+    table_read_only,
 )
 from regatta.pb.regatta_pb2 import (
     DESCRIPTOR,
@@ -29,7 +30,7 @@ from regatta.pb.regatta_pb2 import (
     RollbackResponse,
     TableHistory,
 )
-from regatta.replication.forwarding import UpstreamWriter
+from regatta.replication.forwarding import UpstreamWriter, route_write
 from regatta.server.api import response_sizes
 from regatta.server.api.call_context import Context
 from regatta.server.api.kv import header_of
@@ -80,7 +81,8 @@ class HistoryService:
         age_s_max: float = 0.0,
     ) -> None:
         """*read_only* names the tables that only Kafka writes to; for *age_s_max* see Recency."""
-        self._engine, self._read_only, self._follower = engine, read_only, follower
+        self._engine, self._read_only = engine, read_only
+        self._upstream = None if follower is None else UpstreamWriter(engine, follower)
         self._recency = Recency(engine, age_s_max, follower)
 
     async def changes(self, request: ChangesRequest, context: Context) -> ChangesResponse:
@@ -165,12 +167,20 @@ class HistoryService:
         if not any(to):
             raise InvalidArgument("to_revision or to_time_ms must be set")
         if request.table in self._read_only:
-            raise InvalidArgument(TABLE_READ_ONLY)
+            raise table_read_only()
         may_replace = context.may_read(request.table) and context.may_write(request.table)
         request.refuse_staging |= not may_replace
         context.proposed = not request.dry_run
-        if self._follower is not None and not self._follower.is_local(request.table):
-            return await self._forward(self._follower, request, context)
+        return await route_write(
+            self._upstream,
+            request.table,
+            lambda: self._roll_back(request, to, context),
+            lambda writer: self._forward(writer, request, context),
+        )
+
+    async def _roll_back(
+        self, request: RollbackRequest, to: Moment, context: Context
+    ) -> RollbackResponse:
         self._engine.require_history()
         response = await roll_back(
             self._engine,
@@ -186,11 +196,9 @@ class HistoryService:
         return response
 
     async def _forward(
-        self, follower: "Follower", request: RollbackRequest, context: Context
+        self, writer: UpstreamWriter, request: RollbackRequest, context: Context
     ) -> RollbackResponse:
-        writer = UpstreamWriter(self._engine, follower)
         left_s = context.left_s(limits.rollback_forwarded_s_max)
-        await writer.check(request.table)
         encoded = request.SerializeToString()
         author = context.author(request)
         try:
@@ -198,7 +206,8 @@ class HistoryService:
         except Unimplemented:
             raise FailedPrecondition(
                 "the leader cluster runs a version without history, and nothing was written: "
-                "upgrade the leader cluster"
+                "upgrade the leader cluster",
+                reason=Reason.UPGRADE_REQUIRED,
             ) from None
         return RollbackResponse.FromString(response)
 

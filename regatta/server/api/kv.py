@@ -9,14 +9,16 @@ from dataclasses import replace
 from functools import partial
 
 from regatta.base import limits
+from regatta.base.error_encoding import native_error
 from regatta.base.errors import (
     NO_TABLE_META,
-    TABLE_READ_ONLY,
     FailedPrecondition,
     InvalidArgument,
     NotFound,
+    Outcome,
+    Reason,
     RegattaError,
-    error_of,
+    table_read_only,
 )
 from regatta.pb.members_pb2 import ADDED_TTLS, ANSWER_BOUNDS
 from regatta.pb.mvcc_pb2 import CommandResult
@@ -205,7 +207,9 @@ class KV:
             self._check_writable(request.table)
         write.check()
         if write.adds_ttl and not self._engine.peers.all_have(ADDED_TTLS):
-            raise FailedPrecondition(f"{ttl_field(request)}: {NO_TABLE_META}")
+            raise FailedPrecondition(
+                f"{ttl_field(request)}: {NO_TABLE_META}", reason=Reason.UPGRADE_REQUIRED
+            )
         return write
 
     async def _next_step(
@@ -217,7 +221,8 @@ class KV:
                 group, self._command(write), adds_data=write.adds_ttl, author=author
             )
         except RegattaError as error:
-            raise type(error)(f"{error}: part of the range was already {done}") from None
+            text = f"{error}: part of the range was already {done}"
+            raise error.replace(text, outcome=Outcome.UNKNOWN) from None
 
     def _command(self, write: SingleWrite | TxnBytes) -> bytes:
         """Return a write's command. Raises an error if any node is too old to apply it."""
@@ -265,7 +270,7 @@ class KV:
             (group, revision), read = await reading.begin(start)
             code, failure_branch, payload = read.result()
         if code:
-            raise error_of(code, payload.decode())
+            raise native_error(code, payload)
         head = TxnResponse(header=self._header(group), succeeded=not failure_branch)
         end = TxnResponse(revision=revision).SerializeToString()
         return txn_answer(head.SerializeToString(), payload) + end
@@ -281,7 +286,7 @@ class KV:
 
     def _check_writable(self, table: bytes) -> None:
         if table in self._read_only:
-            raise InvalidArgument(TABLE_READ_ONLY)
+            raise table_read_only()
 
     async def _write(
         self,

@@ -7,12 +7,12 @@ from typing import ClassVar
 
 from regatta.base import limits
 from regatta.base.errors import (
-    TABLE_NOT_FOUND,
     InvalidArgument,
-    NotFound,
     OutOfRange,
     PermissionDenied,
+    Reason,
     ResourceExhausted,
+    table_not_found,
     too_long,
 )
 from regatta.base.printable import client_name
@@ -95,7 +95,8 @@ class Leader:
         if self.stream_count >= limits.followers_max:
             raise ResourceExhausted(
                 f"the node already serves {self.stream_count} follower nodes: "
-                "follow one of those instead"
+                "follow one of those instead",
+                reason=Reason.OVERLOADED,
             )
         if not all(position.revision for position in request.positions):
             raise InvalidArgument("positions: each must have a revision")
@@ -156,7 +157,7 @@ class Leader:
         await engine.tables.refresh()
         is_expected = name in self._follower.tables and not self._follower.is_gone(name)
         if not (is_expected or (name in engine.tables and offers.is_listed(name))):
-            raise NotFound(TABLE_NOT_FOUND)
+            raise table_not_found()
         if not request.revision:
             return TablePosition()
         if is_origin := offers.is_origin(name):

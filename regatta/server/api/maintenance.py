@@ -5,7 +5,13 @@ from collections.abc import Mapping
 from typing import ClassVar
 
 from regatta.base import limits
-from regatta.base.errors import TABLE_NOT_FOUND, FailedPrecondition, InvalidArgument, NotFound
+from regatta.base.errors import (
+    FailedPrecondition,
+    InvalidArgument,
+    NotFound,
+    Reason,
+    table_not_found,
+)
 from regatta.base.printable import client_name, table_name
 from regatta.pb.regatta_pb2 import (
     DESCRIPTOR,
@@ -69,13 +75,15 @@ class Maintenance:
     def _follower(self) -> Follower:
         """The node's follower. Raises FailedPrecondition if its cluster accepts writes."""
         if self._replication is None or self._replication.following is None:
-            raise FailedPrecondition("this cluster follows no other: connect to a follower")
+            raise FailedPrecondition(
+                "this cluster follows no other: connect to a follower", reason=Reason.NOT_A_FOLLOWER
+            )
         return self._replication.follower
 
     async def hash(self, request: HashRequest, context: Context) -> HashResponse:
         """Return a hash of all tables, keys and values, or of one table."""
         if request.table and request.table not in self._engine.tables:
-            raise NotFound(TABLE_NOT_FOUND)
+            raise table_not_found()
         value = await self._engine.hash(request.table)
         return HashResponse(header=self._header(), hash=value)
 
@@ -84,13 +92,16 @@ class Maintenance:
         if request.operation not in ResetRequest.Operation.values():
             raise InvalidArgument(f"unknown operation {request.operation}")
         if request.member_id not in (0, self._engine.node):
-            raise NotFound(f"member_id {request.member_id} is not in this cluster")
+            raise NotFound(
+                f"member_id {request.member_id} is not in this cluster",
+                reason=Reason.MEMBER_NOT_FOUND,
+            )
         if request.HasField("table") and not request.table:
             raise InvalidArgument("table must not be empty: omit it to reset all tables")
         if request.table:
             await self._engine.tables.refresh()
             if request.table not in self._engine.tables:
-                raise NotFound(TABLE_NOT_FOUND)
+                raise table_not_found()
         if request.operation == ResetRequest.NODE and not self._engine.peers.is_alone:
             await self._engine.peers.copy_tables(context.peer, request.table)
         else:
@@ -150,7 +161,10 @@ class Maintenance:
 
     def _connected_follower(self) -> Follower:
         if (follower := self._follower).problem:
-            raise FailedPrecondition(f"not following the leader cluster: {follower.problem}")
+            raise FailedPrecondition(
+                f"not following the leader cluster: {follower.problem}",
+                reason=Reason.LEADER_CLUSTER_UNREACHABLE,
+            )
         return follower
 
     async def promote(self, request: PromoteRequest, context: Context) -> PromoteResponse:

@@ -5,7 +5,7 @@ from functools import partial
 from typing import ClassVar
 
 from regatta.base import limits
-from regatta.base.errors import TABLE_NOT_FOUND, FailedPrecondition, NotFound
+from regatta.base.errors import FailedPrecondition, NotFound, Reason, table_not_found
 from regatta.cluster.members import Reconciler, member_changes
 from regatta.pb import members_pb2
 from regatta.pb.regatta_pb2 import (
@@ -83,7 +83,9 @@ class Members:
         reconciler = self._reconciler()
         member = next((one for one in reconciler.members if one.id == request.id), None)
         if member is None:
-            raise NotFound(f"node {request.id} is not a member of this cluster")
+            raise NotFound(
+                f"node {request.id} is not a member of this cluster", reason=Reason.MEMBER_NOT_FOUND
+            )
         if member.role != members_pb2.Member.VOTER or not reconciler.is_reachable(request.id):
             raise FailedPrecondition(
                 f"node {request.id} cannot lead now: it is not a voter, or is unreachable"
@@ -92,7 +94,7 @@ class Members:
             raise FailedPrecondition(f"node {request.id} cannot lead now: {obstacle}")
         name = request.table.encode()
         if name and name not in self._engine.tables:
-            raise NotFound(TABLE_NOT_FOUND)
+            raise table_not_found()
         return TransferResponse(table_count=self._engine.peers.transfer(request.id, name))
 
     def _reconciler(self) -> Reconciler:

@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 from typing import Protocol
 
 from regatta.base import limits
-from regatta.base.errors import ResourceExhausted
+from regatta.base.errors import Reason, ResourceExhausted
 from regatta.base.http2 import add_making, count_refusal, memory_is_spent, memory_state
 
 waiting_bytes_max = limits.connection_waiting_bytes_max
@@ -107,10 +107,15 @@ class MemoryBudget:
         on this connection or on all connections together.
         """
         if self._bytes_waiting and self._bytes_waiting + request_bytes > waiting_bytes_max:
-            raise ResourceExhausted("too many requests are waiting on this connection")
+            raise ResourceExhausted(
+                "too many requests are waiting on this connection", reason=Reason.OVERLOADED
+            )
         if request_bytes > limits.slice_bytes_max and memory_is_spent():
             count_refusal()
-            raise ResourceExhausted("the memory for requests and responses is exhausted: retry")
+            raise ResourceExhausted(
+                "the memory for requests and responses is exhausted: retry",
+                reason=Reason.OVERLOADED,
+            )
         self._wait(request_bytes)
         try:
             taken = await self._acquire(answer_bytes_max)

@@ -6,7 +6,7 @@ import re
 from typing import Protocol
 
 from regatta.base import clock, limits
-from regatta.base.errors import Internal, InvalidArgument, Unavailable
+from regatta.base.errors import Internal, InvalidArgument, Reason, Unavailable
 from regatta.server.api.call_context import Context
 from regatta.tables.engine import Engine, Moment, patience_s
 
@@ -69,7 +69,8 @@ class Recency:
                 raise Unavailable(
                     f"this follower cluster may be missing writes to the table made more than "
                     f"{age_s:g} s ago: its lag is {lag}; use another cluster, or raise "
-                    f"{max_age_header}"
+                    f"{max_age_header}",
+                    reason=Reason.STALE_FOLLOWER,
                 )
             await follower.wait_for_beat()
 
@@ -104,7 +105,8 @@ class Recency:
         bound = max_age_header if age_s != self._age_s_max else "--api.max-read-age"
         raise Unavailable(
             f"this node may be missing writes to the table made more than {age_s:g} s ago: "
-            f"{cause}; use another node, or raise {bound}"
+            f"{cause}; use another node, or raise {bound}",
+            reason=Reason.STALE_NODE,
         )
 
 
@@ -128,6 +130,7 @@ def max_age(context: Context) -> tuple[float | None, bool]:
         return None, False
     if not (match := MAX_AGE.fullmatch(text)):
         raise InvalidArgument(
-            f"{max_age_header} must be a number of seconds, such as 5 or 0.5, got {text!r:.40}"
+            f"{max_age_header} must be a number of seconds, such as 5 or 0.5, got {text!r:.40}",
+            reason=Reason.INVALID_MAX_AGE,
         )
     return float(match[1]), bool(match[2])

@@ -4,8 +4,8 @@ import asyncio
 import logging
 from collections.abc import Collection
 
-from regatta.base import limits
-from regatta.base.errors import Code, RegattaError
+from regatta.base import effects, limits
+from regatta.base.errors import Code, Internal, Reason, RegattaError, Unavailable, Unimplemented
 from regatta.base.http2 import Call, compress
 
 log = logging.getLogger("server.api")
@@ -13,17 +13,27 @@ log = logging.getLogger("server.api")
 stopping = "the server is stopping"
 
 
-def explain(error: Exception, name: str) -> tuple[Code, str]:
-    """Return the status code and message for the request *name* that failed with *error*.
+def server_stopping(text: str = stopping) -> Unavailable:
+    """Return the error for a call that a shutdown ends."""
+    return Unavailable(text, reason=Reason.NODE_STOPPING)
+
+
+def explain(error: Exception, name: str) -> RegattaError:
+    """Return the error to send for the running request *name*, which has failed with *error*.
 
     Damaged data and unexpected exceptions are also logged.
     """
     if not isinstance(error, RegattaError):
         log.error("request failed unexpectedly: %s", name, exc_info=error)
-        return Code.INTERNAL, "internal error"
+        return Internal("internal error")
     if error.code is Code.DATA_LOSS:
         log.error("DATA_LOSS in %s: %s", name, error)
-    return error.code, str(error)
+    return effects.current().settle(error)
+
+
+def unknown_method(path: bytes, methods: Collection[bytes]) -> Unimplemented:
+    """Return the error for a *path* that is not one of the served *methods*."""
+    return Unimplemented(why_unknown(path, methods), reason=Reason.UNKNOWN_METHOD)
 
 
 def why_unknown(path: bytes, methods: Collection[bytes]) -> str:

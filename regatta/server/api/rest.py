@@ -10,7 +10,8 @@ from typing import Any
 from google.protobuf.message import Message
 
 from regatta.base import limits
-from regatta.base.errors import HTTP_STATUS, Code, InvalidArgument, NotFound, Unimplemented, as_json
+from regatta.base.error_encoding import as_json
+from regatta.base.errors import Code, InvalidArgument, NotFound, Reason, RegattaError, Unimplemented
 from regatta.pb.regatta_pb2 import ChangesResponse, DiffResponse, HistoryStatusResponse, TxnResponse
 from regatta.server.api import event_stream, json_codec
 from regatta.server.api._native_rest import COUNT_NUMBERS, counts_in
@@ -141,16 +142,16 @@ class Rest:
         try:
             response = await self._dispatch(request)
         except StatusError as error:
-            body = as_json(error.error.code, str(error.error))
+            body = as_json(error.error)
             response = error.status, [JSON, *error.headers], body
         except Exception as error:
-            response = error_response(*explain(error, route_name(method, path)))
+            response = error_response(explain(error, route_name(method, path)))
         status, sent, content = response
         return status, self._finish(method, path, status, sent), content
 
-    def refuse(self, method: str, url: str, code: Code, text: str) -> tuple[int, Headers, bytes]:
+    def refuse(self, method: str, url: str, error: RegattaError) -> tuple[int, Headers, bytes]:
         """Return the response to a request that has failed outside of handle()."""
-        status, headers, body = error_response(code, text)
+        status, headers, body = error_response(error)
         return status, self._finish(method, url.partition("?")[0], status, headers), body
 
     def _finish(self, method: str, path: str, status: int, headers: Headers) -> Headers:
@@ -169,7 +170,7 @@ class Rest:
             return await self._follow(request, self._watch)
         resource = RESOURCE.fullmatch(request.path)
         if resource is None:
-            raise NotFound(no_such_path(self._routes))
+            raise NotFound(no_such_path(self._routes), reason=Reason.UNKNOWN_METHOD)
         table = percent_decoded(resource["table"], "table")
         if table.decode(errors="ignore").encode() != table:
             request = replace(request, hint="percent-encode the UTF-8 bytes of the table's name")
@@ -223,15 +224,17 @@ class Rest:
 def check_method(request: RestRequest, advice: str, *allowed: str) -> None:
     """Raise an error with the status 405 unless the request has one of the *allowed* methods."""
     if request.method not in allowed:
-        raise StatusError(405, Unimplemented(advice), ("Allow", ", ".join(allowed)))
+        raise StatusError(
+            405, Unimplemented(advice, reason=Reason.UNKNOWN_METHOD), ("Allow", ", ".join(allowed))
+        )
 
 
-def error_response(code: Code, text: str) -> tuple[int, Headers, bytes]:
+def error_response(error: RegattaError) -> tuple[int, Headers, bytes]:
     """Return the response for an error."""
     headers: Headers = [JSON]
-    if code is Code.UNAUTHENTICATED:
+    if error.code is Code.UNAUTHENTICATED:
         headers.append(("WWW-Authenticate", "Bearer"))  # RFC 9110, 15.5.2
-    return HTTP_STATUS[code], headers, as_json(code, text)
+    return error.http_status, headers, as_json(error)
 
 
 @contextmanager
@@ -241,7 +244,7 @@ def _explaining(context: Context) -> Iterator[None]:
         yield
     except NotFound as error:
         if context.hint:
-            raise NotFound(f"{error}: {context.hint}") from None
+            raise error.replace(f"{error}: {context.hint}") from None
         raise
 
 

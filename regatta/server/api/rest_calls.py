@@ -41,7 +41,10 @@ json_size_factor = 3
 
 
 class StatusError(Exception):
-    """An error with a more specific HTTP status than its gRPC code has."""
+    """An error with a more specific HTTP status than its gRPC code has.
+
+    Its outcome is sent as it is, since a write whose condition is false has no effect.
+    """
 
     def __init__(self, status: int, error: RegattaError, *headers: tuple[str, str]) -> None:
         super().__init__(error)

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from typing import NamedTuple, Self
 
 from regatta.base import limits
-from regatta.base.errors import FailedPrecondition, InvalidArgument
+from regatta.base.errors import FailedPrecondition, InvalidArgument, Reason
 from regatta.pb.mvcc_pb2 import Compare
 from regatta.server.api.rest_calls import StatusError
 
@@ -110,4 +110,4 @@ class Preconditions(NamedTuple):
             text = "If-Match: the key does not exist"
         else:
             text = "If-Match: the key has another ETag, or does not exist; read it again"
-        return StatusError(412, FailedPrecondition(text + suffix))
+        return StatusError(412, FailedPrecondition(text + suffix, reason=Reason.CONDITION_FAILED))

@@ -8,7 +8,7 @@ from typing import Any
 from google.protobuf.descriptor import MethodDescriptor
 
 from regatta.base import limits
-from regatta.base.errors import InvalidArgument, NotFound
+from regatta.base.errors import InvalidArgument, NotFound, Reason
 from regatta.pb.mvcc_pb2 import Compare
 from regatta.pb.regatta_pb2 import DESCRIPTOR
 from regatta.server.api.rest_calls import StatusError
@@ -23,7 +23,9 @@ def read_revision_header(revision: int) -> tuple[str, str]:
 
 def missing_key(revision: int) -> StatusError:
     """Return the error for a key that does not exist at *revision*."""
-    return StatusError(404, NotFound(KEY_NOT_FOUND), read_revision_header(revision))
+    return StatusError(
+        404, NotFound(KEY_NOT_FOUND, reason=Reason.KEY_NOT_FOUND), read_revision_header(revision)
+    )
 
 
 def _unchanged(*messages: Any) -> None:

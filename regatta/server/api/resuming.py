@@ -5,7 +5,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from regatta.base import clock, limits
-from regatta.base.errors import Unavailable
+from regatta.base.errors import Reason, Unavailable
 from regatta.pb.regatta_pb2 import WatchRequest
 from regatta.tables.engine import Engine, WatchPosition, patience_s
 
@@ -40,7 +40,9 @@ class Resuming:
                     await self._engine.catch_up(request.table)
         except TimeoutError:
             problem = self._lack(request.table, position) or "the table's leader did not respond"
-            raise Unavailable(f"{problem}: retry, or resume the watch at another node") from None
+            raise Unavailable(
+                f"{problem}: retry, or resume the watch at another node", reason=Reason.STALE_NODE
+            ) from None
 
     def _lack(self, name: bytes, position: WatchPosition) -> str:
         """Return why this node does not have a position, or "" if it does."""

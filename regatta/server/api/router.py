@@ -7,26 +7,35 @@ from typing import TYPE_CHECKING, Any
 
 from google.protobuf.message import Message
 
-from regatta.base import clock, limits
+from regatta.base import clock, effects, limits
+from regatta.base.error_encoding import as_json
 from regatta.base.errors import (
     Code,
     DeadlineExceeded,
+    Reason,
     RegattaError,
     ResourceExhausted,
     Unimplemented,
-    as_json,
 )
 from regatta.base.http2 import decompress
 from regatta.server.api import event_stream
 from regatta.server.api.call_context import NOBODY, Context
 from regatta.server.api.fair_queue import FairQueue
 from regatta.server.api.memory_budget import MemoryBudget
-from regatta.server.api.responses import explain, send, stopping, text_of, why_unknown
+from regatta.server.api.responses import (
+    explain,
+    send,
+    server_stopping,
+    stopping,
+    text_of,
+    unknown_method,
+)
 from regatta.server.api.rest_routes import route_name
 from regatta.server.api.service import Method
 from regatta.server.api.timeouts import TimerWheel
 from regatta.server.net.client_identity import Peer
 from regatta.server.net.events import last_event
+from regatta.server.net.refusals import refuse
 
 if TYPE_CHECKING:
     from regatta.base.http2 import Call
@@ -85,7 +94,7 @@ class CallDispatcher:
             return
         method = self.router.methods.get(call.path)
         if method is None:
-            call.finish(Code.UNIMPLEMENTED, why_unknown(call.path, self.router.methods))
+            refuse(call, unknown_method(call.path, self.router.methods))
         else:
             method.counts.started += 1
             GrpcExchange(self, call, method).start()
@@ -99,13 +108,14 @@ class Exchange:
     def __init__(self, connection: CallDispatcher, call: "Call") -> None:
         self.connection = connection
         self.call = call
+        self._effects = effects.Effects()
         self._changed: asyncio.Future[None] | None = None
 
     def start(self) -> None:
         """Start the task."""
         router = self.connection.router
         if router.stopped:
-            self.refuse(Code.UNAVAILABLE, stopping)
+            self.refuse(self._effects.settle(server_stopping()))
             return
         self.task = asyncio.get_running_loop().create_task(self._run())
         router.exchanges.add(self)
@@ -116,7 +126,7 @@ class Exchange:
         """Read the request, run the handler and send the response."""
         raise NotImplementedError
 
-    def refuse(self, code: Code, text: str) -> None:
+    def refuse(self, error: RegattaError) -> None:
         """End the call with an error."""
         raise NotImplementedError
 
@@ -165,10 +175,11 @@ class Exchange:
             self._changed.set_result(None)
 
     async def _run(self) -> None:
+        effects.track(self._effects)
         try:
             await self.answer()
         except Exception as error:
-            self.refuse(*explain(error, self.name))
+            self.refuse(explain(error, self.name))
 
     def _done(self, task: "asyncio.Task[None]") -> None:
         self.connection.router.exchanges.discard(self)
@@ -179,14 +190,14 @@ class Exchange:
         if task.cancelled() and self.call.cancelled:
             self.on_cancelled()
         elif task.cancelled():
-            self.refuse(Code.UNAVAILABLE, self.stopped_text())
+            self.refuse(self._effects.settle(self.stop_error()))
 
     def on_cancelled(self) -> None:
         """Handle the client's cancellation of the call."""
 
-    def stopped_text(self) -> str:
-        """Return the error message for a call that is ended by shutdown."""
-        return stopping
+    def stop_error(self) -> RegattaError:
+        """Return the error for a call that is ended by shutdown."""
+        return server_stopping()
 
 
 class GrpcExchange(Exchange):
@@ -223,9 +234,10 @@ class GrpcExchange(Exchange):
         if not self.context.is_handed_over:
             self._end(Code.OK)
 
-    def refuse(self, code: Code, text: str) -> None:
-        """End the call with *code*."""
-        self._end(code, text)
+    def refuse(self, error: RegattaError) -> None:
+        """End the call with an error and its details."""
+        refuse(self.call, error)
+        self._count(error.code)
 
     def on_cancelled(self) -> None:
         """Count the call as cancelled."""
@@ -234,11 +246,15 @@ class GrpcExchange(Exchange):
     def _end(self, code: Code, text: str = "") -> None:
         # For a cancelled call this sends nothing.
         self.call.finish(code, text)
+        self._count(code)
+
+    def _count(self, code: Code) -> None:
         self.method.counts.finish(code, clock.monotonic() - self.context.begun_s)
 
-    def stopped_text(self) -> str:
-        """Return the error message for a call that is ended by shutdown."""
-        return f"{stopping}: the write may still take effect" if self.context.proposed else stopping
+    def stop_error(self) -> RegattaError:
+        """Return the error for a call that is ended by shutdown."""
+        in_doubt = f"{stopping}: the write may still take effect"
+        return server_stopping(in_doubt if self.context.proposed else stopping)
 
     async def _answer_once(self) -> None:
         request, reserved_bytes, request_bytes = await self._request()
@@ -376,20 +392,18 @@ class RestExchange(Exchange):
         finally:
             self.call.end_response(complete=is_complete)
 
-    def refuse(self, code: Code, text: str) -> None:
+    def refuse(self, error: RegattaError) -> None:
         """Respond with an error. Once a response has begun, only a stream can report it."""
         call = self.call
         if not self.has_begun:
             rest = self.connection.router.rest
-            status, headers, body = rest.refuse(
-                text_of(call.method), text_of(call.path), code, text
-            )
+            status, headers, body = rest.refuse(text_of(call.method), text_of(call.path), error)
             self._respond(status, headers, body)
         elif self.sends_lines:
-            call.send_data(as_json(code, text) + b"\n", encoded=False)
+            call.send_data(as_json(error) + b"\n", encoded=False)
             call.end_response(complete=False)
         elif self.endless:
-            call.send_data(last_event(code, text), encoded=False)
+            call.send_data(last_event(error), encoded=False)
             call.end_response()
 
     def _respond(self, status: int, headers: list[tuple[str, str]], body: bytes) -> None:
@@ -419,12 +433,16 @@ def encoded(headers: Iterable[tuple[str, str]]) -> list[tuple[bytes, bytes]]:
 
 
 def _too_slow() -> RegattaError:
-    return DeadlineExceeded("the request body did not arrive in time")
+    return DeadlineExceeded(
+        "the request body did not arrive in time", reason=Reason.CLIENT_TOO_SLOW
+    )
 
 
 def _unread() -> RegattaError:
-    return ResourceExhausted("the client is not reading earlier responses")
+    return ResourceExhausted(
+        "the client is not reading earlier responses", reason=Reason.CLIENT_TOO_SLOW
+    )
 
 
 def _snapshot_expired() -> RegattaError:
-    return ResourceExhausted("snapshot expired")
+    return ResourceExhausted("snapshot expired", reason=Reason.SNAPSHOT_EXPIRED)

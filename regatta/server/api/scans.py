@@ -10,6 +10,7 @@ from regatta.base.errors import (
     KEY_IS_RESERVED,
     InvalidArgument,
     OutOfRange,
+    Reason,
     ResourceExhausted,
     too_long,
 )
@@ -78,7 +79,8 @@ class RangeReader:
         except OutOfRange as error:
             raise ResourceExhausted(
                 f"snapshot expired: {error}. The table was compacted or replaced during the scan, "
-                "or more was written than --history.max-bytes allows: scan it again"
+                "or more was written than --history.max-bytes allows: scan it again",
+                reason=Reason.SNAPSHOT_EXPIRED,
             ) from None
 
     def _short_page(self) -> RangePage | None:

@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING, ClassVar, NamedTuple, TypeVar
 from regatta.base import limits
 from regatta.base.errors import (
     NO_FEATURE,
-    TABLE_READ_ONLY,
     FailedPrecondition,
     InvalidArgument,
+    Reason,
     Unimplemented,
+    table_read_only,
 )
 from regatta.base.printable import table_name
 from regatta.pb.members_pb2 import REPLACEMENTS
@@ -23,7 +24,7 @@ from regatta.pb.regatta_pb2 import (
     StagingWriteRequest,
     StagingWriteResponse,
 )
-from regatta.replication.forwarding import UpstreamWriter
+from regatta.replication.forwarding import UpstreamWriter, route_write
 from regatta.server.api.call_context import Context
 from regatta.server.api.kv import header_of
 from regatta.server.api.service import Policy
@@ -84,15 +85,24 @@ class StagingService:
         follower: "Follower | None" = None,
     ) -> None:
         """*read_only* names the tables that only Kafka writes to."""
-        self._engine, self._read_only, self._follower = engine, read_only, follower
+        self._engine, self._read_only = engine, read_only
+        self._upstream = None if follower is None else UpstreamWriter(engine, follower)
 
     async def write(self, staged: StagedWrites, context: Context) -> StagingWriteResponse:
         """Write to the hidden table."""
         _, request, writes = staged
         self._check(request)
         check_writes(request, writes)
-        if follower := self._forwarding(request):
-            return await self._forward(follower, request, StagingWriteResponse, context, writes)
+        return await route_write(
+            self._upstream,
+            request.table,
+            lambda: self._write(request, writes, context),
+            lambda writer: self._forward(writer, request, StagingWriteResponse, context, writes),
+        )
+
+    async def _write(
+        self, request: StagingWriteRequest, writes: TxnBytes, context: Context
+    ) -> StagingWriteResponse:
         creates = not (request.position or request.must_exist)
         hidden = await self._hidden(request, request.position, context, creates=creates)
         if request.HasField("copy"):
@@ -115,8 +125,16 @@ class StagingService:
         if not 0 <= share <= 1:
             raise InvalidArgument("max_deleted must be between 0 and 1")
         context.proposed = not request.dry_run
-        if follower := self._forwarding(request):
-            return await self._forward(follower, request, StagingCommitResponse, context)
+        return await route_write(
+            self._upstream,
+            request.table,
+            lambda: self._commit(request, share, context),
+            lambda writer: self._forward(writer, request, StagingCommitResponse, context),
+        )
+
+    async def _commit(
+        self, request: StagingCommitRequest, share: float, context: Context
+    ) -> StagingCommitResponse:
         hidden = await self._hidden(request, request.position, context)
         response = await commit(hidden, context.client, share, dry_run=request.dry_run)
         if revision := response.header.revision:
@@ -133,8 +151,16 @@ class StagingService:
     ) -> StagingCancelResponse:
         """Discard the hidden table, if it still exists."""
         self._check(request)
-        if follower := self._forwarding(request):
-            return await self._forward(follower, request, StagingCancelResponse, context)
+        return await route_write(
+            self._upstream,
+            request.table,
+            lambda: self._cancel(request, context),
+            lambda writer: self._forward(writer, request, StagingCancelResponse, context),
+        )
+
+    async def _cancel(
+        self, request: StagingCancelRequest, context: Context
+    ) -> StagingCancelResponse:
         hidden = await self._hidden(request, 0, context)
         await hidden.cancel()
         return StagingCancelResponse(header=header_of(self._engine, hidden.group))
@@ -145,7 +171,7 @@ class StagingService:
         if len(request.id) != id_bytes:
             raise InvalidArgument(f"id must be {id_bytes} bytes, got {len(request.id)}")
         if request.table in self._read_only:
-            raise InvalidArgument(TABLE_READ_ONLY)
+            raise table_read_only()
 
     async def _hidden(
         self, request: Request, position: int, context: Context, *, creates: bool = False
@@ -154,31 +180,24 @@ class StagingService:
         if position > limits.raised_revision_max:
             raise InvalidArgument("position must be that of the previous response")
         if not engine.peers.all_have(REPLACEMENTS):
-            raise FailedPrecondition(NO_FEATURE)
+            raise FailedPrecondition(NO_FEATURE, reason=Reason.UPGRADE_REQUIRED)
         replica = await engine.tables.for_write(
             request.table, adds_data=creates, client=context.peer
         )
         return HiddenTable(engine, replica, request.id, position, context.author(request))
 
-    def _forwarding(self, request: Request) -> "Follower | None":
-        """Return this cluster's follower if the request is for its leader cluster."""
-        follower = self._follower
-        return None if follower is None or follower.is_local(request.table) else follower
-
     async def _forward(
         self,
-        follower: "Follower",
+        writer: UpstreamWriter,
         request: Request,
         kind: type[Response],
         context: Context,
         writes: TxnBytes | None = None,
     ) -> Response:
-        writer = UpstreamWriter(self._engine, follower)
         method = kind.__name__.removeprefix("Staging").removesuffix("Response")
         path = f"/{self.descriptor.full_name}/{method}"
         encoded = writes.message if writes else request.SerializeToString()
         left_s = context.left_s(limits.rollback_forwarded_s_max)
-        await writer.check(request.table)
         try:
             return kind.FromString(
                 await writer.write(
@@ -188,7 +207,8 @@ class StagingService:
         except Unimplemented:
             raise FailedPrecondition(
                 "the leader cluster runs a version that cannot replace tables, and nothing was "
-                "written: upgrade the leader cluster"
+                "written: upgrade the leader cluster",
+                reason=Reason.UPGRADE_REQUIRED,
             ) from None
 
 

@@ -11,14 +11,15 @@ from google.protobuf.message import Message
 
 from regatta.base import clock, limits
 from regatta.base.errors import (
-    TABLE_NOT_FOUND,
     Aborted,
     InvalidArgument,
     NotFound,
     PermissionDenied,
+    Reason,
     RegattaError,
     Unauthenticated,
     Unavailable,
+    table_not_found,
 )
 from regatta.base.http2 import memory_state
 from regatta.base.measure.call_counters import call_bounds_s
@@ -287,7 +288,7 @@ class Endpoints:
         """Return how a table is replicated to this node, and what prevents writes to it."""
         table = bytes_in(fields, "table")
         if not context.may_see(table) or table not in self._node.engine.tables:
-            raise NotFound(TABLE_NOT_FOUND)
+            raise table_not_found()
         return {"following": following.describe_table(self._node.replication, table)}
 
     async def keys(self, fields: Fields, context: Context) -> Json:
@@ -338,7 +339,7 @@ class Endpoints:
             with engine.snapshot() as snapshot:
                 if (table := snapshot.find(name)) is not None:
                     return newest_revision(table), table.applied_index
-        raise NotFound(TABLE_NOT_FOUND)
+        raise table_not_found()
 
     async def pair(self, fields: Fields, context: Context) -> Json:
         """Return one key and its value; for a long value, one chunk starting at *offset*."""
@@ -346,7 +347,7 @@ class Endpoints:
         request = RangeRequest(table=bytes_in(fields, "table"), key=bytes_in(fields, "key"))
         response = await self._range(request, context)
         if not response.kvs:
-            raise NotFound("key not found")
+            raise NotFound("key not found", reason=Reason.KEY_NOT_FOUND)
         (pair,) = response.kvs
         revision, _ = self._position(request.table, context)
         return versions.describe_pair(pair, offset) | {"table_revision": revision}
@@ -395,9 +396,9 @@ class Endpoints:
             response = await self._range(RangeRequest(table=table, key=key), context)
             old = next(iter(response.kvs), None)
         if old is None and operation.HasField("request_delete_range"):
-            raise NotFound("key not found")
+            raise NotFound("key not found", reason=Reason.KEY_NOT_FOUND)
         if known != (old.mod_revision if old else 0):
-            raise Aborted(EXISTS if known == 0 else CHANGED)
+            raise Aborted(EXISTS if known == 0 else CHANGED, reason=Reason.CONFLICT)
         # Without a value, the comparison is true if the key exists.
         request = TxnRequest(table=table, compare=[Compare(key=key)])
         if old is not None:
@@ -407,7 +408,7 @@ class Endpoints:
         (request.failure if old is None else request.success).append(operation)
         answer = TxnResponse.FromString(await self._call("KV/Txn", request, context))
         if answer.succeeded != (old is not None):
-            raise Aborted(EXISTS if known == 0 else CHANGED)
+            raise Aborted(EXISTS if known == 0 else CHANGED, reason=Reason.CONFLICT)
         return answer
 
     # History.
@@ -450,7 +451,7 @@ class Endpoints:
         request.revision = revision_in(fields, "at")
         response = await self._range(request, context)
         if not response.kvs:
-            raise NotFound("key not found")
+            raise NotFound("key not found", reason=Reason.KEY_NOT_FOUND)
         return versions.describe_pair(response.kvs[0])
 
     async def preview(self, fields: Fields, context: Context) -> Json:
@@ -477,7 +478,7 @@ class Endpoints:
         try:
             done = await self._call_for(RollbackResponse, "History/Rollback", request, context)
         except Aborted:
-            raise Aborted(CHANGED) from None
+            raise Aborted(CHANGED, reason=Reason.CONFLICT) from None
         if done.expired:
             raise Aborted(f"this version was not restored: {versions.EXPIRED}")
         return {"revision": done.header.revision}

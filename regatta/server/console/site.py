@@ -5,13 +5,14 @@ import json
 
 from aiohttp import web
 
+from regatta.base import effects
+from regatta.base.error_encoding import as_json
 from regatta.base.errors import (
-    HTTP_STATUS,
-    Code,
     InvalidArgument,
     PermissionDenied,
+    Reason,
+    RegattaError,
     ResourceExhausted,
-    as_json,
 )
 from regatta.config import Settings
 from regatta.server.admin import NodeStatus
@@ -103,10 +104,11 @@ class Site:
         return web.Response(body=file.packed, headers=headers)
 
     async def _answer_call(self, request: web.BaseRequest) -> web.StreamResponse:
+        effects.track(effects.Effects())
         try:
             answer = await self._call(request)
         except Exception as error:
-            return refusal(*explain(error, request.raw_path))
+            return refusal(explain(error, request.raw_path))
         if not isinstance(answer, dict):
             return await self._send_events(request, answer)
         body = json.dumps(answer, separators=(",", ":")).encode()
@@ -149,7 +151,7 @@ async def read_fields(request: web.BaseRequest) -> Json:
     """Return the JSON object in a request's body; an empty body is an empty object."""
     size = request.content_length
     if size is None or size > body_bytes_max:
-        raise ResourceExhausted(TOO_LONG)
+        raise ResourceExhausted(TOO_LONG, reason=Reason.REQUEST_TOO_LARGE)
     protocol = protocol_of(request)
     protocol.hold_body(size)
     try:
@@ -165,6 +167,6 @@ async def read_fields(request: web.BaseRequest) -> Json:
     return fields
 
 
-def refusal(code: Code, text: str) -> web.Response:
+def refusal(error: RegattaError) -> web.Response:
     """Return an error response."""
-    return web.Response(status=HTTP_STATUS[code], body=as_json(code, text), headers=JSON)
+    return web.Response(status=error.http_status, body=as_json(error), headers=JSON)

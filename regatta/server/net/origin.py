@@ -22,12 +22,13 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import Any, Self
 
-from regatta.base.errors import HTTP_STATUS, Code, as_json
+from regatta.base.errors import PermissionDenied
 from regatta.base.http2 import Call
 from regatta.base.pem import PemFile
 from regatta.base.printable import printable
 from regatta.server.net import cors
 from regatta.server.net.client_certificates import ANY, RequiredNames
+from regatta.server.net.refusals import refuse
 
 shown_chars_max = 100  # of a header, in an error text
 own_sites = ("none", "same-origin")
@@ -157,7 +158,7 @@ class Guard:
                 is_exempt = call.is_grpc and self._hosts and not self._hosts.apply_to_grpc
                 hosts = [] if is_exempt else [call.authority.decode("latin-1")]
                 if problem := self.problem(hosts, origins, sites):
-                    refuse(call, problem)
+                    refuse(call, PermissionDenied(problem))
                     return
                 call.trust_authority()
                 if is_allowed and cors.answer_preflight(call):
@@ -170,7 +171,7 @@ class Guard:
 
 def refuse_all(problem: str) -> Callable[[Call], None]:
     """Return a handler that rejects all calls of a connection."""
-    return partial(refuse, problem=problem)
+    return partial(refuse, error=PermissionDenied(problem))
 
 
 def refusal(header: str, value: str) -> str:
@@ -181,16 +182,6 @@ def refusal(header: str, value: str) -> str:
         "origin to --api.allowed-origins. If you followed a link, paste its address instead; "
         "other clients should omit this header"
     )
-
-
-def refuse(call: Call, problem: str) -> None:
-    """End a call with PERMISSION_DENIED."""
-    if call.is_grpc:
-        call.finish(Code.PERMISSION_DENIED, problem)
-    else:
-        headers = ((b"content-type", b"application/json"),)
-        body = as_json(Code.PERMISSION_DENIED, problem)
-        call.respond(HTTP_STATUS[Code.PERMISSION_DENIED], headers, body)
 
 
 def values(call: Call, name: bytes) -> list[str]:

@@ -4,7 +4,7 @@ import logging
 from ipaddress import ip_address
 from pathlib import Path
 
-from regatta.base.errors import Code, StartError
+from regatta.base.errors import PermissionDenied, StartError, Unimplemented
 from regatta.base.http2 import Call
 from regatta.config import Settings
 from regatta.config.replication_port import CLOSED
@@ -14,7 +14,7 @@ from regatta.server.net import Bounds, Hosts, Listener, listen, tls_context
 from regatta.server.net.certificate_expiry import Expiry
 from regatta.server.net.client_certificates import ANY
 from regatta.server.net.client_identity import Peer
-from regatta.server.net.origin import refuse
+from regatta.server.net.refusals import refuse
 from regatta.server.node import banner, ports
 
 # The prefixes of the paths that are served.
@@ -38,11 +38,11 @@ class FollowerDispatcher(CallDispatcher):
     def __call__(self, call: Call) -> None:
         """Start a task that handles *call*, or reject it."""
         if not call.is_grpc:
-            refuse(call, NOT_SERVED)
+            refuse(call, PermissionDenied(NOT_SERVED))
         elif call.path.startswith(SERVED):
             super().__call__(call)
         else:
-            call.finish(Code.UNIMPLEMENTED, NOT_SERVED)
+            refuse(call, Unimplemented(NOT_SERVED))
 
 
 class ReplicationPort:

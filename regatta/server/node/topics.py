@@ -4,7 +4,8 @@ import asyncio
 import logging
 import sys
 
-from regatta.base.errors import Unavailable
+from regatta.base import effects
+from regatta.base.errors import Outcome, Reason, Unavailable
 from regatta.config import KafkaSettings
 from regatta.kafka.client import BrokerAdmin, check_client, client_properties, wait_for_topics
 from regatta.kafka.consumer import Consumer
@@ -69,5 +70,8 @@ class Topics:
     async def refill(self, table: bytes, force: bool) -> RefillTableResponse:
         """Replace a topic's table by what the topic has now. Raises RegattaError."""
         if self._consumer is None:
-            raise Unavailable("the node is starting")
+            raise Unavailable(
+                "the node is starting", reason=Reason.NODE_STARTING, outcome=Outcome.NOT_APPLIED
+            )
+        effects.current().begin_step()  # the consumer's threads propose the refill
         return RefillTableResponse(**(await self._consumer.refill(table, force))._asdict())

@@ -11,12 +11,14 @@ from pathlib import Path
 from urllib.parse import unquote
 
 from regatta.base import limits
-from regatta.base.errors import Code, RegattaError, Unavailable, error_of
+from regatta.base.error_encoding import DETAILS_TRAILER, received_error
+from regatta.base.errors import Code, Outcome, Reason, RegattaError, Unavailable
 from regatta.base.http2._client import ClientRequest
 from regatta.server.api.responses import text_of
 from regatta.server.net.client_identity import Peer
 from regatta.server.workers.relay import Relay
 from regatta.tables.kv._read import SessionRead
+from regatta_client.error_details import from_trailer
 
 deadline_check_interval_s = 0.1  # between checks of the deadlines of waiting reads
 HEADERS = [
@@ -109,10 +111,13 @@ class ReadConfirmer:
 def error_in(request: ClientRequest) -> RegattaError | None:
     """Return the error of a response, or None if the node has confirmed."""
     if request.failed:
-        return Unavailable("the node is not responding")
+        return Unavailable(
+            "the node is not responding", reason=Reason.CONNECTION_LOST, outcome=Outcome.NOT_APPLIED
+        )
     trailers = dict(request.trailers or request.headers or [])
     code = trailers.get(b"grpc-status", b"")
     if code == b"0" or code == str(Code.NOT_FOUND.value).encode():
         return None  # the table was deleted, and the read will not find it here either
     text = unquote(text_of(trailers.get(b"grpc-message", b"")), errors="replace")
-    return error_of(int(code) if code.isdigit() else Code.INTERNAL, text)
+    details = from_trailer(trailers.get(DETAILS_TRAILER, b""))
+    return received_error(int(code) if code.isdigit() else Code.INTERNAL, text, details)

@@ -13,12 +13,13 @@ from typing import Protocol
 from urllib.parse import unquote
 
 from regatta.base import limits
-from regatta.base.errors import HTTP_STATUS, Code, as_json
+from regatta.base.errors import Internal, Reason, RegattaError, ResourceExhausted, Unavailable
 from regatta.base.http2 import Call
 from regatta.base.http2._client import ClientRequest
 from regatta.server.api.fair_queue import FairQueue
-from regatta.server.api.responses import stopping, text_of, why_unknown
+from regatta.server.api.responses import server_stopping, text_of, unknown_method
 from regatta.server.net.client_identity import Peer
+from regatta.server.net.refusals import refuse
 from regatta.server.workers.relay import Relay
 
 Pairs = list[tuple[bytes, bytes]]
@@ -95,9 +96,9 @@ class ForwardedConnection:
         """Forward *call*, or reject it."""
         forwarder = self._forwarder
         if call.is_grpc and call.path not in forwarder.methods:
-            call.finish(Code.UNIMPLEMENTED, why_unknown(call.path, forwarder.methods))
+            refuse(call, unknown_method(call.path, forwarder.methods))
         elif not forwarder.has_room(len(self._calls)):
-            refuse(call, Code.RESOURCE_EXHAUSTED, too_many)
+            refuse(call, ResourceExhausted(too_many, reason=Reason.OVERLOADED))
         else:
             forwarder.count += 1
             forwarded = ForwardedGrpc(self, call) if call.is_grpc else ForwardedHttp(self, call)
@@ -171,7 +172,7 @@ class ForwardedStream:
 
     def stop(self) -> None:
         """Reject the call, since the process is stopping."""
-        self.refuse(stopping)
+        self.refuse(server_stopping())
         self.end()
 
     def end(self) -> None:
@@ -193,9 +194,9 @@ class ForwardedStream:
         """End the response to the client."""
         raise NotImplementedError
 
-    def refuse(self, text: str) -> None:
+    def refuse(self, error: RegattaError) -> None:
         """Respond with an error, unless the response has begun."""
-        refuse(self.call, Code.UNAVAILABLE, text)
+        refuse(self.call, error)
 
     def _send(self) -> None:
         if self._connection.is_full():
@@ -219,7 +220,7 @@ class ForwardedStream:
                 self.finish()
                 self.end()
         elif upstream.failed:
-            self.refuse(no_node)
+            self.refuse(Unavailable(no_node, reason=Reason.CONNECTION_LOST))
             self.end()
         elif call.writable:
             upstream.allow()
@@ -243,9 +244,8 @@ class ForwardedGrpc(ForwardedStream):
         trailers_by_name = dict(trailers)
         code = trailers_by_name.get(b"grpc-status", b"")
         if not code.isdigit():
-            self.call.finish(
-                Code.INTERNAL, f"the node returned {text_of(trailers_by_name.get(b':status', b''))}"
-            )
+            status = text_of(trailers_by_name.get(b":status", b""))
+            self.refuse(Internal(f"the node returned {status}"))
             return
         own = [pair for pair in trailers if pair[0] not in STATUS]
         text = unquote(text_of(trailers_by_name.get(b"grpc-message", b"")), errors="replace")
@@ -273,12 +273,12 @@ class ForwardedHttp(ForwardedStream):
         self._begin()
         self.call.end_response()
 
-    def refuse(self, text: str) -> None:
+    def refuse(self, error: RegattaError) -> None:
         """Respond with an error; a response that has begun is cut off, which the client notices."""
         if self._begun:
             self.call.end_response(complete=False)
         else:
-            super().refuse(text)
+            super().refuse(error)
 
     def _begin(self) -> None:
         if not self._begun:
@@ -298,12 +298,3 @@ def response_head(upstream: ClientRequest) -> tuple[int, Pairs]:
     headers = upstream.headers or []
     status = dict(headers).get(b":status", b"500")
     return int(status), [pair for pair in headers if pair[0] != b":status"]
-
-
-def refuse(call: Call, code: Code, text: str) -> None:
-    """Respond to a call with an error that originates in this process."""
-    if call.is_grpc:
-        call.finish(code, text)
-    else:
-        headers = [(b"content-type", b"application/json")]
-        call.respond(HTTP_STATUS[code], headers, as_json(code, text))

@@ -5,7 +5,7 @@ from typing import NamedTuple
 from google.protobuf.message import DecodeError
 
 from regatta.base import limits
-from regatta.base.errors import FailedPrecondition, InvalidArgument
+from regatta.base.errors import FailedPrecondition, InvalidArgument, Reason
 from regatta.base.wire._key_values import take_records
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage.revision_floors import restored_floor
@@ -114,7 +114,7 @@ class RecordReader:
             if kind == Command.DUMMY and fields:
                 self._lead = max(self._lead, lead_in(fields))
         if kind == Command.ADD_TTL and not self._support.added_ttls:
-            raise FailedPrecondition(NO_ADDED_TTLS)
+            raise FailedPrecondition(NO_ADDED_TTLS, reason=Reason.UPGRADE_REQUIRED)
         previous, self.position = self.position, self._seen
         restore = Command.Restore(id=self._id, previous=previous, next=self.position)
         command = Command(type=Command.CommandType.Name(kind), restore=restore)

@@ -10,7 +10,7 @@ import struct
 from operator import xor
 
 from regatta.base import limits
-from regatta.base.errors import OutOfRange, Unavailable
+from regatta.base.errors import OutOfRange, Reason, Unavailable
 from regatta.pb.maintenance_pb2 import BackupRequest
 from regatta.storage import TableState
 from regatta.tables.engine import Engine, Replica
@@ -66,4 +66,6 @@ async def wait_until_logged(replica: Replica, index: int) -> None:
             while replica.log.last_index() < index:
                 await asyncio.sleep(log_wait_s)
     except TimeoutError:
-        raise Unavailable("this node's log is behind its table: retry") from None
+        raise Unavailable(
+            "this node's log is behind its table: retry", reason=Reason.STALE_NODE
+        ) from None

@@ -9,7 +9,7 @@ import asyncio
 from contextlib import suppress
 
 from regatta.base import limits
-from regatta.base.errors import Unavailable
+from regatta.base.errors import Reason, Unavailable
 from regatta.pb.members_pb2 import REVISION_FLOORS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage import TableState
@@ -49,7 +49,9 @@ async def raise_new_tables(engine: Engine, floor: int) -> None:
                     await engine.change(engine.tables.catalogue, command)
                     return
                 await asyncio.sleep(poll_s)
-    raise Unavailable("the catalogue has no leader: retry once a majority of nodes is up")
+    raise Unavailable(
+        "the catalogue has no leader: retry once a majority of nodes is up", reason=Reason.NO_LEADER
+    )
 
 
 async def supports_floors(engine: Engine) -> bool:

@@ -19,6 +19,7 @@ from regatta.base.errors import (
     Aborted,
     FailedPrecondition,
     InvalidArgument,
+    Reason,
     RegattaError,
     ResourceExhausted,
     Unavailable,
@@ -62,7 +63,10 @@ async def restore(
     if info.asks:
         return RestoreResponse(position=position)
     if info.position > position:
-        raise FailedPrecondition(f"position: the restore is at {position}: resume from there")
+        raise FailedPrecondition(
+            f"position: the restore is at {position}: resume from there",
+            reason=Reason.WRONG_POSITION,
+        )
     has_floors = await supports_floors(engine)
     all_have = engine.peers.all_have
     support = Support(supports_ttl(engine), all_have(ADDED_TTLS), has_floors, all_have(KEY_SPACES))
@@ -136,7 +140,7 @@ class TableRestore:
             async with asyncio.timeout(limits.restore_timeout_s):
                 await self._engine.catch_up(self._info.table)
         except TimeoutError:
-            raise Unavailable("the table has no leader") from None
+            raise Unavailable("the table has no leader", reason=Reason.NO_LEADER) from None
         with self._engine.snapshot() as snapshot:
             found = snapshot.restoring(self._group.id)
         return found if found and found.id == self.id else RestoreState(self.id, 0, 0)
@@ -148,7 +152,7 @@ class TableRestore:
     async def _find_unapplied(self, parts: list[RestoreStep]) -> list[RestoreStep]:
         position = (await self.state()).position
         if position < parts[0].previous:
-            raise FailedPrecondition(SUPERSEDED)
+            raise FailedPrecondition(SUPERSEDED, reason=Reason.STAGING_DISCARDED)
         return [part for part in parts if part.next > position]
 
     async def _add_shift(self, parts: list[RestoreStep]) -> None:
@@ -159,7 +163,7 @@ class TableRestore:
         positions = [parts[0].previous, *(part.next for part in parts)]
         position = (await self.state()).position
         if position not in positions:
-            raise FailedPrecondition(SUPERSEDED)
+            raise FailedPrecondition(SUPERSEDED, reason=Reason.STAGING_DISCARDED)
         return parts[positions.index(position) :]
 
     async def finish(self, position: int, floor: int) -> RestoreResponse:
@@ -251,6 +255,6 @@ class TableRestore:
             async with asyncio.timeout(limits.restore_timeout_s):
                 outcomes = await asyncio.gather(*waiting, return_exceptions=True)
         except TimeoutError:
-            return Unavailable("the table has no leader")
+            return Unavailable("the table has no leader", reason=Reason.NO_LEADER)
         errors = [outcome for outcome in outcomes if isinstance(outcome, RegattaError)]
         return errors[0] if errors else refused

@@ -11,7 +11,7 @@ from asyncio import sleep, to_thread
 from collections.abc import AsyncIterator, Awaitable, Callable
 
 from regatta.base import limits
-from regatta.base.errors import FailedPrecondition
+from regatta.base.errors import FailedPrecondition, Reason
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage._expiry_reader import shifted_batch
 from regatta.storage._read_snapshot import RestoreState
@@ -126,7 +126,7 @@ class ExpiryShift:
         def read(snapshot: ReadSnapshot) -> list[tuple[bytes, IndexEntry]]:
             state = snapshot.restoring(self._group.id)
             if state is None or (state.id, state.position) != (self._id, self._position):
-                raise FailedPrecondition(SUPERSEDED)
+                raise FailedPrecondition(SUPERSEDED, reason=Reason.STAGING_DISCARDED)
             found: list[tuple[bytes, IndexEntry]] = []
             last, bounds = before, (batch_keys_max, limits.restore_command_bytes)
             while len(found) < count_max and (

@@ -12,7 +12,14 @@ import asyncio
 from collections.abc import AsyncGenerator
 
 from regatta.base import clock, limits
-from regatta.base.errors import Aborted, FailedPrecondition, NotFound, OutOfRange, Unavailable
+from regatta.base.errors import (
+    Aborted,
+    FailedPrecondition,
+    NotFound,
+    OutOfRange,
+    Reason,
+    Unavailable,
+)
 from regatta.pb.maintenance_pb2 import BackupRequest
 from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
 from regatta.pb.replication_pb2 import SnapshotChunk
@@ -50,7 +57,9 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
         except OutOfRange as error:
             if request.since_index:
                 raise cannot_continue(request, str(error)) from None
-            raise Aborted(f"{error}: take the backup again") from None
+            raise Aborted(
+                f"{error}: take the backup again", reason=Reason.CHANGES_UNAVAILABLE
+            ) from None
         for data in packed:
             yield chunk_of(data)
     index, incarnation = await end_of(engine, replica_of(engine, end), end)
@@ -125,7 +134,9 @@ async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, T
         async with asyncio.timeout(limits.backup_timeout_s):
             await engine.catch_up(request.table)
     except TimeoutError:
-        raise Unavailable("cannot start the backup: the table has no leader") from None
+        raise Unavailable(
+            "cannot start the backup: the table has no leader", reason=Reason.NO_LEADER
+        ) from None
     with engine.snapshot() as snapshot:
         table = readable(snapshot.find(request.table))
     piece_request = PieceRequest(group=table.group, table=request.table, for_backup=True)
@@ -154,9 +165,11 @@ async def continued_index(engine: Engine, table: TableState, request: BackupRequ
 def cannot_continue(request: BackupRequest, cause: str = "") -> FailedPrecondition:
     """Return the error that makes a client take a full backup instead of an incremental one."""
     reason = f" ({cause})" if cause else ""
+    problem = f"the changes since {request.since_index} are no longer available{reason}"
     return FailedPrecondition(
-        f"since_index: the changes since {request.since_index} are no longer available{reason}: "
-        "take a full backup"
+        f"since_index: {problem}: take a full backup",
+        reason=Reason.FULL_BACKUP_REQUIRED,
+        metadata={"problem": problem},
     )
 
 
@@ -173,11 +186,12 @@ async def next_piece(
         with engine.snapshot() as newest:
             table = newest.find(piece_request.table)
         if table is None or table.group != piece_request.group:
-            raise NotFound("the table was deleted during the backup")
+            raise NotFound("the table was deleted during the backup", reason=Reason.TABLE_GONE)
         if answer.is_too_old:
             raise Aborted(
                 "the table was reset, restored or copied, or more was written than the log retains "
-                "(--raft.log-kept-bytes): take the backup again"
+                "(--raft.log-kept-bytes): take the backup again",
+                reason=Reason.CHANGES_UNAVAILABLE,
             )
         if clock.monotonic() > deadline_s:
             raise Unavailable(answer.problem)

@@ -10,10 +10,11 @@ from regatta.base.errors import (
     NO_DEADLINES,
     NO_FOLLOWING,
     NO_HISTORY,
-    TABLE_NOT_FOUND,
     FailedPrecondition,
-    NotFound,
+    Outcome,
+    Reason,
     Unavailable,
+    table_not_found,
 )
 from regatta.base.printable import client_name
 from regatta.cluster.replica._cluster_clock import ClusterClock
@@ -175,7 +176,8 @@ class Engine:
         except TimeoutError:
             found = await wait_for_origin(self.data, replica, table, 0)
             raise Unavailable(
-                f"this node has revision {found} of the table, but {revision} was requested"
+                f"this node has revision {found} of the table, but {revision} was requested",
+                reason=Reason.REVISION_MISSING,
             ) from None
 
     def snapshot(self) -> ReadSnapshot:
@@ -202,7 +204,7 @@ class Engine:
         """Return a watch on the local replica for a validated *request*. Raises NotFound."""
         replica = self.tables.intact.get(request.table)
         if replica is None:
-            raise NotFound(TABLE_NOT_FOUND)
+            raise table_not_found()
         if not replica.done:  # no watch could resume at revision 0, which means "from now on"
             await self._driver.wait_until_latest(replica)
         if request.prev_kv or request.every_key:
@@ -215,13 +217,14 @@ class Engine:
         if table is not None and self.history.is_off(table):
             raise FailedPrecondition(
                 f"{'prev_kv' if request.prev_kv else 'every_key'}: the table's history is off: "
-                "set a retention with `regatta tables`"
+                "set a retention with `regatta tables`",
+                reason=Reason.HISTORY_OFF,
             )
 
     def require_history(self) -> None:
         """Raise FailedPrecondition unless all members keep a history."""
         if not self.peers.all_have(HISTORY):
-            raise FailedPrecondition(NO_HISTORY)
+            raise FailedPrecondition(NO_HISTORY, reason=Reason.UPGRADE_REQUIRED)
 
     def positions(self, table: bytes) -> list[Position]:
         """Return a table's Kafka positions, or none if the table does not exist. Thread-safe.
@@ -289,9 +292,13 @@ class Engine:
         clock = self._driver.clock
         if not clock.is_open:
             if not self.peers.all_have(DEADLINES):
-                raise FailedPrecondition(NO_DEADLINES)
+                raise FailedPrecondition(NO_DEADLINES, reason=Reason.UPGRADE_REQUIRED)
             if not clock.is_set:
-                raise Unavailable("this node does not know the cluster time yet")
+                raise Unavailable(
+                    "this node does not know the cluster time yet",
+                    reason=Reason.NODE_STARTING,
+                    outcome=Outcome.NOT_APPLIED,
+                )
             clock.is_open = True
         return clock.time_ms
 
@@ -302,7 +309,7 @@ class Engine:
         """
         if not self.tables.cluster_id:
             if not self.peers.all_have(FOLLOWING):
-                raise FailedPrecondition(NO_FOLLOWING)
+                raise FailedPrecondition(NO_FOLLOWING, reason=Reason.UPGRADE_REQUIRED)
             await self.tables.make_cluster_id()
         return self.tables.cluster_id
 

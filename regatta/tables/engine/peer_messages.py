@@ -5,7 +5,7 @@ import logging
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 
-from regatta.base import limits
+from regatta.base import effects, limits
 from regatta.base.errors import DataLoss, RegattaError, StartError, Unavailable
 from regatta.base.printable import client_name, table_name
 from regatta.cluster.members import Reconciler
@@ -229,6 +229,7 @@ class Peers:
         log.info("%s requested a new copy of %s from other nodes", client_name(client), what)
         tables = {**self._tables.intact, **self._tables.damaged}
         replicas = [one for name, one in tables.items() if name == only or not only]
+        effects.current().begin_step()
         await asyncio.gather(*[asyncio.shield(self._copy(one)) for one in replicas])
 
     def _copy(self, replica: Replica) -> asyncio.Task[None]:

@@ -17,7 +17,7 @@ nothing, so a position that outlives a process must identify its last entry (see
 
 from typing import NamedTuple
 
-from regatta.base.errors import OutOfRange
+from regatta.base.errors import OutOfRange, Reason
 from regatta.cluster.replica.replica import Replica
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._history_reads import era_before
@@ -48,12 +48,16 @@ WAS_REPLACED = "the table was restored or reset"
 class TableReplaced(OutOfRange):
     """The position belongs to another incarnation of the table."""
 
+    reason = Reason.TABLE_REPLACED
+
     def __init__(self) -> None:
         super().__init__(WAS_REPLACED)
 
 
 class Diverged(OutOfRange):
     """The reader has writes that the table lacks. The message gives the evidence."""
+
+    reason = Reason.DIVERGED
 
 
 class PositionAhead(Diverged):
@@ -134,7 +138,10 @@ def check_index(
         if own.entry != theirs.entry:
             raise DifferentWrite(f"the table has different writes up to entry {position.log_index}")
     elif own.change != theirs.change:  # an idle table needs no log to prove that it is unchanged
-        raise OutOfRange(f"the log no longer has the last write up to entry {position.log_index}")
+        raise OutOfRange(
+            f"the log no longer has the last write up to entry {position.log_index}",
+            reason=Reason.CHANGES_UNAVAILABLE,
+        )
 
 
 def check_revision(
@@ -161,12 +168,17 @@ def check_line(
     """Raise OutOfRange if a revision that the table has may belong to another line."""
     index = position.line if position.log_index is None else position.log_index
     if index is not None and has_line_ended(snapshot, table, index):
-        raise OutOfRange("the table was copied or rewound: read it again")
+        raise OutOfRange(
+            "the table was copied or rewound: read it again", reason=Reason.TABLE_REPLACED
+        )
     written = position.last_write
     if position.needs_proof and written.revision <= position.revision:
         revision = written.revision or position.revision
         if last_write(snapshot, replica, table, revision).written_ms != written.written_ms:
-            raise OutOfRange(f"cannot verify the writes up to revision {revision}: read it again")
+            raise OutOfRange(
+                f"cannot verify the writes up to revision {revision}: read it again",
+                reason=Reason.CHANGES_UNAVAILABLE,
+            )
 
 
 def has_line_ended(snapshot: ReadSnapshot, table: TableState, index: int) -> bool:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Generic, NamedTuple, TypeVar
 
 from regatta.base import clock
-from regatta.base.errors import OutOfRange
+from regatta.base.errors import OutOfRange, Reason
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.storage import RaftLog, ReadSnapshot, TableState
 
@@ -76,7 +76,9 @@ def check_known(index: int, begin: int) -> None:
     if index < begin:
         raise OutOfRange(
             f"since_revision: the changes after {index} are no longer known, the oldest is "
-            f"{begin + 1}: read the table again, with state set"
+            f"{begin + 1}: read the table again, with state set",
+            reason=Reason.CHANGES_UNAVAILABLE,
+            metadata={"oldest_revision": str(begin + 1)},
         )
 
 

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from regatta.base import limits
-from regatta.base.errors import TABLE_NOT_FOUND, NotFound, Unavailable
+from regatta.base.errors import Reason, Unavailable, table_not_found
 from regatta.cluster.replica.replica import Replica
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._env import Environment
@@ -133,9 +133,11 @@ def copied_revision(snapshot: ReadSnapshot, name: bytes) -> int:
 def readable(table: TableState | None) -> TableState:
     """Return *table* if it is readable. Raises NotFound, or Unavailable during its initial copy."""
     if table is None:
-        raise NotFound(TABLE_NOT_FOUND)
+        raise table_not_found()
     if table.meta.is_awaited:
-        raise Unavailable("the table is being copied from the leader cluster")
+        raise Unavailable(
+            "the table is being copied from the leader cluster", reason=Reason.TABLE_NOT_READY
+        )
     return table
 
 

@@ -6,7 +6,14 @@ from contextlib import suppress
 from functools import cached_property
 from typing import NamedTuple
 
-from regatta.base.errors import TABLE_NOT_FOUND, InvalidArgument, NotFound, OutOfRange
+from regatta.base.errors import (
+    TABLE_NOT_FOUND,
+    InvalidArgument,
+    NotFound,
+    OutOfRange,
+    Reason,
+    table_not_found,
+)
 from regatta.pb.regatta_pb2 import HistoryChange
 from regatta.storage import ReadSnapshot
 from regatta.storage._history_reads import era_before, era_from, history_usage, revision_at
@@ -104,13 +111,14 @@ class Timeline:
             return View(newest_revision(table), table.table_id, 0)
         if revision > self.newest and self.current is not None:
             raise OutOfRange(
-                f"revision {revision} is in the future: the table's revision is {self.newest}"
+                f"revision {revision} is in the future: the table's revision is {self.newest}",
+                reason=Reason.FUTURE_REVISION,
             )
         if self.current is not None and revision >= self.current.era.floor:
             return View.of(revision, self.current.table_id, self.current.era)
         ended = era_from(self.snapshot, self.name, revision)
         if ended is None or revision < ended.era.floor:
-            raise OutOfRange(compacted(f"revision {revision}", self._era_of(ended)))
+            raise compacted(f"revision {revision}", self._era_of(ended))
         self.snapshot.check_intact(ended.table_id)
         return View.of(revision, ended.table_id, ended.era)
 
@@ -145,7 +153,7 @@ class Timeline:
         following = era_from(self.snapshot, self.name, ended.last + 1 if ended else 0)
         oldest = self._era_of(following)
         since = f", which can be read from time {oldest.floor_ms}" if oldest.floor_ms else ""
-        raise OutOfRange(compacted(f"time {time_ms}", oldest) + since)
+        raise compacted(f"time {time_ms}", oldest, since)
 
     def ended_eras(self, revision: int) -> Iterator[EndedEra]:
         """Yield the ended eras that began before *revision*, newest first."""
@@ -158,17 +166,22 @@ class Timeline:
         """Raise NotFound with advice if the table is deleted."""
         if self.deleted:
             raise NotFound(
-                f"{TABLE_NOT_FOUND}: it was deleted: run `regatta tables undelete` to bring it back"
+                f"{TABLE_NOT_FOUND}: it was deleted: run `regatta tables undelete` to bring it "
+                "back",
+                reason=Reason.TABLE_DELETED,
             )
 
     def _check_has_passed(self, time_ms: int) -> None:
         changed_ms = self.current.era.changed_ms if self.current else 0
         if time_ms > max(time.time() * 1000, changed_ms) + clock_error_ms_max:
-            raise OutOfRange(f"time {time_ms} is in the future: check its unit and time zone")
+            raise OutOfRange(
+                f"time {time_ms} is in the future: check its unit and time zone",
+                reason=Reason.FUTURE_REVISION,
+            )
 
     def _era_of(self, ended: EndedEra | None) -> Era:
         if ended is None and self.table is None:
-            raise NotFound(TABLE_NOT_FOUND)
+            raise table_not_found()
         return ended.era if ended else readable(self.table).era
 
 
@@ -179,6 +192,10 @@ def covers(ended: EndedEra, time_ms: int) -> bool:
     return time_ms < ended.end_ms
 
 
-def compacted(what: str, oldest: Era) -> str:
-    """Return the error message for a revision or a time before the era *oldest*."""
-    return f"{what} has been compacted: the oldest available revision is {oldest.revision}"
+def compacted(what: str, oldest: Era, suffix: str = "") -> OutOfRange:
+    """Return the error for a revision or a time before the era *oldest*."""
+    return OutOfRange(
+        f"{what} has been compacted: the oldest available revision is {oldest.revision}{suffix}",
+        reason=Reason.REVISION_COMPACTED,
+        metadata={"oldest_revision": str(oldest.revision)},
+    )

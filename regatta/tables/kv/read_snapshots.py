@@ -14,7 +14,7 @@ from types import TracebackType
 from typing import Self, TypeVar
 
 from regatta.base import clock, limits
-from regatta.base.errors import RegattaError, ResourceExhausted, Unavailable
+from regatta.base.errors import Reason, RegattaError, ResourceExhausted, Unavailable
 from regatta.storage import FreedPages, ReadSnapshot
 from regatta.storage._env import Environment
 from regatta.tables.kv.readers import ReaderThreads, ReadJob, SlicedRead
@@ -96,7 +96,7 @@ class Reading:
     def check(self) -> None:
         """Raise ResourceExhausted if the snapshot has expired."""
         if self.expired:
-            raise ResourceExhausted(self.expired)
+            raise ResourceExhausted(self.expired, reason=Reason.SNAPSHOT_EXPIRED)
 
 
 class Snapshots:
@@ -140,7 +140,7 @@ class Snapshots:
             self._expire(reading, stopping)
         for queue in tuple(self._waiting.values()):
             for reading in tuple(queue):
-                self._refuse(reading, stopping)
+                self._refuse(reading, stopping, Reason.NODE_STOPPING)
         self._threads.close()
         if self._timer is not None:
             self._timer.cancel()
@@ -154,7 +154,7 @@ class Snapshots:
     async def acquire(self, reading: Reading) -> None:
         """Acquire a slot for *reading*, and wait for it if necessary."""
         if self._is_closed:
-            raise Unavailable(stopping)
+            raise Unavailable(stopping, reason=Reason.NODE_STOPPING)
         if self._may_enter(reading.client):
             self._admit(reading)
             return
@@ -236,10 +236,12 @@ class Snapshots:
         if not queue:
             del self._waiting[reading.client]
 
-    def _refuse(self, reading: Reading, why: str = all_taken) -> None:
+    def _refuse(
+        self, reading: Reading, why: str = all_taken, reason: Reason = Reason.OVERLOADED
+    ) -> None:
         self._dequeue(reading)
         if reading.waiter is not None and not reading.waiter.done():
-            reading.waiter.set_exception(ResourceExhausted(why))
+            reading.waiter.set_exception(ResourceExhausted(why, reason=reason))
 
     def _make_room_in_queue(self, client: Hashable) -> None:
         """If the queue is full, reject the newest read of the client with the most queued reads."""
@@ -247,7 +249,7 @@ class Snapshots:
             return
         longest = max(self._waiting, key=lambda one: len(self._waiting[one]))
         if len(self._waiting[longest]) <= len(self._waiting.get(client, ())) + 1:
-            raise ResourceExhausted(all_taken)
+            raise ResourceExhausted(all_taken, reason=Reason.OVERLOADED)
         self._refuse(next(reversed(self._waiting[longest])))
 
     def _free_slots(self) -> None:
@@ -314,7 +316,7 @@ class Snapshots:
         if waiter is None or waiter.done():
             return
         if reading.expired:
-            waiter.set_exception(ResourceExhausted(reading.expired))
+            waiter.set_exception(ResourceExhausted(reading.expired, reason=Reason.SNAPSHOT_EXPIRED))
         else:
             waiter.set_result(None)
 

@@ -3,7 +3,7 @@
 import logging
 
 from regatta.base import clock, limits
-from regatta.base.errors import ResourceExhausted
+from regatta.base.errors import Reason, ResourceExhausted
 
 log = logging.getLogger("regatta.engine")
 
@@ -38,7 +38,7 @@ class TableLimit:
         """
         refusal = self.refusal(table_count)
         if refusal:
-            raise ResourceExhausted(refusal)
+            raise ResourceExhausted(refusal, reason=Reason.TOO_MANY_TABLES)
         self._tokens -= 1
 
     def refusal(self, table_count: int) -> str:

@@ -9,7 +9,7 @@ from collections.abc import Hashable
 from dataclasses import dataclass, field
 
 from regatta.base import limits
-from regatta.base.errors import Aborted, FailedPrecondition
+from regatta.base.errors import Aborted, FailedPrecondition, Reason
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.regatta_pb2 import StagingCommitResponse
 from regatta.storage import ReadSnapshot, TableState
@@ -104,10 +104,15 @@ def check_deleted(counts: StagingCommitResponse, max_deleted: float) -> None:
     """Raise FailedPrecondition if the replacement deletes more than that share of the keys."""
     key_count = counts.changed + counts.deleted + counts.unchanged
     if counts.deleted and counts.deleted / key_count > max_deleted:
+        problem = (
+            f"the replacement would delete {counts.deleted:,} of the table's {key_count:,} keys, "
+            f"which is more than {max_deleted * 100:g}%"
+        )
         raise FailedPrecondition(
-            f"max_deleted: the replacement would delete {counts.deleted:,} of the table's "
-            f"{key_count:,} keys, which is more than {max_deleted * 100:g}%, and nothing was "
-            "changed: check that the input is complete, or force the replacement"
+            f"max_deleted: {problem}, and nothing was changed: check that the input is complete, "
+            "or force the replacement",
+            reason=Reason.TOO_MANY_DELETES,
+            metadata={"problem": problem},
         )
 
 

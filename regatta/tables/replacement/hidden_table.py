@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Hashable
 
 from regatta.base import limits
-from regatta.base.errors import Aborted, FailedPrecondition, OutOfRange, Unavailable
+from regatta.base.errors import Aborted, FailedPrecondition, OutOfRange, Reason, Unavailable
 from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._read_snapshot import RestoreState
@@ -42,7 +42,7 @@ class HiddenTable:
         """Return the table and the hidden table. Raises Aborted unless it is at `position`."""
         table, staged = snapshot.find(self.name), snapshot.restoring(self.group)
         if not (table and staged and (staged.id, staged.position) == (self._id, self.position)):
-            raise Aborted(DISCARDED)
+            raise Aborted(DISCARDED, reason=Reason.STAGING_DISCARDED)
         return table, staged
 
     async def write(self, transaction: bytes) -> None:
@@ -83,7 +83,9 @@ class HiddenTable:
                     self._replica, command, adds_data=True, author=self._author
                 )
         except TimeoutError:
-            raise Unavailable("the table has no leader: a write may still take effect") from None
+            raise Unavailable(
+                "the table has no leader: a write may still take effect", reason=Reason.NO_LEADER
+            ) from None
 
     async def _step(self, head: Command, body: bytes = b"") -> Applied:
         head.is_replacement, head.restore.id = True, self._id
@@ -92,7 +94,7 @@ class HiddenTable:
         try:
             return await self.propose(body + head.SerializeToString())
         except Aborted:
-            raise Aborted(DISCARDED) from None
+            raise Aborted(DISCARDED, reason=Reason.STAGING_DISCARDED) from None
 
     async def _copy_keys(self, keys: KeySelection) -> bool:
         """Make the replicas copy some more keys, and return whether any remain."""
@@ -112,7 +114,8 @@ class HiddenTable:
         if staged and not is_replacement(staged.id):
             raise FailedPrecondition(
                 "a restore or a large rollback of the table is unfinished, and nothing was "
-                "written: wait for it, or cancel the restore"
+                "written: wait for it, or cancel the restore",
+                reason=Reason.OPERATION_IN_PROGRESS,
             )
 
     async def _check_unchanged(self, client: Hashable, keys: KeySelection, since: int) -> None:
@@ -124,4 +127,7 @@ class HiddenTable:
             if not changed:
                 return
             problem = f"the selected keys have changed in revision {changed}"
-        raise Aborted(f"{problem}, after revision {since}: nothing was written, so read them again")
+        raise Aborted(
+            f"{problem}, after revision {since}: nothing was written, so read them again",
+            reason=Reason.CONFLICT,
+        )

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from regatta.base import limits
-from regatta.base.errors import Aborted
+from regatta.base.errors import Aborted, Reason
 from regatta.pb.mvcc_pb2 import Command, Compare, StoredKeyValue
 from regatta.pb.regatta_pb2 import RollbackResponse
 from regatta.storage import ReadSnapshot
@@ -108,7 +108,8 @@ def keys_changed(when: str = "during the rollback") -> Aborted:
     """Return the error for a rollback that other writes have overtaken."""
     return Aborted(
         f"the selected keys have changed {when}, and nothing was rolled back: review the rollback "
-        "again, or stop the writers first"
+        "again, or stop the writers first",
+        reason=Reason.CONFLICT,
     )
 
 

@@ -8,15 +8,16 @@ import logging
 from collections.abc import Hashable
 from dataclasses import dataclass
 
-from regatta.base import limits
+from regatta.base import effects, limits
 from regatta.base.errors import (
-    TABLE_READ_ONLY,
     Aborted,
     FailedPrecondition,
-    InvalidArgument,
     NotFound,
+    Outcome,
     PermissionDenied,
+    Reason,
     RegattaError,
+    table_read_only,
 )
 from regatta.base.printable import client_name, table_name
 from regatta.pb.regatta_pb2 import HistoryChange, RollbackResponse
@@ -69,7 +70,8 @@ async def roll_back(
             )
         response.drops_history = response.is_staged and exceeds_budget(engine, name)
         if not dry_run and change_count(response):
-            response.header.revision = await apply(plan, command, requester.author)
+            with effects.single_step():
+                response.header.revision = await apply(plan, command, requester.author)
             log.info(
                 "rolled back %d keys of table %s to revision %d for %s",
                 *(change_count(response), table_name(name), plan.to_revision),
@@ -86,7 +88,7 @@ def plan_of(
         timeline = Timeline(snapshot, name)
         timeline.check_not_deleted()
         if readable(timeline.table).meta.role == TableRole.KAFKA:
-            raise InvalidArgument(TABLE_READ_ONLY)
+            raise table_read_only()
         revisions = timeline.newest, timeline.view(to).revision
         ended = era_before(snapshot, name)
     # A swap is undone in larger steps: its load has delayed other requests more than they do.
@@ -158,7 +160,8 @@ async def undelete(engine: Engine, requester: Requester, name: bytes) -> Rollbac
         advice = f"run `regatta rollback` on it with --to {deleted.last}"
         if was_written(engine, name):
             raise FailedPrecondition(
-                f"the table exists again: to replace its keys with the deleted ones, {advice}"
+                f"the table exists again: to replace its keys with the deleted ones, {advice}",
+                reason=Reason.TABLE_EXISTS,
             )
         if not engine.tables.has(name):
             await engine.tables.for_write(name, is_explicit=True, client=requester.peer)
@@ -175,8 +178,9 @@ async def undelete(engine: Engine, requester: Requester, name: bytes) -> Rollbac
                 reason = "it was written meanwhile"
             else:
                 reason, advice = str(error), "run `regatta tables undelete` again"
-            raise type(error)(
-                f"the table was created, but its keys were not restored ({reason}): {advice}"
+            raise error.replace(
+                f"the table was created, but its keys were not restored ({reason}): {advice}",
+                outcome=Outcome.UNKNOWN,
             ) from None
 
 
@@ -194,7 +198,10 @@ def last_deletion(engine: Engine, name: bytes) -> EndedEra:
     if ended is not None and ended.cause == HistoryChange.TABLE_DELETED:
         return ended
     if engine.tables.has(name):
-        raise FailedPrecondition("the table exists: there is nothing to undelete")
+        raise FailedPrecondition(
+            "the table exists: there is nothing to undelete", reason=Reason.TABLE_EXISTS
+        )
     raise NotFound(
-        "table not found in the history of this node: try another node, or restore a backup"
+        "table not found in the history of this node: try another node, or restore a backup",
+        reason=Reason.TABLE_NOT_IN_HISTORY,
     )

@@ -9,13 +9,25 @@ import secrets
 from contextlib import suppress
 
 from regatta.base import clock, limits
-from regatta.base.errors import Aborted, FailedPrecondition, RegattaError, Unavailable
+from regatta.base.errors import (
+    Aborted,
+    FailedPrecondition,
+    Outcome,
+    Reason,
+    RegattaError,
+    Unavailable,
+)
 from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue
 from regatta.storage.replacement_ids import is_restore
 from regatta.tables.engine import Applied, Replica
 from regatta.tables.rollback.planning import RollbackPlan, keys_changed
 
 id_bytes = 16
+
+
+def first_clause(error: RegattaError) -> str:
+    """Return the cause in a message, without what it says about the outcome of its step."""
+    return str(error).partition(":")[0]
 
 
 class StagedRollback:
@@ -44,7 +56,8 @@ class StagedRollback:
             if table and is_restore(table, snapshot.restoring(table.group)):
                 raise FailedPrecondition(
                     "a restore of the table is unfinished, and nothing was rolled back: finish "
-                    "or cancel the restore first"
+                    "or cancel the restore first",
+                    reason=Reason.OPERATION_IN_PROGRESS,
                 )
 
     async def _stage(self) -> None:
@@ -62,9 +75,11 @@ class StagedRollback:
                     await self._propose(Command(type=Command.PUT_BATCH), writes.puts)
                 if clock.monotonic() > self._proposed_s + limits.rollback_idle_s_max / 4:
                     await self._copy_keys()  # copies none, but shows that the rollback is running
-        except Unavailable as error:
-            reason = str(error).partition(":")[0]
-            raise Unavailable(f"{reason}: nothing was written, so retry the rollback") from None
+        except RegattaError as error:  # only the swap changes the table
+            text = str(error)
+            if isinstance(error, Unavailable):
+                text = f"{first_clause(error)}: nothing was written, so retry the rollback"
+            raise error.replace(text, outcome=Outcome.NOT_APPLIED) from None
 
     async def _copy_keys(self) -> bool:
         """Make the replicas copy some more keys, and return whether any remain."""
@@ -88,7 +103,9 @@ class StagedRollback:
                     self._replica, command, adds_data=True, author=self._author
                 )
         except TimeoutError:
-            raise Unavailable("the table has no leader: a write may still take effect") from None
+            raise Unavailable(
+                "the table has no leader: a write may still take effect", reason=Reason.NO_LEADER
+            ) from None
         except Aborted:
             raise keys_changed() from None
 

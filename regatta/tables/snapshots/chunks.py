@@ -51,7 +51,7 @@ def make_piece(
         if snapshot.restoring(table.group) and not (
             request.for_backup or is_restore_cancelled(log, table)
         ):
-            return PieceAnswer(problem=IS_RESTORED)
+            return PieceAnswer(problem=IS_RESTORED, is_restoring=True)
         if request.index > table.applied_index and not request.for_backup:
             return PieceAnswer(problem="this node is also behind")
         position = IndexPosition(request.incarnation, request.index)

@@ -16,7 +16,7 @@ from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
 from regatta.storage import META_GROUP, ReadSnapshot
 from regatta.storage._env import Environment
 from regatta.storage._read_snapshot import RestoreState
-from regatta.tables.snapshots.chunks import IS_RESTORED, make_catalogue, make_piece
+from regatta.tables.snapshots.chunks import make_catalogue, make_piece
 
 logger = logging.getLogger("regatta.copies")
 
@@ -71,7 +71,7 @@ class Sender:
         self._making.add(making)
         making.add_done_callback(self._making.discard)
         answer = await asyncio.shield(making)  # a cancellation doesn't stop the thread
-        if answer.problem == IS_RESTORED:
+        if answer.is_restoring:
             self._cancel_idle_restore(replica)
         await self._pace(len(answer.piece))
         return answer

@@ -171,6 +171,6 @@ class Watches:
             table.native.release()
 
     def end(self, code: int, text: str) -> None:
-        """End all watches with an error."""
+        """End all watches with an error; *code* is a packed status."""
         for table in self._tables.values():
             table.native.end(code, text)

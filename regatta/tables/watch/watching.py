@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Any
 
 from regatta.base import clock, limits
-from regatta.base.errors import NotFound, OutOfRange, RegattaError, Unavailable
+from regatta.base.errors import NotFound, OutOfRange, Reason, RegattaError, Unavailable
 from regatta.cluster.replica.replica import Replica
 from regatta.pb.regatta_pb2 import RangeRequest, WatchRequest, WatchResponse
 from regatta.storage import ReadSnapshot, TableState
@@ -198,7 +198,7 @@ class TableWatch:
         """Return the table's state. Raises NotFound if it was deleted."""
         table = snapshot.find(self._request.table)
         if table is None or table.group != self.replica.id:
-            raise NotFound("the table was deleted")
+            raise NotFound("the table was deleted", reason=Reason.TABLE_GONE)
         return readable(table)
 
     def _open(self, snapshot: ReadSnapshot, table: TableState) -> LogReader:
@@ -216,9 +216,11 @@ class TableWatch:
             reader = open_log(snapshot, self.replica, table, position)
         except TableReplaced as error:
             advice = "read it again, with state set or without since_revision"
-            raise OutOfRange(f"{error}: {advice}") from None
+            raise OutOfRange(f"{error}: {advice}", reason=Reason.TABLE_REPLACED) from None
         except Diverged as error:
-            raise OutOfRange(f"since_revision: {error}: read it again, with state set") from None
+            raise OutOfRange(
+                f"since_revision: {error}: read it again, with state set", reason=Reason.DIVERGED
+            ) from None
         self._index = reader.index
         return reader
 
@@ -228,9 +230,9 @@ class TableWatch:
         """Return the next responses, or none if the client has caught up."""
         replica = self.replica
         if replica.is_deleted:
-            raise NotFound("the table was deleted")
+            raise NotFound("the table was deleted", reason=Reason.TABLE_GONE)
         if replica.failure:
-            raise Unavailable(replica.failure)
+            raise Unavailable(replica.failure, reason=Reason.REPLICA_FAILED)
         if self.is_current:
             return []
         if self._last_key is None:
@@ -277,7 +279,10 @@ class TableWatch:
             table = self._find(snapshot)
             index = self._index if self._revision else table.applied_index
             if not is_on_line(snapshot, self.replica, table, self.incarnation, index):
-                raise OutOfRange("the changes are no longer known: read the table again")
+                raise OutOfRange(
+                    "the changes are no longer known: read the table again",
+                    reason=Reason.CHANGES_UNAVAILABLE,
+                )
             part = next_part(
                 *(snapshot, self._log, table, ReadCursor(self._index, self._last_key)),
                 lambda: self._next_changes(snapshot, table),

@@ -11,7 +11,8 @@ from libc.string cimport memcmp, memmove
 import logging
 
 from regatta.base import limits
-from regatta.base.errors import HTTP_FAULTS, Code, as_json
+from regatta.base.error_encoding import as_json
+from regatta.base.errors import HTTP_FAULTS, Internal
 
 from regatta.base.clock cimport coarse_ns
 from regatta.base.http1._framing cimport UNKNOWN_SIZE, write_body, write_end, write_head
@@ -36,9 +37,9 @@ cdef double request_idle_s_max = limits.request_idle_s_max
 cdef double body_s_max = limits.body_s_max
 
 cdef dict FAULTS = HTTP_FAULTS | {
-    431: (Code.RESOURCE_EXHAUSTED,
-          f"the URL and the headers exceed {limits.http1_head_bytes_max // limits.KIB} KiB"),
-    500: (Code.INTERNAL, "internal error"),
+    431: HTTP_FAULTS[431].replace(
+        f"the URL and the headers exceed {limits.http1_head_bytes_max // limits.KIB} KiB"),
+    500: Internal("internal error"),
 }
 cdef tuple EVENTS = (b"content-type", b"text/event-stream")
 
@@ -411,12 +412,13 @@ cdef class Http1Session(Responder):
     cdef int refuse(self, int status) except -1:
         """Respond with an error of HTTP itself, and close the connection."""
         cdef Buffer pairs = [NULL, 0, 0]
-        code, text = FAULTS[status]
+        error = FAULTS[status]
+        text = str(error)
         if status == 400 and self.parser.fault != NULL:
             text = f"{text}: {self.parser.fault.decode()}"
             if "in url" in text or "Expected HTTP/," in text:
                 text += "; percent-encode spaces, control characters and non-ASCII characters"
-        cdef bytes body = as_json(code, text)
+        cdef bytes body = as_json(error.replace(text))
         add_pairs(&pairs, [(b":status", b"%d" % status), (b"content-type", b"application/json")])
         self.parser.keeps_alive, self.was_cut_short, self.fault = False, status == 413, text
         self.send_head(&pairs, len(body))

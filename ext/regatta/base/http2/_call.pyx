@@ -4,10 +4,9 @@ from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.stdint cimport uint8_t
 from libc.stdio cimport snprintf
 
-from regatta.base.errors import error_of
 from regatta.base.limits import request_bytes_max
 
-from regatta.base.http2._coding cimport UNPACK_TEXT_BYTES, coding_name
+from regatta.base.http2._coding cimport UNPACK_TEXT_BYTES, coding_name, decompression_error
 from regatta.base.http2._grpc cimport NO_TIMEOUT
 from regatta.base.http2._header_pairs cimport pairs_append
 from regatta.base.http2._headers cimport (
@@ -125,7 +124,7 @@ cdef class Call:
                 &self.streams.work_limit, stream, &message, message_bytes_max, text)
             if code:
                 drop_decompressed()
-                raise error_of(code, text.decode())
+                raise decompression_error(code, text)
         taken = PyBytes_FromStringAndSize(<const char *>message.data, message.size)
         drop_decompressed()
         stream_trim(stream)

@@ -34,3 +34,5 @@ cdef int decompress_message(int coding, const Message *message, size_t bytes_max
 # Compress *message* into *target*. Returns 1, or 0 if that does not save enough, with *target*
 # unchanged, or -1 if there is no memory.
 cdef int compress_message(int coding, const void *message, size_t size, Buffer *target) noexcept nogil
+# Return the error for a code and a text of decompress_message.
+cdef object decompression_error(int code, const char *text)

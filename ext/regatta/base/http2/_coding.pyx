@@ -10,7 +10,7 @@ import zlib
 import cramjam
 
 from regatta.base import limits
-from regatta.base.errors import Code, error_of
+from regatta.base.errors import Code, Reason, error_of
 
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
 from regatta.base.wire._snappy cimport (
@@ -269,7 +269,7 @@ def decompress(str encoding not None, bytes message not None):
         with nogil:
             code = decompress_message(coding, &compressed_message, request_bytes_max, &target, text)
         if code:
-            raise error_of(code, text.decode())
+            raise decompression_error(code, text)
         return PyBytes_FromStringAndSize(<const char *>target.data, target.size)
     finally:
         buffer_free(&target)
@@ -282,3 +282,7 @@ def compress(str encoding not None, bytes message not None):
         return None
     found = compressed_or_none(coding, message, len(message))
     return None if found is None else bytes(found)
+
+
+cdef object decompression_error(int code, const char *text):
+    return error_of(code, text.decode(), Reason.REQUEST_TOO_LARGE if code == RESOURCE_EXHAUSTED else None)

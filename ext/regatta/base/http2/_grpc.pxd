@@ -6,11 +6,9 @@ from regatta.base.wire._buffer cimport Buffer
 # The gRPC codes that sessions send; regatta.base.errors.Code has all.
 cdef enum:
     INVALID_ARGUMENT = 3
-    DEADLINE_EXCEEDED = 4
     RESOURCE_EXHAUSTED = 8
     UNIMPLEMENTED = 12
     INTERNAL = 13
-    UNAVAILABLE = 14
 
 cdef enum ContentKind:
     CONTENT_PLAIN = 0           # not gRPC at all

@@ -21,7 +21,7 @@ cdef struct Reply:              # a unary response; the session owns the memory
     uint8_t *data               # the response message, without gRPC's five-byte prefix
     size_t size                 # its size
     size_t capacity             # bytes allocated; grow with reply_reserve only
-    int status                  # gRPC code, 0 for OK; if not 0, data is ignored
+    int status                  # a packed status, 0 for OK; if not 0, data is ignored
     const char *message         # grpc-message if status is not 0, borrowed until on_call returns
     size_t batch_index          # set by the handler for a batched call, and passed to on_batched
     bint is_grpc                # only such calls count in the metrics of gRPC
@@ -55,8 +55,9 @@ cdef class Responder:
     cdef bytes client_name      # in the client's certificate, or b""
     cdef Caller caller
 
-    # Send the response to a pending call: *message*, or the error *text* if *code* is not 0. The
-    # stream must be open, and no input may be in progress. This sets the handler's slot to NULL.
+    # Send the response to a pending call: *message*, or the error *text* if the packed status
+    # *code* is not 0. The stream must be open, and no input may be in progress. This sets the
+    # handler's slot to NULL.
     cdef void answer_pending(self, Stream *stream, const void *message, size_t size, int code,
                              const char *text) noexcept
     # Pass a pending gRPC call to Python after all; *message* is its request. As above otherwise.

@@ -14,7 +14,7 @@ from regatta.base.http2._handler cimport (
 )
 from regatta.base.http2._linked_list cimport link_alone, link_append, link_remove
 from regatta.base.http2._output_limit cimport output_is_full
-from regatta.base.http2._responses cimport send_error, send_grpc_error
+from regatta.base.http2._responses cimport send_error, send_grpc_error, with_outcome
 from regatta.base.http2._stream cimport (
     PREFIX_BYTES, Message, Stream, stream_prefix, stream_take, stream_text,
 )
@@ -44,7 +44,7 @@ cdef inline int serve_native(Streams streams, Stream *stream) noexcept nogil:
     if code == RESOURCE_EXHAUSTED:
         failed = decline(streams, stream)
     elif code:
-        failed = send_grpc_error(streams, stream, 200, code, text)
+        failed = send_grpc_error(streams, stream, 200, with_outcome(stream, code), text)
     elif buffer_reserve(&stream.answer, PREFIX_BYTES) < 0:
         failed = -1
     else:

@@ -2,13 +2,14 @@
 from libc.stdio cimport snprintf
 from libc.string cimport strlen
 
-from regatta.base.http2._error_responses cimport http_error, write_grpc_error, write_json_error
+from regatta.base.http2._error_responses cimport append_json_error, http_error, write_grpc_error
 from regatta.base.http2._headers cimport (
     ANSWER_HEADERS_MAX, begin_count, begin_headers, set_header, set_headers,
 )
 from regatta.base.http2._nghttp2_h cimport nghttp2_nv
 from regatta.base.http2._stream cimport Stream
 from regatta.base.http2._streams cimport Streams, count_memory
+from regatta.base.wire._status cimport STATUS_NOT_APPLIED
 
 
 cdef inline int finish_grpc(Streams streams, Stream *stream, int http_status) noexcept nogil:
@@ -25,6 +26,14 @@ cdef inline int finish_grpc(Streams streams, Stream *stream, int http_status) no
     headers[1], headers[2] = begin_headers(0)[1], begin_headers(0)[2]
     count += set_headers(&headers[count], &stream.trailers)
     return streams.submit(stream, headers, count, False)
+
+
+cdef inline int with_outcome(const Stream *stream, int code) noexcept nogil:
+    """Return the packed status for an error of the session, by what a handler may have seen."""
+    cdef bint has_request = stream.message_count > 0 if stream.grpc else stream.ended
+    if stream.slot != NULL or (stream.dispatched and has_request):
+        return code
+    return code | STATUS_NOT_APPLIED
 
 
 cdef inline int send_error(Streams streams, Stream *stream, int http_status, int code,
@@ -53,7 +62,7 @@ cdef inline int send_json_error(Streams streams, Stream *stream, int http_status
     cdef char[16] digits
     if stream.response_begun:
         return 0
-    if write_json_error(stream, code, text) < 0:
+    if append_json_error(&stream.answer, code, text) < 0:
         return -1
     streams.output_limit.unsent_bytes += stream.answer.size
     count_memory(streams, stream)

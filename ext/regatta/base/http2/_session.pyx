@@ -12,18 +12,20 @@ import logging
 from weakref import ref
 
 from regatta.base import limits
+from regatta.base.error_encoding import DETAILS_TRAILER, as_grpc, native_error, pack_status
+from regatta.base.errors import Code, Reason
 
 from regatta.base.http2._abuse_limits cimport is_ping_abuse
 from regatta.base.http2._budget cimport Budget, budget_is_tight, process_budget
 from regatta.base.http2._call cimport Call, make_call
-from regatta.base.http2._grpc cimport DEADLINE_EXCEEDED, INTERNAL, RESOURCE_EXHAUSTED
+from regatta.base.http2._grpc cimport INTERNAL
 from regatta.base.http2._handler cimport NativeHandler
 from regatta.base.http2._linked_list cimport Link, link_alone, link_append, link_remove
 from regatta.base.http2._nghttp2_h cimport (
     NGHTTP2_CANCEL, NGHTTP2_ENHANCE_YOUR_CALM, NGHTTP2_NO_ERROR,
 )
 from regatta.base.http2._output_limit cimport OutputLimit, output_is_full
-from regatta.base.http2._responses cimport send_error
+from regatta.base.http2._responses cimport send_error, with_outcome
 from regatta.base.http2._scheduler cimport Scheduler
 from regatta.base.http2._stream cimport Stream, stream_compact, stream_free
 from regatta.base.http2._streams cimport Streams, count_memory, update_budget
@@ -31,6 +33,9 @@ from regatta.base.http2._timeouts cimport (
     ANSWER_TIMEOUT, QUEUE_TIMEOUT, REQUEST_TIMEOUT, check_timeout, headers_s_max, progress_idle_s,
 )
 from regatta.base.http2._work_limit cimport work_count, work_must_wait
+
+cdef int SLOW_REQUEST = pack_status(Code.DEADLINE_EXCEEDED, Reason.CLIENT_TOO_SLOW)
+cdef int SLOW_READER = pack_status(Code.RESOURCE_EXHAUSTED, Reason.CLIENT_TOO_SLOW)
 
 cdef uint32_t STREAMS_MAX = limits.streams_max
 
@@ -217,9 +222,9 @@ cdef class Session:
         exceeded = check_timeout(
             stream, now, self.streams.progress.marked_s, budget_is_tight(budget))
         if exceeded == REQUEST_TIMEOUT:
-            return send_error(self.streams, stream, 408, DEADLINE_EXCEEDED, NO_PROGRESS)
+            return send_error(self.streams, stream, 408, with_outcome(stream, SLOW_REQUEST), NO_PROGRESS)
         if exceeded == QUEUE_TIMEOUT:
-            return send_error(self.streams, stream, 429, RESOURCE_EXHAUSTED, NOT_READ)
+            return send_error(self.streams, stream, 429, with_outcome(stream, SLOW_READER), NOT_READ)
         if exceeded == ANSWER_TIMEOUT:
             return self.streams.reset(stream, NGHTTP2_CANCEL)
         if self.streams.output_limit.is_stalled:
@@ -374,7 +379,8 @@ cdef class Session:
         except Exception:
             logger.exception("the handler of %s failed", call.path)
             if call.is_grpc:
-                call.finish(INTERNAL, "internal error")
+                message, details = as_grpc(native_error(INTERNAL, b"internal error"))
+                call.finish(INTERNAL, message, [(DETAILS_TRAILER, details)])
             else:
                 call.respond(500, (), b"")
         return 0

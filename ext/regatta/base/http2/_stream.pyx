@@ -8,12 +8,17 @@ from libc.stdio cimport snprintf
 from libc.stdlib cimport calloc, free
 from libc.string cimport memmove, memset
 
-from regatta.base.http2._grpc cimport INTERNAL, NO_TIMEOUT, RESOURCE_EXHAUSTED
+from regatta.base.error_encoding import pack_status
+from regatta.base.errors import Code, Reason
+
+from regatta.base.http2._grpc cimport INTERNAL, NO_TIMEOUT
 from regatta.base.http2._header_pairs cimport Span, pairs_append, pairs_next
 from regatta.base.http2._linked_list cimport link_init
 from regatta.base.wire._buffer cimport (
     Buffer, buffer_append, buffer_free, buffer_recycle, buffer_reserve, buffer_resize,
 )
+
+cdef int REQUEST_TOO_LARGE = pack_status(Code.RESOURCE_EXHAUSTED, Reason.REQUEST_TOO_LARGE)
 
 cdef enum:
     POOL_STREAMS_MAX = 2048
@@ -146,7 +151,7 @@ cdef int stream_fault(const Stream *stream, int scan, size_t message_bytes_max,
     if scan == SCAN_TOO_LARGE:
         snprintf(text, FAULT_TEXT_BYTES, "grpc: received message larger than max (%zu vs. %zu)",
                  stream.partial_bytes - PREFIX_BYTES, message_bytes_max)
-        return RESOURCE_EXHAUSTED
+        return REQUEST_TOO_LARGE
     snprintf(text, FAULT_TEXT_BYTES, "invalid message flags: must be 0 or 1")
     return INTERNAL
 

@@ -11,6 +11,8 @@ from libc.stdint cimport int32_t, uint8_t, uint32_t
 from libc.string cimport memcmp, memcpy, strlen
 
 from regatta.base import limits
+from regatta.base.error_encoding import pack_status
+from regatta.base.errors import Code, Reason
 
 from regatta.base.http2._abuse_limits cimport is_header_abuse
 from regatta.base.http2._budget cimport Budget, budget_is_busy, budget_is_spent, process_budget
@@ -19,7 +21,7 @@ from regatta.base.http2._direct cimport forget_data, is_amid_headers, send_direc
 from regatta.base.http2._flow_control cimport flow_grant, flow_init, flow_reserve, flow_update
 from regatta.base.http2._frame_checks cimport frame_checks_init, frame_checks_pass
 from regatta.base.http2._grpc cimport (
-    CONTENT_PLAIN, INTERNAL, RESOURCE_EXHAUSTED, UNAVAILABLE, content_kind,
+    CONTENT_PLAIN, INTERNAL, content_kind,
 )
 from regatta.base.http2._handler cimport NativeHandler
 from regatta.base.http2._headers cimport (
@@ -28,7 +30,7 @@ from regatta.base.http2._headers cimport (
 from regatta.base.http2._linked_list cimport link_alone, link_append, link_init, link_remove
 from regatta.base.http2._memory cimport block_memory
 from regatta.base.http2._native_calls cimport answer_batched, decline, send_plain, serve_native
-from regatta.base.http2._responses cimport send_error, send_grpc_error, send_http_error
+from regatta.base.http2._responses cimport send_error, send_grpc_error, send_http_error, with_outcome
 from regatta.base.http2._nghttp2_h cimport *
 from regatta.base.http2._output_limit cimport (
     output_is_full, output_limit_credit, output_limit_init, output_limit_update,
@@ -47,6 +49,9 @@ from regatta.base.http2._stream cimport (
 from regatta.base.http2._window cimport WINDOW_BYTES
 from regatta.base.http2._work_limit cimport work_must_wait
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffer_recycle, buffer_reserve
+
+cdef int CONNECTION_OVERLOADED = pack_status(Code.RESOURCE_EXHAUSTED, Reason.OVERLOADED)
+cdef int NODE_OVERLOADED = pack_status(Code.UNAVAILABLE, Reason.OVERLOADED)
 
 cdef enum:
     CONNECTION_WINDOW_BYTES = 16 << 20
@@ -302,7 +307,7 @@ cdef class Streams(Responder):
         count_memory(self, stream)
         if (self.held_bytes > self.output_limit.unsent_bytes + received_bytes_max
                 and not stream.reserved_bytes):
-            return send_error(self, stream, 429, RESOURCE_EXHAUSTED, TOO_MUCH_RECEIVED)
+            return send_error(self, stream, 429, with_outcome(stream, CONNECTION_OVERLOADED), TOO_MUCH_RECEIVED)
         if stream.grpc:
             if self.messages_received(stream) < 0:
                 return NGHTTP2_ERR_CALLBACK_FAILURE
@@ -405,7 +410,7 @@ cdef class Streams(Responder):
         stream.grpc = kind != CONTENT_PLAIN
         if budget_is_spent(budget) and self.held_bytes > stalled_bytes_max:
             budget.refusals += 1
-            return send_error(self, stream, 503, UNAVAILABLE, MEMORY_SPENT)
+            return send_error(self, stream, 503, with_outcome(stream, NODE_OVERLOADED), MEMORY_SPENT)
         return self.grpc_begun(stream, kind) if stream.grpc else self.plain_begun(stream)
 
     cdef bint is_trusted(self, const Stream *stream) noexcept nogil:
@@ -416,7 +421,7 @@ cdef class Streams(Responder):
     cdef int grpc_begun(self, Stream *stream, int kind) noexcept nogil:
         cdef Fault fault
         if not check_grpc(stream, kind, &fault):
-            return send_grpc_error(self, stream, fault.http_status, fault.code, fault.text)
+            return send_grpc_error(self, stream, fault.http_status, with_outcome(stream, fault.code), fault.text)
         if self.handler is not None and not stream.needs_check and self.handler.wants(
                 <const char *>stream_text(stream, stream.path), stream.path.size):
             stream.native = True
@@ -446,7 +451,7 @@ cdef class Streams(Responder):
         cdef int scan = stream_scan(stream, message_bytes_max)
         if scan != SCAN_FINE:
             return send_grpc_error(
-                self, stream, 200, stream_fault(stream, scan, message_bytes_max, text), text)
+                self, stream, 200, with_outcome(stream, stream_fault(stream, scan, message_bytes_max, text)), text)
         if stream.native and stream.message_count and stream.scanned < stream.body.size:
             # A call with more than one message is not unary.
             stream.native = False
@@ -468,7 +473,7 @@ cdef class Streams(Responder):
             return nghttp2_submit_ping(self.h2, 0, NULL)
         if stream.grpc and stream.scanned < stream.body.size:
             return send_grpc_error(
-                self, stream, 200, INTERNAL, b"the request ended in the middle of a message")
+                self, stream, 200, with_outcome(stream, INTERNAL), b"the request ended in the middle of a message")
         if stream.native:
             if stream.message_count == 1 or not stream.grpc:
                 return self.admit(stream)

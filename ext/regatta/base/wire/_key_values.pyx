@@ -17,7 +17,7 @@ from regatta.base.wire._sized cimport (
 )
 
 from regatta.base import limits
-from regatta.base.errors import NO_DEADLINES, NO_KEY_SPACES, FailedPrecondition
+from regatta.base.errors import NO_DEADLINES, NO_KEY_SPACES, FailedPrecondition, Reason
 
 cdef enum:
     HEAD_SIZE = 8
@@ -103,9 +103,9 @@ def take_records(bytes records not None, size_t start, size_t size_max, bint all
         if code == MALFORMED:
             raise ValueError("a record is malformed")
         if code == HAS_DEADLINE:
-            raise FailedPrecondition(NO_DEADLINES)
+            raise FailedPrecondition(NO_DEADLINES, reason=Reason.UPGRADE_REQUIRED)
         if code == HAS_VERSION:
-            raise FailedPrecondition(NO_KEY_SPACES)
+            raise FailedPrecondition(NO_KEY_SPACES, reason=Reason.UPGRADE_REQUIRED)
         return (type, PyBytes_FromStringAndSize(<char *>fields.data, <Py_ssize_t>fields.size),
                 len(records) - <Py_ssize_t>rest.size)
     finally:

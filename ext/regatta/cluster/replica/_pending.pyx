@@ -6,7 +6,7 @@ from libc.string cimport memcmp, memcpy
 from regatta.raft._message cimport Entry, entry_new
 
 from regatta.base import limits
-from regatta.base.errors import Unavailable
+from regatta.base.errors import Outcome, Reason, Unavailable
 
 cdef enum:
     # Checking disk space costs as much as the rest of a Put, so space is reserved for this many
@@ -100,9 +100,9 @@ def complete(object pending not None, list entries not None, list results not No
             size += len(write.command)
             work_us += write.work_us
             if write.index < entry.index:
-                write.fail(Unavailable(SKIPPED))
+                write.fail(Unavailable(SKIPPED, reason=Reason.REPLICA_REPLACED))
             elif write.term != entry.term:
-                write.fail(Unavailable(REPLACED))
+                write.fail(Unavailable(REPLACED, reason=Reason.LEADER_CHANGED, outcome=Outcome.NOT_APPLIED))
             else:
                 code, failure_branch, payload = results[i]
                 write.complete(code, failure_branch, payload)
@@ -168,7 +168,8 @@ def take_new(list entries not None, dict taken not None):
     return found
 
 
-cdef bint has_waiter(bytes data) noexcept:
+cpdef bint has_waiter(bytes data) noexcept:
+    """Return whether the data of an entry ends with the id of a forwarded write."""
     return (len(data) >= WAITER_BYTES
             and memcmp(PyBytes_AS_STRING(data) + len(data) - WAITER_BYTES, waiter_head, 3) == 0)
 

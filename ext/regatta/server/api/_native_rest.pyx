@@ -10,7 +10,8 @@ from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from libc.string cimport memchr, memcmp, memset
 
 from regatta.base import limits
-from regatta.base.errors import HTTP_STATUS, Code
+from regatta.base.error_encoding import rejection
+from regatta.base.errors import HTTP_STATUS, Code, Reason
 from regatta.server.api import json_codec, rest_routes
 
 from regatta.base.http2._handler cimport FALLBACK, NativeHandler, Reply
@@ -21,6 +22,7 @@ from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_recycle
 from regatta.base.wire._flat_json cimport FlatSchema
 from regatta.base.wire._json cimport Pair, character_size, pair_read
 from regatta.base.wire._reader cimport Field, Slice, field_next
+from regatta.base.wire._status cimport status_code
 from regatta.base.wire._text cimport text_equals, text_skip, text_take, text_take_until
 from regatta.base.wire._writer cimport write_varint
 from regatta.server.api._rest_responses cimport (
@@ -68,8 +70,8 @@ cdef int[<int>OUTCOME_COUNT] STATUSES
 cdef list owned = []
 cdef bytes no_key = rest_routes.KEY_NOT_FOUND.encode()
 cdef const char *NO_KEY = no_key
-cdef int NOT_FOUND = Code.NOT_FOUND
 cdef int INTERNAL = Code.INTERNAL
+cdef int KEY_IS_MISSING = rejection(Code.NOT_FOUND, Reason.KEY_NOT_FOUND)
 cdef size_t json_bytes_max = limits.slice_bytes_max
 cdef size_t value_bytes_max = limits.value_bytes_max
 
@@ -158,7 +160,7 @@ cdef class NativeRest(NativeHandler):
         cdef int outcome
         response_body.size = 0
         if code == 0 and stream.route_options & ONE_KEY and not has_field(encoded, COUNT):
-            code, text, tells_revision = NOT_FOUND, NO_KEY, True
+            code, text, tells_revision = KEY_IS_MISSING, NO_KEY, True
         if code != 0:
             outcome = write_error(stream, code, text)
         elif stream.route == GET_KEY:
@@ -360,9 +362,9 @@ cdef bint is_utf8(Slice text) noexcept nogil:
 
 
 cdef int write_error(Stream *stream, int code, const char *text) noexcept nogil:
-    """Respond with an error. Returns *code*, or -1."""
-    if (add_number(stream, ":status", STATUSES[code]) < 0
+    """Respond with a packed status. Returns its gRPC code, or -1."""
+    if (add_number(stream, ":status", STATUSES[status_code(code)]) < 0
             or add_header(stream, "content-type", "application/json") < 0
             or append_error(&response_body, code, text) < 0):
         return -1
-    return code
+    return status_code(code)

@@ -1,10 +1,11 @@
-from cpython.bytes cimport PyBytes_AS_STRING
 from libc.stdint cimport uint32_t
-from libc.string cimport strcmp, strlen
+from libc.string cimport strlen
 
-from regatta.base.errors import Code, as_json
+from regatta.base.error_encoding import native_json, rejection
+from regatta.base.errors import Code, Reason
 from regatta.server.api.rest_routes import KEY_NOT_FOUND, RESOURCE_HEADERS
 
+from regatta.base.http2._error_responses cimport append_json_error
 from regatta.base.http2._header_pairs cimport pairs_append
 from regatta.base.http2._headers cimport add_pairs
 from regatta.base.wire._buffer cimport buffer_append, buffer_reserve
@@ -17,9 +18,8 @@ cdef enum:                      # fields of RangeResponse
     KVS = 3
     MORE = 4
 
-cdef bytes no_key = KEY_NOT_FOUND.encode()
-cdef bytes no_key_json = as_json(Code.NOT_FOUND, KEY_NOT_FOUND)
-cdef const char *NO_KEY = no_key
+cdef int NO_KEY = rejection(Code.NOT_FOUND, Reason.KEY_NOT_FOUND)
+cdef bytes no_key_json = native_json(NO_KEY, KEY_NOT_FOUND.encode())
 cdef const char *NO_KEY_JSON = no_key_json
 
 cdef Buffer resource_headers
@@ -60,19 +60,7 @@ cdef int add_resource_headers(Stream *stream) noexcept nogil:
 
 
 cdef int append_error(Buffer *body, int code, const char *text) noexcept nogil:
-    if strcmp(text, NO_KEY) == 0:
-        return append_text(body, NO_KEY_JSON)
-    with gil:
-        return append_rare_error(body, code, text)
-
-
-cdef int append_rare_error(Buffer *body, int code, const char *text) noexcept:
-    cdef bytes json
-    try:
-        json = as_json(code, text.decode("utf-8", "replace"))
-    except MemoryError:
-        return -1
-    return buffer_append(body, PyBytes_AS_STRING(json), len(json))
+    return append_text(body, NO_KEY_JSON) if code == NO_KEY else append_json_error(body, code, text)
 
 
 cdef int append_list(Buffer *body, Slice message, bint as_text) noexcept nogil:

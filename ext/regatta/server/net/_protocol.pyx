@@ -9,7 +9,6 @@ from cpython.memoryview cimport PyMemoryView_FromMemory
 from libc.stdint cimport uint8_t
 
 from regatta.base import limits
-from regatta.base.errors import Code
 
 from regatta.base.clock cimport coarse_ns
 from regatta.base.http1._session cimport Http1Session
@@ -17,7 +16,7 @@ from regatta.base.http2._budget cimport Budget, budget_is_spent, process_budget
 from regatta.base.http2._handler cimport NativeHandler
 from regatta.base.http2._session cimport Session
 from regatta.server.net._sweep cimport Sweeper, Swept
-from regatta.server.net.events import connection_ends, last_event
+from regatta.server.net.events import CONNECTION_ENDS
 from regatta.server.net.identify import parse_identity, peer_of
 from regatta.server.net.origin import refuse_all
 
@@ -187,7 +186,7 @@ cdef class Connection(Swept):
     cdef object end_events(self):
         """End server-sent events, which might otherwise never end, and schedule drain_http1."""
         self.start_timer(DRAIN_TIMEOUT_S, self.drain_http1)
-        if (self.http1.end_events(last_event(Code.UNAVAILABLE, connection_ends))
+        if (self.http1.end_events(CONNECTION_ENDS)
                 and self.writing_paused):
             self.abort()        # the client is not reading
 

@@ -30,7 +30,7 @@ from regatta.tables.history._event_details cimport (
     details_begin, details_end, details_of_put, oldest_revision, previous_load,
 )
 
-from regatta.base.errors import DataLoss, OutOfRange
+from regatta.base.errors import DataLoss, OutOfRange, Reason
 
 cdef enum:
     PUT_FIELD = 1               # fields of Change
@@ -380,7 +380,8 @@ cdef int _end(Encoding *encoding, int code) except -1:
     if code == HISTORY_GONE:
         raise OutOfRange(f"since_revision: the history after {encoding.sink.before} has been compacted, "
                          f"and the oldest available revision is {oldest_revision(&encoding.details)}: "
-                         "read the table again, with state set")
+                         "read the table again, with state set", reason=Reason.REVISION_COMPACTED,
+                         metadata={"oldest_revision": str(oldest_revision(&encoding.details))})
     if code == ENOMEM:
         raise MemoryError
     if code == MARKS_DAMAGED:
@@ -391,7 +392,7 @@ cdef int _end(Encoding *encoding, int code) except -1:
         raise DataLoss(f"log entry {encoding.index + 1} is damaged")
     if code == ENTRY_MISSING:
         raise OutOfRange(f"since_revision: the changes after {encoding.sink.before} are no longer "
-                         "known: read the table again, with state set")
+                         "known: read the table again, with state set", reason=Reason.CHANGES_UNAVAILABLE)
     return check(code)
 
 

@@ -27,7 +27,7 @@ from regatta.storage._read_snapshot cimport ReadSnapshot, check
 from regatta.storage._snapshot_transfer cimport EntryHead
 from regatta.storage._writer_thread cimport BatchWriter
 
-from regatta.base.errors import DataLoss, OutOfRange
+from regatta.base.errors import DataLoss, OutOfRange, Reason
 
 cdef enum:
     TYPE_FIELD = 2              # field of Command
@@ -57,7 +57,7 @@ def read_entries(ReadSnapshot snapshot not None, BatchWriter log not None, table
         if code == ENTRY_DAMAGED:
             raise DataLoss(f"log entry {entry.index + 1} is damaged")
         if code == ENTRY_MISSING:
-            raise OutOfRange(f"log entry {entry.index + 1} has been compacted")
+            raise OutOfRange(f"log entry {entry.index + 1} has been compacted", reason=Reason.REVISION_COMPACTED)
         check(code)
         return (PyBytes_FromStringAndSize(<char *>out.data, <Py_ssize_t>out.size), entry.index,
                 entry.term)

@@ -18,6 +18,7 @@ from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._sized cimport (
     far_number_write, head_write, message_field_size, number_size, number_write,
 )
+from regatta.base.wire._status cimport status_code
 from regatta.base.wire._varint cimport varint_size, varint_write
 from regatta.cluster.replica._leaders cimport Leader, Leaders
 from regatta.storage._batch_reader cimport BatchReader
@@ -40,7 +41,8 @@ from regatta.tables.kv._request cimport (
 )
 
 from regatta.base import limits
-from regatta.base.errors import TABLE_NOT_FOUND, Code
+from regatta.base.error_encoding import rejection, status_of
+from regatta.base.errors import TABLE_NOT_FOUND, Code, Reason
 
 cdef enum:
     RANGE_PATH_SIZE = 20
@@ -69,10 +71,10 @@ cdef const char *ITERATE_PATH = "/regatta.v1.KV/IterateRange"
 cdef const char *TXN_PATH = "/regatta.v1.KV/Txn"
 PATHS = RANGE_PATH.decode(), ITERATE_PATH.decode(), TXN_PATH.decode()
 cdef int OK = Code.OK
-cdef int NOT_FOUND = Code.NOT_FOUND
 cdef int INTERNAL = Code.INTERNAL
-cdef int DATA_LOSS = Code.DATA_LOSS
-cdef int DEADLINE_EXCEEDED = Code.DEADLINE_EXCEEDED
+cdef int DATA_LOSS = rejection(Code.DATA_LOSS)
+cdef int NOT_CONFIRMED = rejection(Code.DEADLINE_EXCEEDED, Reason.NO_LEADER)
+cdef int TABLE_IS_MISSING = rejection(Code.NOT_FOUND, Reason.TABLE_NOT_FOUND)
 cdef const char *DAMAGED = "a stored record is damaged"
 cdef const char *NO_LEADER = "timed out waiting for the leader to confirm the read"
 cdef int64_t timeout_ns_default = int(limits.read_timeout_s * 1e9)
@@ -125,19 +127,19 @@ cdef class SessionRead:
     def fail(self, error):
         """Send an error."""
         cdef bytes text = str(error).encode()
-        self.end(NULL, 0, error.code, PyBytes_AS_STRING(text))
+        self.end(NULL, 0, status_of(error), PyBytes_AS_STRING(text))
 
     @property
     def is_wanted(self):
         """Whether the client is still waiting. Sends an error if its deadline has passed."""
         if self.stream != NULL and clock_ns() > self.deadline_ns:
-            self.end(NULL, 0, DEADLINE_EXCEEDED, NO_LEADER)
+            self.end(NULL, 0, NOT_CONFIRMED, NO_LEADER)
         return self.stream != NULL
 
     cdef void end(self, const uint8_t *answer, size_t size, int code, const char *text) noexcept:
         if self.stream != NULL:
             if code != 0:       # successful reads are already counted
-                self.handler.take(self.stream.grpc, False, code)
+                self.handler.take(self.stream.grpc, False, status_code(code))
             self.responder.answer_pending(self.stream, answer, size, code, text)
         self.responder = None
 
@@ -254,7 +256,7 @@ cdef class ReadHandler(NativeHandler):
         if code == MDB_NOTFOUND:
             if self.may_lag(META_GROUP) or request.revision:
                 return FALLBACK     # another node may have created the table, or it was deleted
-            return self.refuse(reply, iterates, NOT_FOUND, NO_TABLE)
+            return self.refuse(reply, iterates, TABLE_IS_MISSING, NO_TABLE)
         if code != 0:
             return FALLBACK
         if request.revision:
@@ -402,7 +404,7 @@ cdef class ReadHandler(NativeHandler):
         if self.view.renew() == 0:
             code = self.view.find_with_revisions(request.table.data, request.table.size, &table)
             if code == MDB_NOTFOUND:
-                reply.status, reply.message, state = NOT_FOUND, NO_TABLE, ANSWERED
+                reply.status, reply.message, state = TABLE_IS_MISSING, NO_TABLE, ANSWERED
             elif code == 0:
                 stored_key(key_bytes, table.table_id, request.query.key, &key)
                 state = self.answer_key(table, &request.query, 0, &key, False, &reply)
@@ -439,7 +441,7 @@ cdef class ReadHandler(NativeHandler):
 
     cdef int refuse(self, Reply *reply, bint iterates, int code, const char *text) noexcept nogil:
         reply.status, reply.message = code, text
-        return self.take(reply.is_grpc, iterates, code)
+        return self.take(reply.is_grpc, iterates, status_code(code))
 
     cdef int take(self, bint is_grpc, bint iterates, int code) noexcept nogil:
         if not is_grpc:

@@ -20,7 +20,7 @@ from regatta.tables.kv._write_request cimport (
 )
 
 from regatta.base import limits
-from regatta.base.errors import InvalidArgument
+from regatta.base.errors import InvalidArgument, Reason
 
 cdef enum:
     # Offsets between the field numbers of a result and those of its response.
@@ -90,7 +90,7 @@ cdef class TxnBytes:
         if list_index >= 0:
             raise InvalidArgument(
                 f"{LISTS[list_index].decode()}: the transaction has more comparisons and operations "
-                f"than --txn.max-operations allows ({operations_max})")
+                f"than --txn.max-operations allows ({operations_max})", reason=Reason.TXN_TOO_LARGE)
         self.message = message
         if write_decode(slice_of(message), WRITE_TXN, &self.write) < 0 or not self.compares_decode():
             raise ValueError("malformed")

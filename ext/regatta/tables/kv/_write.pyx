@@ -18,6 +18,7 @@ from regatta.base.wire._command cimport (
 from regatta.base.wire._reader cimport KIND_VARINT, Field, Slice, field_next, fields_left
 from regatta.base.wire._sized cimport number_write
 from regatta.base.wire._stamps cimport author_of
+from regatta.base.wire._status cimport status_code
 from regatta.base.wire._writer cimport message_begin, message_end
 from regatta.cluster.replica._cluster_clock cimport ClusterClock
 from regatta.cluster.replica._leaders cimport Leaders
@@ -31,7 +32,8 @@ from regatta.tables.kv._write_request cimport (
 )
 
 from regatta.base import limits
-from regatta.base.errors import TOO_BUSY, DEADLINE_PASSED, DEADLINE_PASSED_IN_WRITE, Code
+from regatta.base.error_encoding import pack_status, rejection, status_of
+from regatta.base.errors import DEADLINE_PASSED, DEADLINE_PASSED_IN_WRITE, TOO_BUSY, Code, Outcome, Reason
 
 cdef enum:
     PUT_PATH_SIZE = 18          # also the size of the Txn path
@@ -54,8 +56,10 @@ cdef const char *NO_MEMORY = "out of memory for the response: the write has take
 cdef int OK = Code.OK
 cdef int CANCELLED = Code.CANCELLED
 cdef int DEADLINE_EXCEEDED = Code.DEADLINE_EXCEEDED
-cdef int INTERNAL = Code.INTERNAL
 cdef int UNAVAILABLE = Code.UNAVAILABLE
+cdef int DROPPED = rejection(Code.DEADLINE_EXCEEDED)
+cdef int TOO_MANY_WRITES = rejection(Code.UNAVAILABLE, Reason.TOO_MANY_WRITES)
+cdef int RESPONSE_LOST = pack_status(Code.INTERNAL, Reason.OVERLOADED, Outcome.APPLIED)
 
 # Longer requests go to the router, except a Put, whose value may be large.
 cdef size_t small_bytes_max = limits.slice_bytes_max
@@ -153,7 +157,7 @@ cdef class SessionWrite(PendingWrite):
             self.end(NULL, 0, code, PyBytes_AS_STRING(payload))
             return 0
         if self.write_answer(failure_branch, payload) < 0:
-            self.end(NULL, 0, INTERNAL, NO_MEMORY)
+            self.end(NULL, 0, RESPONSE_LOST, NO_MEMORY)
         else:
             self.end(made.data, made.size, OK, NULL)
         buffer_recycle(&made)
@@ -178,7 +182,7 @@ cdef class SessionWrite(PendingWrite):
 
     cpdef int fail(self, object error) except -1:
         cdef bytes text = str(error).encode()
-        self.end(NULL, 0, error.code, PyBytes_AS_STRING(text))
+        self.end(NULL, 0, status_of(error), PyBytes_AS_STRING(text))
         return 0
 
     cpdef int check_deadline(self, int64_t time_ns, bint is_dropped) except -1:
@@ -188,7 +192,7 @@ cdef class SessionWrite(PendingWrite):
             return OVER
         if self.deadline_ns > time_ns:
             return WAITS
-        self.end(NULL, 0, DEADLINE_EXCEEDED,
+        self.end(NULL, 0, DROPPED if is_dropped else DEADLINE_EXCEEDED,
                  PyBytes_AS_STRING(too_late if is_dropped else too_late_to_tell))
         return OVER
 
@@ -201,7 +205,7 @@ cdef class SessionWrite(PendingWrite):
         else:
             self.responder.answer_pending(self.stream, answer, size, code, text)
         self.responder = None
-        self.calls.end_pending(code, clock_ns() - self.begun_ns)
+        self.calls.end_pending(status_code(code), clock_ns() - self.begun_ns)
 
 
 cdef inline bint may_wait(const Write *write, SessionWrite kept) noexcept:
@@ -341,7 +345,7 @@ cdef class WriteHandler(NativeHandler):
         share = <Backlog?>group.backlog
         taken = self.backlog.take(share, len(command), work_us, write.adds_data, 1, True)
         if taken == BUSY:
-            reply.status, reply.message = UNAVAILABLE, PyBytes_AS_STRING(too_busy)
+            reply.status, reply.message = TOO_MANY_WRITES, PyBytes_AS_STRING(too_busy)
             calls.begin_pending()
             calls.end_pending(UNAVAILABLE, 0)
             return ANSWERED
@@ -380,7 +384,7 @@ cdef class WriteHandler(NativeHandler):
         if error is None:
             return FALLBACK
         self.refusal = str(error).encode()
-        reply.status, reply.message = error.code, PyBytes_AS_STRING(self.refusal)
+        reply.status, reply.message = status_of(error), PyBytes_AS_STRING(self.refusal)
         calls.begin_pending()
-        calls.end_pending(reply.status, 0)
+        calls.end_pending(error.code, 0)
         return ANSWERED

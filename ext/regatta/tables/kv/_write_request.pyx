@@ -21,7 +21,7 @@ from regatta.base.wire._stamps cimport stamp_size, stamp_write
 from regatta.storage._record cimport USER_KEY_MAX, is_lease_key
 
 from regatta.base import limits
-from regatta.base.errors import KEY_IS_RESERVED, InvalidArgument, too_long
+from regatta.base.errors import KEY_IS_RESERVED, InvalidArgument, Reason, too_long
 
 cdef enum:
     TTL_FIELD = 100             # fields of write requests
@@ -284,13 +284,13 @@ cdef object error_of(Fault fault, int value):
     if fault == BAD_RESULT:
         return InvalidArgument(f"compare.result {value} is not known")
     if fault == BAD_TARGET:
-        return InvalidArgument(f"compare.target {value} is not known")
+        return InvalidArgument(f"compare.target {value} is not known", reason=Reason.UNKNOWN_COMPARISON)
     if fault == BAD_LIMIT:
         return InvalidArgument("limit must be a positive number")
     if fault == KEYS_AND_COUNT_ONLY:
         return InvalidArgument("keys_only and count_only must not be set at the same time")
     if fault == NO_TTL:
-        return InvalidArgument("ttl_ms must be set")
+        return InvalidArgument("ttl_ms must be set", reason=Reason.TTL_REQUIRED)
     if fault == LONG_TTL:
         return InvalidArgument(f"ttl_ms must be at most {ttl_ms_max} (100 years)")
     if fault == TWO_TTLS:

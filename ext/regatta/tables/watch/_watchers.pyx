@@ -29,6 +29,7 @@ from regatta.base.wire._command cimport (
     COMMAND_RAISE_REVISION, Command, Pair, changes_origin, command_decode,
 )
 from regatta.base.wire._reader cimport Slice
+from regatta.base.wire._status cimport status_code
 from regatta.base.wire._varint cimport varint_write
 from regatta.raft._message cimport Entry
 from regatta.storage._catalogue cimport INCARNATION_SIZE
@@ -235,7 +236,7 @@ cdef class Watchers:
         if failed < 0:
             streams.broken = streams.output_due = True
         streams.wake()
-        self.counts.finish(code, (clock_ns() - begun_ns) / 1e9)
+        self.counts.finish(status_code(code), (clock_ns() - begun_ns) / 1e9)
         return 0
 
     # Sleepers.
