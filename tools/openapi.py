@@ -18,6 +18,7 @@ from google.protobuf.struct_pb2 import Struct
 
 from regatta import __version__
 from regatta.base import limits
+from regatta.base.errors import Outcome, Reason
 from regatta.config.durations import NUMBER_AND_UNIT
 from regatta.server.api import rest_lists
 from regatta.server.api.json_codec import INTEGERS, PRINTED_NAMES, TEXT, json_fields
@@ -97,11 +98,26 @@ READS = ("/v1/kv/range", "/v1/kv/txn")
 
 ERROR = {
     "type": "object",
-    "required": ["error", "code", "message"],
+    "required": ["error", "code", "message", "reason", "outcome"],
     "properties": {
         "error": {"type": "string", "description": "the error message"},
         "code": {"type": "integer", "description": "the gRPC code"},
         "message": {"type": "string", "description": "the same as error"},
+        "reason": {
+            "type": "string",
+            "description": "why the request has failed; later versions may add reasons",
+            "x-extensible-enum": list(Reason),
+        },
+        "outcome": {
+            "type": "string",
+            "enum": list(Outcome),
+            "description": "whether a write has taken effect",
+        },
+        "metadata": {
+            "type": "object",
+            "additionalProperties": {"type": "string"},
+            "description": "further facts, which depend on the reason",
+        },
     },
 }
 # The error statuses of all routes.

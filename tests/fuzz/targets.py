@@ -13,6 +13,7 @@ import cramjam
 from google.protobuf.message import DecodeError
 
 from regatta.base import limits
+from regatta.base.error_encoding import native_error
 from regatta.base.errors import Code, InvalidArgument, RegattaError, StartError
 from regatta.base.http2 import Call, Session, live_streams
 from regatta.base.wire._snappy import unframe
@@ -401,7 +402,7 @@ def read(chance: Random, environment: Environment) -> None:
         table = snapshot.find(messages.TABLE)
         assert table is not None
         code, _, result = snapshot.transact(table.table_id, payload)
-        assert code in CODES
+        assert not code or native_error(code, result).code in CODES
         assert code or CommandResult.FromString(result) is not None
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from regatta.base.errors import RegattaError
+from regatta.base.errors import DeadlineExceeded, Outcome, RegattaError
 from regatta.cluster.replica._pending import Deadline, PendingWrite
 from regatta.cluster.replica.replica import PendingRead
 from regatta.raft import Entry, ProposalDropped
@@ -31,14 +31,14 @@ class Write(PendingWrite):
         return 0
 
     def fail(self, error: RegattaError) -> int:
-        self._clients.refused(self, str(error))
+        self._clients.refused(self, error)
         return 0
 
     def check_deadline(self, time_ns: int, is_dropped: bool) -> Deadline:
         if time_ns < self._deadline:
             return Deadline.WAITS
         if is_dropped:
-            self._clients.refused(self, "too late: nothing was written")
+            self._clients.refused(self, DeadlineExceeded("too late", outcome=Outcome.NOT_APPLIED))
         return Deadline.OVER
 
 
@@ -134,9 +134,9 @@ class Clients:
         self._seen = max(self._seen, write.index)
         self._simulation.totals.writes_acknowledged += 1
 
-    def refused(self, write: Write, reason: str) -> None:
+    def refused(self, write: Write, error: RegattaError) -> None:
         """Record a failed write, whose outcome is either "not written" or unknown."""
-        if "nothing was written" in reason:
+        if error.outcome is Outcome.NOT_APPLIED:
             self._refused.add(write.command[:_number_bytes])
             self._simulation.totals.writes_dropped += 1
 

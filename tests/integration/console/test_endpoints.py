@@ -99,7 +99,14 @@ def test_key_is_written_read_and_deleted(node: Daemon) -> None:
     assert ask(node, "delete", **place, revision=revision).status == 200
     assert ask(node, "delete", **place, revision=revision).status == 404
     assert ask(node, "pair", **place) == Answer(
-        404, {"error": "key not found", "code": 5, "message": "key not found"}
+        404,
+        {
+            "error": "key not found",
+            "code": 5,
+            "message": "key not found",
+            "reason": "KEY_NOT_FOUND",
+            "outcome": "NOT_APPLIED",
+        },
     )
 
 

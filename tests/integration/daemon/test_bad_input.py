@@ -171,6 +171,8 @@ class Rest(NamedTuple):
         status, answer = self.send(path, body)
         assert status == 400, answer
         fields = json.loads(answer)
+        assert fields.pop("reason") in ("INVALID_ARGUMENT", "TXN_TOO_LARGE")
+        assert fields.pop("outcome") == "NOT_APPLIED"
         assert fields == {"error": fields["message"], "code": 3, "message": fields["message"]}
         return str(fields["message"])
 

@@ -15,6 +15,7 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
+from unittest.mock import ANY
 
 import grpc
 import pytest
@@ -360,6 +361,7 @@ class Subject:
             self.totals["refusals"] += 1
             wanted_status, code = HTTP_CODES[expected[0]]
             wanted = {"error": expected[1], "code": code, "message": expected[1]}
+            wanted |= {"reason": ANY, "outcome": "NOT_APPLIED"}
             assert (status, json.loads(body)) == (wanted_status, wanted)
             return
         found = json.loads(body)

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from regatta.base.errors import Reason
 from regatta.base.limits import MIB
 from regatta.server.api.rest import NO_SUCH_PATH, USE_POST
 from testing.daemon import KV, Daemon
@@ -50,9 +51,10 @@ def client(request: pytest.FixtureRequest, shared_daemon: Daemon) -> Client:
     return Client(shared_daemon, send_http2)
 
 
-def error_body(text: str, code: int) -> bytes:
+def error_body(text: str, code: int, reason: str) -> bytes:
     """Return the exact body of an error response."""
-    return f'{{"error":"{text}","code":{code},"message":"{text}"}}'.encode()
+    details = f'"reason":"{reason}","outcome":"NOT_APPLIED"'
+    return f'{{"error":"{text}","code":{code},"message":"{text}",{details}}}'.encode()
 
 
 def header_of(table: Table) -> str:
@@ -225,17 +227,20 @@ def test_delete_does_not_create_table(client: Client, table: Table) -> None:
 def test_missing_key_returns_404(client: Client, table: Table) -> None:
     table.put(b"key")
     answer = client.post(RANGE, table=table.name, key=b"missing")
-    assert (answer.status, answer.body) == (404, error_body("key not found", 5))
+    assert (answer.status, answer.body) == (404, error_body("key not found", 5, "KEY_NOT_FOUND"))
     assert answer.headers["content-type"] == "application/json"
     counted = client.post(RANGE, table=table.name, key=b"missing", count_only=True)
-    assert (counted.status, counted.body) == (404, error_body("key not found", 5))
+    assert (counted.status, counted.body) == (404, error_body("key not found", 5, "KEY_NOT_FOUND"))
     answer = client.post(RANGE, table=table.name, key=b"x", range_end=b"y")
     assert (answer.status, answer.json.keys()) == (200, {"header", "revision"})
 
 
 def test_unknown_table_returns_404(client: Client, table: Table) -> None:
     answer = client.post(RANGE, table=table.name, key=b"key")
-    assert (answer.status, answer.body) == (404, error_body("table not found", 5))
+    assert (answer.status, answer.body) == (
+        404,
+        error_body("table not found", 5, "TABLE_NOT_FOUND"),
+    )
 
 
 @pytest.mark.parametrize(
@@ -281,7 +286,10 @@ def test_error_has_http_status_code_and_message(
     client: Client, path: str, fields: dict[str, Any], status: int, code: int, text: str
 ) -> None:
     answer = client.post(path, **fields)
-    assert (answer.status, answer.body) == (status, error_body(text, code))
+    assert (answer.status, answer.body) == (
+        status,
+        error_body(text, code, Reason(answer.json["reason"])),
+    )
     assert answer.headers["content-type"] == "application/json"
 
 
@@ -303,7 +311,7 @@ def test_error_has_http_status_code_and_message(
 def test_malformed_body_returns_invalid_argument(client: Client, body: bytes) -> None:
     answer = client.send("POST", RANGE, body)
     assert answer.status == 400
-    assert list(answer.json) == ["error", "code", "message"]
+    assert list(answer.json) == ["error", "code", "message", "reason", "outcome"]
     assert answer.json["code"] == 3
     assert answer.json["error"] == answer.json["message"] != ""
 
@@ -312,7 +320,10 @@ def test_unknown_path_returns_404(client: Client) -> None:
     for path in ("/", "/v1/kv", "/v1/kv/range/", "/v1/kv/iterate", "/regatta.v1.KV/Range"):
         for method in ("GET", "POST"):
             answer = client.send(method, path, b"{}")
-            assert (answer.status, answer.body) == (404, error_body(NO_SUCH_PATH, 5))
+            assert (answer.status, answer.body) == (
+                404,
+                error_body(NO_SUCH_PATH, 5, "UNKNOWN_METHOD"),
+            )
             assert answer.headers["content-type"] == "application/json"
 
 
@@ -321,7 +332,7 @@ def test_unknown_path_returns_404(client: Client) -> None:
 def test_methods_other_than_post_return_405(client: Client, method: str, path: str) -> None:
     answer = client.send(method, path)
     assert (answer.status, answer.headers["allow"]) == (405, "POST")
-    assert answer.body == error_body(USE_POST, 12)
+    assert answer.body == error_body(USE_POST, 12, "UNKNOWN_METHOD")
     assert answer.headers["content-type"] == "application/json"
 
 
@@ -330,7 +341,7 @@ def test_body_over_8_mib_returns_413(shared_daemon: Daemon, client: Client) -> N
     assert client.send("POST", RANGE, spaces).status == 400  # within the limit, but empty
     answer = client.send("POST", RANGE, spaces + b" ")
     assert answer.status == 413
-    assert answer.body == error_body("the request body exceeds 8 MiB", 8)
+    assert answer.body == error_body("the request body exceeds 8 MiB", 8, "REQUEST_TOO_LARGE")
     assert answer.headers["content-type"] == "application/json"
     assert client.post(HASH).status == 200
 
@@ -342,7 +353,7 @@ def test_oversized_prev_kvs_are_rejected_and_nothing_is_deleted(
         table.put(key, bytes(2 * MIB))
     answer = client.post(DELETE, table=table.name, key=b"a", range_end=b"\0", prev_kv=True)
     text = "the previous values exceed 4 MiB; nothing was changed"
-    assert (answer.status, answer.body) == (429, error_body(text, 8))
+    assert (answer.status, answer.body) == (429, error_body(text, 8, "RESPONSE_TOO_LARGE"))
     assert table.range(b"a", b"\0", count_only=True).count == 3
 
 
@@ -362,7 +373,7 @@ def test_grpc_timeout_header_sets_deadline(client: Client, table: Table) -> None
     for timeout in ("0m", "1n", "1m"):
         answer = client.send("POST", HASH, b"", {"Grpc-Timeout": timeout})
         assert answer.status == 504, timeout
-        assert answer.body == error_body("context deadline exceeded", 4)
+        assert answer.body == error_body("context deadline exceeded", 4, "DEADLINE_EXCEEDED")
 
 
 def test_invalid_requests_caused_no_internal_error(shared_daemon: Daemon) -> None:

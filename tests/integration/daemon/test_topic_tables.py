@@ -120,7 +120,13 @@ def test_rest_write_to_topic_table_returns_400(fed: Daemon) -> None:
         answer = client.post(path, table=filled, key=b"key", value=b"other")
         assert answer.status == 400
         text = "table is read-only"
-        assert answer.json == {"error": text, "code": 3, "message": text}
+        assert answer.json == {
+            "error": text,
+            "code": 3,
+            "message": text,
+            "reason": "TABLE_READ_ONLY",
+            "outcome": "NOT_APPLIED",
+        }
     assert client.post(RANGE, table=filled, key=b"key").json["count"] == "1"
 
 

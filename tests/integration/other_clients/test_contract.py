@@ -11,8 +11,10 @@ from google.protobuf import descriptor_pool
 from google.protobuf.json_format import MessageToJson
 from google.protobuf.message_factory import GetMessageClass
 
+from regatta.base.errors import Reason
 from regatta.pb import regatta_pb2 as pb
 from testing.daemon import KV, Certificate, Daemon
+from testing.error_info import error_info
 from testing.prerequisites import grpcurl_path
 from testing.waiting import TIMEOUT_S
 from tests.integration.other_clients.contract import CASES, FINE, TABLE, TOKEN, Case
@@ -56,6 +58,11 @@ def by_grpcio(node: Daemon, case: Case) -> tuple[str, str]:
             if method.server_streaming:
                 assert next(answer) if is_endless(case) else list(answer)
         except grpc.RpcError as error:
+            info = error_info(error)
+            assert info.reason in Reason.__members__, case.what
+            # These first create a table or the cluster's id.
+            if case.method not in ("Maintenance/Restore", "Maintenance/Promote"):
+                assert info.metadata["outcome"] == "NOT_APPLIED", case.what
             return error.code().name, error.details()
     return "OK", ""
 

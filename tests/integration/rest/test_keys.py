@@ -196,6 +196,10 @@ def test_conditional_write_runs_only_if_conditions_hold(
         assert response.status == expected
         if expected == 412:
             assert response.json["message"].endswith("nothing was written")
+            assert (response.json["reason"], response.json["outcome"]) == (
+                "CONDITION_FAILED",
+                "NOT_APPLIED",
+            )
             assert after.body == before
         elif method == "PUT":
             assert (after.body, after.tag) == (b"2", response.tag)

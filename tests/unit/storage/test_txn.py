@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from regatta.base import limits
-from regatta.base.errors import Code
+from regatta.base.error_encoding import rejection
+from regatta.base.errors import Code, Reason
 from regatta.pb.mvcc_pb2 import Command, CommandResult, Compare, KeyValue, RequestOp, Txn
 from regatta.storage import ReadSnapshot, StateMachine
 from tests.unit.storage.storage import Applier, put, running, settle
@@ -149,7 +150,8 @@ def test_read_only_transaction_has_limit(applier: Applier) -> None:
     counts = [one.response_range.count for one in CommandResult.FromString(result).responses]
     assert counts == [PAIR_COUNT] * LOOKS
     txn = Txn(success=[COUNT] * (LOOKS + 1)).SerializeToString()
-    assert snapshot.transact(table, txn) == READS_TOO_MUCH
+    status = rejection(Code.RESOURCE_EXHAUSTED, Reason.TXN_TOO_LARGE)
+    assert snapshot.transact(table, txn) == (status, *READS_TOO_MUCH[1:])
 
 
 def test_cancelled_transaction_stops(applier: Applier) -> None:

@@ -7,9 +7,11 @@ from urllib.parse import unquote_to_bytes
 import ngh2
 import pytest
 
-from regatta.base.errors import Code, as_json
+from regatta.base.error_encoding import DETAILS_TRAILER, as_grpc, as_json
+from regatta.base.errors import Internal, Outcome, Reason, ResourceExhausted
 from regatta.base.http2 import Call, Session
 from regatta.base.limits import request_bytes_max, rest_body_bytes_max
+from regatta_client import error_details
 from testing.h2peer import Headers, frame, http_headers, peer, request_headers
 
 ECHO = request_headers(b"/test/Echo")
@@ -44,6 +46,14 @@ def test_truncated_message_is_internal_error(echo: ModuleType, path: bytes, body
             p.exchange()
         assert answer.status == 13
         assert answer.message == b"the request ended in the middle of a message"
+
+
+@pytest.mark.parametrize(("earlier", "outcome"), [(b"", "NOT_APPLIED"), (frame(b"a"), "UNKNOWN")])
+def test_outcome_is_unknown_once_handler_may_have_a_message(earlier: bytes, outcome: str) -> None:
+    with peer() as p:
+        answer = p.ask(earlier + frame(b"x", flags=2), request_headers(b"/test/Call"))
+        status = error_details.from_trailer(answer.headers[DETAILS_TRAILER])
+        assert error_details.decode(status).outcome == outcome
 
 
 @pytest.mark.parametrize("path", PATHS)
@@ -140,7 +150,9 @@ def test_announced_body_over_the_limit_is_413_at_once() -> None:
         assert p.answers[stream].headers[b":status"] == b"413"
         assert p.answers[stream].headers[b"content-type"] == b"application/json"
         text = "the request body exceeds 8 MiB"
-        assert p.answers[stream].body == as_json(Code.RESOURCE_EXHAUSTED, text)
+        assert p.answers[stream].body == as_json(
+            ResourceExhausted(text, reason=Reason.REQUEST_TOO_LARGE)
+        )
         assert p.calls == []
 
 
@@ -311,6 +323,9 @@ def test_malformed_timeout_is_trailers_only_and_reaches_no_handler(
             b"content-type": b"application/grpc",
             b"grpc-status": b"13",
             b"grpc-message": b"malformed grpc-timeout",
+            DETAILS_TRAILER: as_grpc(
+                Internal("malformed grpc-timeout", outcome=Outcome.NOT_APPLIED)
+            )[1],
         }
         assert (answer.body, answer.trailers, p.calls) == (b"", {}, [])
 

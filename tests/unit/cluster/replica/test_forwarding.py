@@ -5,7 +5,7 @@ from typing import Any, cast
 
 import pytest
 
-from regatta.base.errors import Unavailable
+from regatta.base.errors import TOO_BUSY, Reason, RegattaError, Unavailable
 from regatta.cluster.replica.forwarding import WriteForwarder
 from regatta.cluster.replica.replica import FutureWrite, Replica
 from regatta.raft import Entry, Message
@@ -18,6 +18,7 @@ class Node:
 
     def __init__(self, node: int, leader: int, run: bytes) -> None:
         self.sent: list[Message] = []
+        self.errors: list[RegattaError] = []
         self.log: list[bytes] = []
         core = SimpleNamespace(
             leader=leader,
@@ -44,7 +45,7 @@ class Node:
 
     def write(self, *commands: bytes) -> None:
         """Forward writes to the leader."""
-        waiter = cast("Any", SimpleNamespace(done=lambda: False, set_exception=lambda _: None))
+        waiter = cast("Any", SimpleNamespace(done=lambda: False, set_exception=self.errors.append))
         self.replica.proposed.extend([FutureWrite(command, 1, waiter) for command in commands])
         self.forwarder.forward(self.replica)
 
@@ -104,12 +105,23 @@ def test_former_leader_returns_only_first_attempts(follower: Node, leader: Node)
 
 
 def test_leader_without_capacity_rejects_forwarded_write(follower: Node, leader: Node) -> None:
-    leader.refusal = Unavailable("too busy")
+    leader.refusal = Unavailable("too busy", reason=Reason.OVERLOADED)
     follower.write(b"first")
     leader.forwarder.take(leader.replica, follower.sent[0])
     refused = follower.forwarder.take_back(follower.replica, leader.sent[0])
     assert [write.command for write in refused] == [b"first"]
     assert follower.replica.forwarded == {}
+    [error] = follower.errors
+    assert (str(error), error.reason, error.outcome) == ("too busy", "OVERLOADED", "NOT_APPLIED")
+
+
+def test_rejection_by_older_leader_gets_reason_from_its_text(follower: Node) -> None:
+    follower.write(b"first")
+    context = bytes([Unavailable.code]) + TOO_BUSY.encode()
+    rejected = Message(2, entries=follower.sent[0].entries, reject=True, context=context)
+    follower.forwarder.take_back(follower.replica, rejected)
+    [error] = follower.errors
+    assert (error.reason, error.outcome) == ("TOO_MANY_WRITES", "NOT_APPLIED")
 
 
 def test_forwarded_entry_without_write_id_is_ignored(leader: Node) -> None:

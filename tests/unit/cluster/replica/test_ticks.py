@@ -4,7 +4,7 @@ from typing import cast
 
 import pytest
 
-from regatta.base.errors import RegattaError, Unavailable
+from regatta.base.errors import Reason, RegattaError, Unavailable
 from regatta.cluster.replica import ticks
 from regatta.cluster.replica._cluster_clock import ClusterClock
 from regatta.cluster.replica.cluster_config import ClusterConfig
@@ -59,9 +59,9 @@ class Handler:
         self.refusals: list[str] = []
         self.by_group: dict[int, Group] = {}
 
-    def fail_pending(self, group: Group, reason: str, kind: type[RegattaError]) -> None:
-        assert kind is Unavailable
-        self.refusals.append(reason)
+    def fail_pending(self, group: Group, cause: RegattaError) -> None:
+        assert (type(cause), cause.reason) == (Unavailable, Reason.NO_LEADER)
+        self.refusals.append(str(cause))
 
     def send(self, group: int, message: object) -> None:
         pass

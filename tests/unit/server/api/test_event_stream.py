@@ -292,6 +292,7 @@ def test_table_deletion_is_last_event(node: Daemon, kv: KV, version: str) -> Non
         delete(DeleteTableRequest(name=table))
     event = follower.until("failed")
     assert (event.data["code"], event.data["message"]) == (5, "the table was deleted")
+    assert event.data["reason"] == "TABLE_GONE"
     assert follower.end() == 0
 
 

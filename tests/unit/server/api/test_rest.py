@@ -4,6 +4,7 @@ import json
 import logging
 import threading
 from contextlib import asynccontextmanager
+from unittest.mock import ANY
 
 import pytest
 
@@ -50,7 +51,13 @@ def b64(data: bytes) -> str:
 
 
 def failure(code: Code, text: str):
-    return HTTP_STATUS[code], {"error": text, "code": int(code), "message": text}
+    return HTTP_STATUS[code], {
+        "error": text,
+        "code": int(code),
+        "message": text,
+        "reason": ANY,
+        "outcome": ANY,
+    }
 
 
 PAIR = {"table": b64(b"table_1"), "key": b64(b"key_1")}
@@ -140,7 +147,7 @@ async def test_methods_other_than_post_are_not_allowed(node, method):
     status, headers, body = await node.rest.handle(method, "/v1/kv/range?text=1", {}, b"")
     assert (status, headers) == (405, [("Content-Type", "application/json"), ("Allow", "POST")])
     text = "use POST, with a JSON object as the body"
-    assert json.loads(body) == {"error": text, "code": 12, "message": text}
+    assert json.loads(body) == failure(Code.UNIMPLEMENTED, text)[1]
 
 
 async def test_head_gets_the_response_to_get_whose_body_the_session_drops(node):
@@ -200,7 +207,8 @@ async def test_every_code_maps_to_http_status_and_json_error(node, code):
 async def test_error_json_is_compact_and_ordered(node):
     status, _, body = await node.rest.handle("POST", "/v1/kv/range", {}, b"[]")
     text = b'"the body is not an object"'
-    assert (status, body) == (400, b'{"error":%s,"code":3,"message":%s}' % (text, text))
+    assert status == 400
+    assert body.startswith(b'{"error":%s,"code":3,"message":%s,"reason":' % (text, text))
 
 
 async def test_unexpected_exception_is_logged_once_and_hidden_from_client(node, caplog):

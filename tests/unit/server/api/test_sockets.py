@@ -183,9 +183,10 @@ async def test_grpcio_receives_codes_and_messages():
         )
 
 
-def error(code: int, text: str) -> str:
+def error(code: int, text: str, reason: str) -> str:
     """Return the JSON body of a REST error."""
-    return f'{{"error":"{text}","code":{code},"message":"{text}"}}'
+    details = f'"reason":"{reason}","outcome":"NOT_APPLIED"'
+    return f'{{"error":"{text}","code":{code},"message":"{text}",{details}}}'
 
 
 SERVED = {path: route for path, route in ROUTES.items() if "/history/" not in path}
@@ -197,14 +198,18 @@ SERVED = {path: route for path, route in ROUTES.items() if "/history/" not in pa
     ("arguments", "status", "answer"),
     [
         (["-d", "{}", "maintenance/reset"], 200, "{}"),
-        (["kv/range"], 405, error(12, USE_POST)),
-        (["-d", "", "kv/other"], 404, error(5, no_such_path(SERVED))),
+        (["kv/range"], 405, error(12, USE_POST, "UNKNOWN_METHOD")),
+        (["-d", "", "kv/other"], 404, error(5, no_such_path(SERVED), "UNKNOWN_METHOD")),
         (
             ["-d", '{"table":"dA==","key":"aw=="}', "kv/range"],
             404,
-            error(5, "table not found"),
+            error(5, "table not found", "NOT_FOUND"),
         ),
-        (["-d", '{"limit":"a"}', "kv/range"], 400, error(3, "limit: not an integer")),
+        (
+            ["-d", '{"limit":"a"}', "kv/range"],
+            400,
+            error(3, "limit: not an integer", "INVALID_ARGUMENT"),
+        ),
     ],
 )
 async def test_curl_gets_same_response_over_http1_and_http2(version, arguments, status, answer):
