@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator
 from contextlib import suppress
 
 from regatta.base import limits
-from regatta.base.errors import FailedPrecondition, Unavailable
+from regatta.base.errors import FailedPrecondition, Reason, Unavailable
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.downgrade import CannotHaveKeySpace, without_added_ttls
@@ -37,7 +37,9 @@ class TableSender:
         """Yield the chunks. Raises Unavailable, or OutOfRange if the copy must start again."""
         position = self._position
         if (await self._offers.path())[0] != self._origin:
-            raise FailedPrecondition("origin: its tables belong to another cluster")
+            raise FailedPrecondition(
+                "origin: its tables belong to another cluster", reason=Reason.OTHER_CLUSTER
+            )
         with suppress(Unavailable):  # `_cursor_of` then treats the table as replaced
             await self._engine.wait_for_revision(position.table, position.revision)
         chunk, throttle = CopyResponse(), self._offers.throttle
@@ -54,7 +56,7 @@ class TableSender:
         table, cursor = offer.table, self._cursor_of(snapshot, offer)
         key_space = table.meta.key_space
         if key_space.changed and not self._knows_key_spaces:
-            raise FailedPrecondition(str(CannotHaveKeySpace()))
+            raise FailedPrecondition(str(CannotHaveKeySpace()), reason=Reason.UPGRADE_REQUIRED)
         entries = bytearray()
         while cursor.index < table.applied_index and len(entries) < limits.follower_piece_bytes:
             index = cursor.index

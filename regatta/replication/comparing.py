@@ -11,7 +11,7 @@ import struct
 from collections.abc import Awaitable, Callable
 
 from regatta.base import limits
-from regatta.base.errors import Aborted
+from regatta.base.errors import Aborted, Reason
 from regatta.base.printable import table_name
 from regatta.pb.following_pb2 import DigestsRequest, DigestsResponse, TablePosition
 from regatta.pb.mvcc_pb2 import KeyValue
@@ -43,7 +43,7 @@ async def digests(engine: Engine, offers: Offers, request: DigestsRequest) -> Di
     snapshot = engine.snapshot()  # not closed here: a thread may outlast a cancellation
     offer = offers.require(snapshot, position.table)
     if offer.table.incarnation != position.incarnation:
-        raise Aborted(WAS_REPLACED)
+        raise Aborted(WAS_REPLACED, reason=Reason.TABLE_REPLACED)
     response = await asyncio.to_thread(digests_after, snapshot, offer.table, request.last_key)
     response.revision = offer.revision
     return response
@@ -74,7 +74,7 @@ async def compare(engine: Engine, ask: Ask, name: bytes, incarnation: bytes) -> 
         snapshot = engine.snapshot()  # not closed here: a thread may outlast a cancellation
         table = snapshot.find(name)
         if table is None or table.incarnation != incarnation:
-            raise Aborted(WAS_REPLACED)
+            raise Aborted(WAS_REPLACED, reason=Reason.TABLE_REPLACED)
         request.position.revision = newest_revision(table)
         extra, missing = await asyncio.to_thread(
             differences, snapshot, table, request.last_key, theirs

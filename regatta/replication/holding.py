@@ -7,11 +7,12 @@ from contextlib import suppress
 from regatta.base import clock, limits
 from regatta.base.errors import (
     NO_SWITCHOVERS,
-    TABLE_NOT_FOUND,
     Aborted,
     FailedPrecondition,
-    NotFound,
+    Outcome,
+    Reason,
     Unavailable,
+    table_not_found,
 )
 from regatta.base.printable import table_name
 from regatta.cluster.replica.table_commands import upstream_command
@@ -47,7 +48,7 @@ async def release(engine: Engine, names: Sequence[bytes]) -> int:
 async def release_net(engine: Engine, follower: Follower, names: Sequence[bytes]) -> int:
     """Like `release`, but replace each table that lags with a new copy, which skips the changes."""
     if not engine.peers.all_have(SWITCHOVERS):
-        raise FailedPrecondition(NO_SWITCHOVERS)
+        raise FailedPrecondition(NO_SWITCHOVERS, reason=Reason.UPGRADE_REQUIRED)
     held = {}
     for name, replica in (await choose(engine, names)).items():
         await engine.catch_up(name)
@@ -81,7 +82,9 @@ async def leader_revisions(follower: Follower, names: Sequence[bytes]) -> dict[b
                 cause = follower.problem or (table and table.above.problem) or "it lags there"
                 raise Unavailable(
                     f"nothing was released, because the leader's table {table_name(name)} may "
-                    f"lack the latest writes: {cause}. Release it there first, or retry later"
+                    f"lack the latest writes: {cause}. Release it there first, or retry later",
+                    reason=Reason.STALE_FOLLOWER,
+                    outcome=Outcome.NOT_APPLIED,
                 )
             await follower.wait_for_beat()
         revisions[name] = table.lag.leader_revision
@@ -95,15 +98,19 @@ async def choose(engine: Engine, names: Sequence[bytes]) -> dict[bytes, Replica]
     for name in names:
         await engine.catch_up(name)
         if name not in engine.tables:
-            raise NotFound(f"{TABLE_NOT_FOUND}: {table_name(name)}")
+            raise table_not_found(table_name(name))
         if not has_copy(engine, name):
             raise FailedPrecondition(
-                f"table {table_name(name)} is not a complete copy of a leader's table"
+                f"table {table_name(name)} is not a complete copy of a leader's table",
+                reason=Reason.TABLE_NOT_READY,
             )
     intact = engine.tables.intact
     chosen = sorted(set(names) or (one for one in intact if has_copy(engine, one)))
     if not chosen:
-        raise FailedPrecondition("this cluster has no followed table: connect to a follower")
+        raise FailedPrecondition(
+            "this cluster has no followed table: connect to a follower",
+            reason=Reason.NOT_A_FOLLOWER,
+        )
     return {name: intact[name] for name in chosen if name in intact}
 
 

@@ -6,7 +6,7 @@ from contextlib import contextmanager, suppress
 from typing import NamedTuple, Protocol
 
 from regatta.base import limits
-from regatta.base.errors import DataLoss, FailedPrecondition, ResourceExhausted, Unavailable
+from regatta.base.errors import DataLoss, FailedPrecondition, Reason, ResourceExhausted, Unavailable
 from regatta.pb.following_pb2 import TablePosition
 from regatta.pb.members_pb2 import HISTORY
 from regatta.replication.go_regatta import PATH
@@ -118,7 +118,9 @@ class Offers:
         """
         count, count_max = self._copies.total(), limits.follower_copies_max
         if count >= count_max or (not may_take_all and self._copies[subject] >= count_max - 1):
-            raise ResourceExhausted(f"it is already sending {count} copies to other followers")
+            raise ResourceExhausted(
+                f"it is already sending {count} copies to other followers", reason=Reason.OVERLOADED
+            )
         self._copies[subject] += 1
         try:
             yield
@@ -189,7 +191,10 @@ class Offers:
         *follower* is the ID of the requesting cluster, and *origin* is where its tables come from.
         """
         if self._upstream is not None and not self._upstream.path:
-            raise Unavailable("it is a follower itself, and has not reached its leader yet")
+            raise Unavailable(
+                "it is a follower itself, and has not reached its leader yet",
+                reason=Reason.LEADER_CLUSTER_UNREACHABLE,
+            )
         cluster = await self._engine.cluster_id()
         identity = self._follower.roles.role.identity if self._follower else cluster
         path = [*(self._upstream.path if self._upstream else ()), identity]
@@ -224,7 +229,9 @@ class Offers:
         """Return the result of `find`. Raises Unavailable instead of returning None."""
         offer = self.find(snapshot, name)
         if offer is None:
-            raise Unavailable("it has no copy of the table that can be followed")
+            raise Unavailable(
+                "it has no copy of the table that can be followed", reason=Reason.TABLE_NOT_READY
+            )
         return offer
 
     def find(self, snapshot: ReadSnapshot, name: bytes) -> Offer | None:

@@ -11,11 +11,12 @@ from contextlib import suppress
 from regatta.base import limits
 from regatta.base.errors import (
     NO_SWITCHOVERS,
-    TABLE_NOT_FOUND,
     FailedPrecondition,
     NotFound,
     OutOfRange,
+    Reason,
     Unimplemented,
+    table_not_found,
 )
 from regatta.base.printable import table_name
 from regatta.cluster.replica.table_commands import upstream_command
@@ -99,7 +100,7 @@ async def diverged_names(engine: Engine, names: Sequence[bytes]) -> list[bytes]:
     for name in names:
         await engine.catch_up(name)
         if name not in engine.tables:
-            raise NotFound(f"{TABLE_NOT_FOUND}: {table_name(name)}")
+            raise table_not_found(table_name(name))
     with engine.snapshot() as snapshot:
         tables = list(map(snapshot.find, set(names))) if names else snapshot.groups()
     upstreams = ((one.name, one.meta.upstream) for one in tables if one)
@@ -111,7 +112,7 @@ async def diverged_names(engine: Engine, names: Sequence[bytes]) -> list[bytes]:
 async def begin_rewind(engine: Engine, link: LeaderConnection, name: bytes, client: str) -> None:
     """Make a table's Raft leader rewind it, or delete it if the leader cluster does not have it."""
     if not engine.peers.all_have(SWITCHOVERS):
-        raise FailedPrecondition(NO_SWITCHOVERS)
+        raise FailedPrecondition(NO_SWITCHOVERS, reason=Reason.UPGRADE_REQUIRED)
     try:
         with suppress(Unimplemented):
             await link.locate(TablePosition(table=name))

@@ -31,10 +31,12 @@ from regatta.storage._snapshot_transfer cimport (
 )
 from regatta.storage._staging cimport staging_end
 
-from regatta.base.errors import Code
+from regatta.base.error_encoding import rejection
+from regatta.base.errors import Code, Reason
 
-cdef int ABORTED = Code.ABORTED
 cdef int INTERNAL = Code.INTERNAL
+cdef int CONFLICT = rejection(Code.ABORTED, Reason.CONFLICT)
+cdef int ROLE_CHANGED = rejection(Code.ABORTED, Reason.ROLE_CHANGED)
 cdef uint8_t[2] NOBODY = [0x28, 0x01]   # an encoded ConfState with nothing but auto_leave
 OUTCOMES_OF = <uint64_t>1 << 63
 
@@ -59,7 +61,7 @@ cdef int record_replace(Tables *tables, MDB_txn *txn, MDB_val *key, Slice wanted
         status.code, status.text = INTERNAL, b"malformed members in the log"
         return 0
     if number_read(wanted.data) != before:
-        status.code, status.text = ABORTED, b"concurrent change of the members: nothing was changed"
+        status.code, status.text = CONFLICT, b"concurrent change of the members: nothing was changed"
         return 0
     number_write(number, index)
     memset(&record, 0, sizeof(record))
@@ -102,7 +104,7 @@ cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, cons
     if code != 0:
         return code
     if role_index != command.previous_revision:     # a switchover would miss the table
-        status.code, status.text = ABORTED, b"the cluster's role has changed: nothing was written"
+        status.code, status.text = ROLE_CHANGED, b"the cluster's role has changed: nothing was written"
         return 0
     memset(&group, 0, sizeof(group))
     group.id, tables.counters.next_group = tables.counters.next_group, tables.counters.next_group + 1
@@ -228,7 +230,7 @@ cdef int restore_claim(Tables *tables, MDB_txn *txn, uint64_t group, const Resto
     if code != 0 and code != MDB_NOTFOUND:
         return code
     if part.previous != (found.position if is_there else 0):
-        status.code, status.text = ABORTED, b"another part of a restore was applied first"
+        status.code, status.text = CONFLICT, b"another part of a restore was applied first"
         return 0
     if is_there:
         return 0

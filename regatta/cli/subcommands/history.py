@@ -2,7 +2,7 @@
 
 import argparse
 import os
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from itertools import islice
 from typing import TYPE_CHECKING
 
@@ -17,7 +17,8 @@ from regatta.cli.output import differences, history_lines
 from regatta.cli.output.text import is_terminal, print_notice, time_text
 
 if TYPE_CHECKING:
-    from regatta_client import HistoryChange, TableHistory
+    from regatta_client import TableHistory
+    from regatta_client.blocking.change_list import ChangeList
 
 shown_revisions_max, shown_keys_max = 20, 10  # on a terminal, without --limit
 
@@ -49,24 +50,32 @@ def run(arguments: Sequence[str]) -> int:
             keys_only=keys_only,
         )
         if options.format != "text":
-            objects = (history_lines.as_object(one, keys_only=keys_only) for one in changes)
+            objects = (
+                history_lines.as_object(one, changes.oldest_rollback_revision, keys_only=keys_only)
+                for one in changes
+            )
             differences.print_objects(objects, options.format)
         elif is_terminal():
             show(changes, options)
         else:
-            lines = (history_lines.as_columns(one, keys_only=keys_only) for one in changes)
+            lines = (
+                history_lines.as_columns(one, changes.oldest_rollback_revision, keys_only=keys_only)
+                for one in changes
+            )
             differences.print_lines(lines)
         print_notice(f"regatta: {beginning(changes.status())}")
     return SUCCESS
 
 
-def show(changes: "Iterable[HistoryChange]", options: argparse.Namespace) -> None:
+def show(changes: "ChangeList", options: argparse.Namespace) -> None:
     """Print changes on a terminal. Without --limit, print only an overview of the newest."""
     revisions = history_lines.by_revision(changes)
     keys_max = None if options.limit else shown_keys_max
     for revision in islice(revisions, None if options.limit else shown_revisions_max):
         differences.print_lines(
-            history_lines.for_people(revision, keys_max, keys_only=options.keys)
+            history_lines.for_people(
+                revision, keys_max, changes.oldest_rollback_revision, keys_only=options.keys
+            )
         )
     if rest := next(revisions, None):
         print_notice(f"regatta: for earlier changes, use --to={next(rest).revision}")

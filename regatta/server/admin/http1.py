@@ -11,12 +11,20 @@ from aiohttp.http_parser import RawRequestMessage
 from aiohttp.web_protocol import RequestHandler
 
 from regatta.base import limits
-from regatta.base.errors import HTTP_FAULTS, HTTP_STATUS, Code, as_json
+from regatta.base.error_encoding import as_json
+from regatta.base.errors import (
+    HTTP_FAULTS,
+    HTTP_STATUS,
+    Code,
+    Internal,
+    PermissionDenied,
+    RegattaError,
+)
 from regatta.base.http2 import add_received
 from regatta.base.paced_log import PacedLog
 from regatta.base.printable import client_name
 from regatta.server.net.client_identity import Peer
-from regatta.server.net.events import connection_ends, last_event
+from regatta.server.net.events import CONNECTION_ENDS
 from regatta.server.net.identify import peer_of
 from regatta.server.net.origin import Guard
 
@@ -119,7 +127,7 @@ class Http1Protocol(RequestHandler):
         self.logger.debug("malformed request from %s: %s", client_name(self.peer), fault)
         if request.writer.output_size > 0:
             raise ConnectionError("the response has already begun")
-        return closing(status, *HTTP_FAULTS.get(status, (Code.INTERNAL, "internal error")))
+        return closing(status, HTTP_FAULTS.get(status, Internal("internal error")))
 
 
 def protocol_of(request: web.BaseRequest) -> Http1Protocol:
@@ -155,7 +163,7 @@ async def send_events(
                 protocol.force_close()  # the client is not reading
             elif is_whole:
                 await response.prepare(request)
-                await response.write(last_event(Code.UNAVAILABLE, connection_ends))
+                await response.write(CONNECTION_ENDS)
         finally:
             protocol.events_end = None
 
@@ -170,12 +178,12 @@ def check(guard: Guard, request: web.BaseRequest) -> str:
 
 def refusal(problem: str) -> web.Response:
     """Return the response to a request that a guard has rejected; its body is not read."""
-    return closing(HTTP_STATUS[Code.PERMISSION_DENIED], Code.PERMISSION_DENIED, problem)
+    return closing(HTTP_STATUS[Code.PERMISSION_DENIED], PermissionDenied(problem))
 
 
-def closing(status: int, code: Code, text: str) -> web.Response:
+def closing(status: int, error: RegattaError) -> web.Response:
     """Return an error response that closes the connection without reading more."""
     headers = {"Server": "regatta", "Content-Type": "application/json"}
-    response = web.Response(status=status, body=as_json(code, text), headers=headers)
+    response = web.Response(status=status, body=as_json(error), headers=headers)
     response.force_close()
     return response

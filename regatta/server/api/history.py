@@ -83,6 +83,7 @@ class HistoryService:
         """*read_only* names the tables that only Kafka writes to; for *age_s_max* see Recency."""
         self._engine, self._read_only = engine, read_only
         self._upstream = None if follower is None else UpstreamWriter(engine, follower)
+        self._follower = follower
         self._recency = Recency(engine, age_s_max, follower)
 
     async def changes(self, request: ChangesRequest, context: Context) -> ChangesResponse:
@@ -108,6 +109,8 @@ class HistoryService:
             (response, group, after), page = await reading.begin(start)
         response.header.CopyFrom(header_of(self._engine, group))
         response.changes.extend(page.changes)
+        if self._follower is not None:
+            response.oldest_rollback_revision = self._follower.oldest_leader_revision(request.table)
         response.next_page_token = token_of(after, *page.rest) if page.rest else ""
         return response
 

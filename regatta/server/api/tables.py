@@ -2,18 +2,22 @@
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, ClassVar
 
 from regatta.base import limits
 from regatta.base.errors import (
     NO_FEATURE,
     TABLE_NOT_FOUND,
-    TABLE_READ_ONLY,
     FailedPrecondition,
     InvalidArgument,
     NotFound,
+    Reason,
+    Unavailable,
     Unimplemented,
+    table_not_found,
+    table_read_only,
 )
 from regatta.base.printable import table_name
 from regatta.pb.members_pb2 import QUOTAS
@@ -105,10 +109,12 @@ class TablesService:
         """Create a table, and return once this node can read and write it."""
         name = name_in(request)
         if self._follower is not None and not self._follower.is_local(name):
-            raise Unimplemented("method Create not implemented for follower")
+            raise Unimplemented(
+                "method Create not implemented for follower", reason=Reason.NOT_LEADER_CLUSTER
+            )
         await self._engine.tables.refresh()
         if self._engine.tables.has(name):
-            raise InvalidArgument("table already exists")
+            raise InvalidArgument("table already exists", reason=Reason.TABLE_EXISTS)
         context.proposed = True
         group = await self._engine.tables.for_write(name, is_explicit=True, client=context.peer)
         await self._engine.catch_up(name)
@@ -118,14 +124,17 @@ class TablesService:
         """Delete a table and all its keys. The disk space is freed later."""
         name = name_in(request)
         if name in self._read_only:
-            raise InvalidArgument(TABLE_READ_ONLY)
+            raise table_read_only()
         if self._follower is not None and not self._follower.may_delete(name):
-            raise Unimplemented("method Delete not implemented for follower")
+            raise Unimplemented(
+                "method Delete not implemented for follower", reason=Reason.NOT_LEADER_CLUSTER
+            )
         context.proposed = True
         try:
-            await self._engine.tables.delete(name, context.peer, context.author())
+            async with self._before_hand_over(name):
+                await self._engine.tables.delete(name, context.peer, context.author())
         except NotFound:
-            raise InvalidArgument(TABLE_NOT_FOUND) from None
+            raise InvalidArgument(TABLE_NOT_FOUND, reason=Reason.TABLE_NOT_FOUND) from None
         return DeleteTableResponse()
 
     async def raise_revision(
@@ -152,7 +161,8 @@ class TablesService:
         self._engine.require_history()
         context.proposed = True
         retention_ms = HISTORY_OFF if request.off else request.retention_ms
-        await self._engine.tables.set_retention(name, retention_ms)
+        async with self._before_hand_over(name):
+            await self._engine.tables.set_retention(name, retention_ms)
         return SetRetentionResponse()
 
     async def set_quota(self, request: SetQuotaRequest, context: Context) -> SetQuotaResponse:
@@ -164,17 +174,18 @@ class TablesService:
             raise InvalidArgument(f"max_bytes must be at most {limits.quota_bytes_max}")
         if request.max_keys > limits.quota_keys_max:
             raise InvalidArgument(f"max_keys must be at most {limits.quota_keys_max}")
-        self._check_is_local(name, "set the quota")
         if not engine.peers.all_have(QUOTAS):
-            raise FailedPrecondition(NO_FEATURE)
+            raise FailedPrecondition(NO_FEATURE, reason=Reason.UPGRADE_REQUIRED)
         await engine.catch_up(name)
+        self._check_is_local(name, "set the quota")
         old = self._quota_of(name)
         context.proposed = True
-        await engine.tables.set_quota(
-            name,
-            request.max_bytes if request.HasField("max_bytes") else old.max_bytes,
-            request.max_keys if request.HasField("max_keys") else old.max_keys,
-        )
+        async with self._before_hand_over(name):
+            await engine.tables.set_quota(
+                name,
+                request.max_bytes if request.HasField("max_bytes") else old.max_bytes,
+                request.max_keys if request.HasField("max_keys") else old.max_keys,
+            )
         return SetQuotaResponse(quota=self._quota_of(name))
 
     async def quotas(self, request: QuotasRequest, context: Context) -> QuotasResponse:
@@ -198,7 +209,7 @@ class TablesService:
         with self._engine.snapshot() as snapshot:
             table = snapshot.find(name)
         if table is None:
-            raise NotFound(TABLE_NOT_FOUND)
+            raise table_not_found()
         return quota_of(table)
 
     def _all_quotas(self) -> Sequence[tuple[bytes, TableQuota]]:
@@ -216,10 +227,11 @@ class TablesService:
         with engine.snapshot() as snapshot:
             timeline = Timeline(snapshot, name)
             if timeline.table is None and timeline.deleted is None:
-                raise NotFound(TABLE_NOT_FOUND)
+                raise table_not_found()
             revision = timeline.bound(moment)
         context.proposed = True
-        await engine.tables.compact(name, revision)
+        async with self._before_hand_over(name):
+            await engine.tables.compact(name, revision)
         log.info("compacted the history of table %s for %s", table_name(name), context.caller_name)
         with engine.snapshot() as snapshot:
             timeline = Timeline(snapshot, name)
@@ -232,7 +244,7 @@ class TablesService:
         """Create a deleted table again, with the keys that it had."""
         name = name_in(request)
         if name in self._read_only:
-            raise InvalidArgument(TABLE_READ_ONLY)
+            raise table_read_only()
         self._check_is_local(name, "undelete the table")
         self._engine.require_history()
         context.proposed = True
@@ -253,9 +265,29 @@ class TablesService:
         log.info("%s requested a refill of table %s", context.caller_name, table_name(name))
         return await self._refill(name, request.force)
 
+    @asynccontextmanager
+    async def _before_hand_over(self, name: bytes) -> AsyncIterator[None]:
+        """Raise Unavailable if a change that followed tables accept too may have come too late."""
+        roles = self._follower.roles if self._follower else None
+        if roles is None or not roles.role.leads or roles.is_local(name):
+            yield
+            return
+        before = roles.role
+        yield
+        await self._engine.tables.refresh()
+        if not roles.role.leads or roles.role.generation.is_after(before.generation):
+            raise Unavailable(
+                "the writes have just moved to another cluster, which may lack this change: "
+                "repeat it there",
+                reason=Reason.ROLE_CHANGED,
+            )
+
     def _check_is_local(self, name: bytes, action: str) -> None:
         if self._follower is not None and not self._follower.is_local(name):
-            raise FailedPrecondition(f"this is a follower cluster: {action} on the leader cluster")
+            raise FailedPrecondition(
+                f"this is a follower cluster: {action} on the leader cluster",
+                reason=Reason.NOT_LEADER_CLUSTER,
+            )
 
     async def list(self, request: ListTablesRequest, context: Context) -> ListTablesResponse:
         """Return all tables that the caller may see, sorted by name."""

@@ -13,7 +13,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from regatta.base import limits
-from regatta.base.errors import Code
+from regatta.base.error_encoding import rejection
+from regatta.base.errors import Code, Reason
 from regatta.base.http2 import set_memory_max
 from regatta.base.measure import Lateness
 from regatta.cluster.peer import PeerTls, Transport
@@ -498,4 +499,4 @@ async def end_endless_calls(parts: NodeParts) -> None:
         await asyncio.sleep(limits.health_watch_stop_s)
         for router in parts.routers:
             router.end_endless_calls()
-        parts.engine.watches.end(Code.UNAVAILABLE, stopping)
+        parts.engine.watches.end(rejection(Code.UNAVAILABLE, Reason.NODE_STOPPING), stopping)

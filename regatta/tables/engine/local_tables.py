@@ -10,17 +10,17 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
-from regatta.base import limits
+from regatta.base import effects, limits
 from regatta.base.errors import (
-    TABLE_NOT_FOUND,
     Aborted,
     DataLoss,
     InvalidArgument,
-    NotFound,
+    Reason,
     RegattaError,
     ResourceExhausted,
     StartError,
     Unavailable,
+    table_not_found,
 )
 from regatta.base.paced_log import PacedLog
 from regatta.base.printable import client_name, table_name
@@ -323,7 +323,7 @@ class Tables:
         creation = self._creating.get(name)
         if creation is None:
             if not (adds_data and (is_topic or is_explicit or self._table_limit.by_writes)):
-                raise NotFound(TABLE_NOT_FOUND)
+                raise table_not_found()
             check_table_name(name)
             if not is_topic:
                 self._table_limit.take(self._expected_count)
@@ -332,6 +332,7 @@ class Tables:
             creation = asyncio.ensure_future(self._create(command, creator, kind))
             self._creating[name] = creation
             creation.add_done_callback(lambda _: self._creating.pop(name))
+        effects.current().is_writing = True  # the creation outlives a request that times out
         # Shielded, since other requests may be waiting for the same table.
         return await asyncio.shield(creation)
 
@@ -359,9 +360,13 @@ class Tables:
         if not adds_data and self.is_created_by_put(name):
             return None
         if not (adds_data and self._table_limit.by_writes):
-            return NotFound(TABLE_NOT_FOUND) if self.catalogue.is_latest else None
+            return table_not_found() if self.catalogue.is_latest else None
         refusal = self._table_limit.refusal(self._expected_count)
-        return ResourceExhausted(refusal) if refusal and is_table_name(name) else None
+        return (
+            ResourceExhausted(refusal, reason=Reason.TOO_MANY_TABLES)
+            if refusal and is_table_name(name)
+            else None
+        )
 
     async def create_followed(self, name: bytes, base: int) -> Replica:
         """Create a followed table. It cannot be read until its initial copy is complete.
@@ -406,7 +411,7 @@ class Tables:
         self._open_new()
         replica = self.intact.get(name)
         if replica is None:
-            raise NotFound(TABLE_NOT_FOUND)
+            raise table_not_found()
         log.info("created table %s as group %d for %s", table_name(name), replica.id, creator)
         return replica
 
@@ -431,7 +436,7 @@ class Tables:
             await self.refresh()
         replica = self.intact.get(name) or self.damaged.get(name)
         if replica is None:
-            raise NotFound(TABLE_NOT_FOUND)
+            raise table_not_found()
         closed = await self._propose(replica, Command(type=Command.CLOSE_TABLE))
         deleted = KeyValue(key=name, value=Deletion.pack(replica.id, closed.revision))
         await self._propose(self.catalogue, Command(type=Command.DELETE, kv=deleted, author=author))

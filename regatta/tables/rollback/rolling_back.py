@@ -25,6 +25,7 @@ from regatta.storage._history_reads import era_before
 from regatta.storage.eras import EndedEra
 from regatta.storage.table_meta import TableRole
 from regatta.tables.engine import Engine, readable
+from regatta.tables.engine.write_policy import Creation
 from regatta.tables.history.change_pages import KeySelection
 from regatta.tables.history.timeline import Moment, Timeline
 from regatta.tables.rollback.planning import RollbackPlan, Writes, keys_changed, transaction
@@ -164,7 +165,9 @@ async def undelete(engine: Engine, requester: Requester, name: bytes) -> Rollbac
                 reason=Reason.TABLE_EXISTS,
             )
         if not engine.tables.has(name):
-            await engine.tables.for_write(name, is_explicit=True, client=requester.peer)
+            await engine.tables.for_write(
+                name, is_explicit=True, client=requester.peer, kind=Creation.UNDELETED
+            )
         try:
             if deleted.retention_ms:
                 await engine.tables.set_retention(name, deleted.retention_ms)

@@ -36,6 +36,8 @@ class ChangeList:
         self._affinity = Affinity()
         self._oldest = ENDLESS  # the changes after this revision can be listed, or have been
         self._is_at_beginning = False  # no node was found with older changes
+        # Known once a change has been returned: the leader cluster cannot roll back further.
+        self.oldest_rollback_revision = 0
         self._changes = self._all(fresh_node)
 
     def __iter__(self) -> ChangeList:
@@ -65,6 +67,7 @@ class ChangeList:
         while True:
             page = self._page(request)
             self._oldest = page.oldest_revision
+            self.oldest_rollback_revision = page.oldest_rollback_revision
             for change in page.changes:
                 if (place := (-change.revision, change.key)) > last:
                     last = place
