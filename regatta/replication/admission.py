@@ -10,7 +10,7 @@ from regatta.replication.follower_node import Follower
 from regatta.replication.lag import listed_s
 from regatta.replication.listing import generation_in
 from regatta.replication.offers import IS_OUTDATED
-from regatta.replication.roles.events import Connected
+from regatta.replication.roles.events import StreamBegun
 from regatta.replication.roles.machine import RoleAction
 from regatta.replication.roles.role import RoleState
 from regatta.replication.roles.settling import UNKNOWN_REVISION, replaced_by
@@ -38,7 +38,7 @@ async def admit(
 ) -> None:
     """Raise RegattaError unless the stream that began at *begun_s* may be followed."""
     role = follower.roles.role
-    event = Connected(
+    event = StreamBegun(
         request.cluster,
         generation_in(first),
         follower.followed_origin(),

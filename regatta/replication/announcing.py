@@ -14,7 +14,7 @@ from regatta.pb.following_pb2 import FollowRequest, FollowResponse, Successor
 from regatta.replication.follower_node import Follower
 from regatta.replication.leader_connection import LeaderConnection
 from regatta.replication.listing import generation_in
-from regatta.replication.roles.events import Connected
+from regatta.replication.roles.events import StreamBegun
 from regatta.replication.roles.machine import RoleAction, announcement_targets
 from regatta.replication.roles.role import Generation
 from regatta.replication.successors import Successors
@@ -94,7 +94,7 @@ class Announcer:
             request.cluster, request.generation = role.identity, role.generation.number or 0
         first = await first_response(link.follow(request))
         if role.leads and self._roles.role.leads:
-            event = Connected(role.identity, generation_in(first), followed=b"")
+            event = StreamBegun(role.identity, generation_in(first), followed=b"")
             if await self._roles.handle(event) is RoleAction.REJECT_RIVAL:
                 claim = Successor(cluster=first.path[0])
                 await self._successors.note(claim, link.address, is_plausible=True)

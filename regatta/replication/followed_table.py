@@ -44,11 +44,16 @@ COPY_STATES = FollowState.NEEDS_COPY, FollowState.COPYING
 INTERNAL_ERROR = "internal error: see this node's log"
 
 
+def is_rewinding(upstream: Upstream | None) -> bool:
+    """Return whether a diverged table may be replaced."""
+    return upstream is not None and upstream.has_diverged and upstream.needs_copy
+
+
 def stop_reason(upstream: Upstream | None) -> str:
     """Return why a table's stored state prevents following it, or an empty string."""
     if upstream is None:
         return ""
-    if upstream.has_diverged and upstream.needs_copy:
+    if is_rewinding(upstream):
         return REWINDING
     if upstream.was_own:
         shared = f", which has it up to revision {upstream.revision}"
@@ -182,7 +187,7 @@ class FollowedTable:
     @property
     def is_held(self) -> bool:
         """Whether only a hold stopped the table at the last `measure`."""
-        return stop_reason(self.upstream) == HELD
+        return bool(self.upstream and self.upstream.is_held and not self.upstream.has_diverged)
 
     @property
     def is_stalled(self) -> bool:
@@ -211,7 +216,8 @@ class FollowedTable:
 
     @property
     def _is_marked(self) -> bool:
-        return stop_reason(self.origin()[0]) not in ("", REWINDING)
+        upstream = self.origin()[0]
+        return bool(stop_reason(upstream)) and not is_rewinding(upstream)
 
     @property
     def _is_local(self) -> bool:
@@ -222,20 +228,22 @@ class FollowedTable:
             tables.note_origin(self.name)  # it may have handed over or stepped down since
         return self.name in tables and not tables.is_followed(self.name)
 
-    def waits_for(self, upstream: Upstream | None, *, is_connected: bool) -> str:
+    def waits_for(
+        self, upstream: Upstream | None, *, is_connected: bool, is_selected: bool = True
+    ) -> str:
         """Return why the table is not being followed, or an empty string."""
         if self._is_local:
             return IS_LOCAL
         if reason := stop_reason(upstream):
             return f"it {reason}" + f": {self._problem}" * bool(
-                reason == REWINDING and self._problem
+                is_rewinding(upstream) and self._problem
             )
         if self.difference:
             return f"it {DIFFERS.format(self.difference)}"
         if not is_connected:
             return "no connection to the leader"
         if self.gone_s is not None:
-            return f"{GONE}: it is kept for a day"
+            return f"{GONE if is_selected else UNSELECTED}: it is kept for a day"
         if not self.lag.leader_revision:
             return self.above.problem or "the leader's node has no complete copy of it"
         if self._problem:

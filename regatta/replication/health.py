@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from regatta.base import clock, limits
 from regatta.base.printable import table_name
-from regatta.replication.followed_table import GONE, UNSELECTED, FollowedTable
+from regatta.replication.followed_table import FollowedTable
 from regatta.replication.follower_node import Follower
 from regatta.replication.initial_copy import predates
 
@@ -62,10 +62,11 @@ def delay_of(table: FollowedTable) -> float:
 
 def state_of(follower: Follower, table: FollowedTable) -> str:
     """Return why a table is not being followed, or an empty string."""
-    reason = table.waits_for(table.upstream, is_connected=not follower.problem)
-    if not follower.options.selected.selects(table.name):
-        return reason.replace(GONE, UNSELECTED)
-    if follower.problem or table.is_stopped:
+    is_selected = follower.options.selected.selects(table.name)
+    reason = table.waits_for(
+        table.upstream, is_connected=not follower.problem, is_selected=is_selected
+    )
+    if follower.problem or table.is_stopped or not is_selected:
         return reason
     reason = follower.poller.problem_of(table.name) or reason
     if reason or follower.is_current:

@@ -23,7 +23,7 @@ from regatta.replication.lag import UNKNOWN
 from regatta.replication.leader_connection import NO_ADDRESS
 from regatta.replication.listing import note_beat, note_stream
 from regatta.replication.proposals import Proposals
-from regatta.replication.roles.role import Role, RoleState
+from regatta.replication.roles.role import ReplicationRole, RoleState
 from regatta.tables.engine import Engine
 from regatta.tables.history.epochs import log_base
 
@@ -54,7 +54,7 @@ class Receiver:
             table.stop()
         await self._follower.link.close()
 
-    def _on_role(self, before: Role) -> None:
+    def _on_role(self, before: ReplicationRole) -> None:
         """Start over if the cluster has begun or ceased to lead, or has another leader."""
         follower, role = self._follower, self._follower.roles.role
         if role.source != before.source:

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from regatta.replication.roles.role import Generation, Role
+from regatta.replication.roles.role import Generation, ReplicationRole
 
 # At any cluster.
 
@@ -18,11 +18,11 @@ class Tick:
 class Settled:
     """All tables have been given a role."""
 
-    role: Role
+    role: ReplicationRole
 
 
 @dataclass(frozen=True, slots=True)
-class Connected:
+class StreamBegun:
     """Another cluster has begun a stream that this one requested."""
 
     caller: bytes  # this cluster's identity in the request
@@ -127,7 +127,7 @@ class DeletionsSaved:
 RoleEvent = (
     Tick
     | Settled
-    | Connected
+    | StreamBegun
     | Superseded
     | HandOverRequested
     | SuccessorChecked

@@ -12,7 +12,7 @@ from regatta.replication.roles import stored
 from regatta.replication.roles.events import RoleEvent, Settled, Tick
 from regatta.replication.roles.locality import LocalFlags, local_in_format14
 from regatta.replication.roles.machine import RoleAction, step
-from regatta.replication.roles.role import Role, RoleCause, RoleState
+from regatta.replication.roles.role import ReplicationRole, RoleCause, RoleState
 from regatta.replication.roles.settling import latest_states, settle_tables
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine
@@ -28,7 +28,9 @@ class RoleKeeper(WritePolicy):
     def __init__(self, engine: Engine, flags: LocalFlags, leaders: tuple[str, ...]) -> None:
         """*leaders* are the addresses in --replication.leader-address."""
         self._engine, self.flags, self.leaders = engine, flags, leaders
-        self.listeners: list[Callable[[Role], None]] = []  # called with the previous role
+        self.listeners: list[
+            Callable[[ReplicationRole], None]
+        ] = []  # called with the previous role
         self.resume: Callable[[], None] = lambda: None  # continues a takeover
         self.local_names: frozenset[bytes] = frozenset()  # may include deleted tables
         self.role = self._load()
@@ -111,7 +113,7 @@ class RoleKeeper(WritePolicy):
 
     # Storage.
 
-    def _load(self) -> Role:
+    def _load(self) -> ReplicationRole:
         """Return the stored role, and update the local names."""
         tables = self._engine.tables
         record, cluster = tables.role_record.role, tables.cluster_id
@@ -131,7 +133,7 @@ class RoleKeeper(WritePolicy):
         self._is_stored = True
         self._enter(self._load())
 
-    def _enter(self, role: Role) -> None:
+    def _enter(self, role: ReplicationRole) -> None:
         before, self.role = self.role, role
         if role.state is not before.state:
             self.changed_s = clock.monotonic()
@@ -141,7 +143,7 @@ class RoleKeeper(WritePolicy):
         for listener in self.listeners:
             listener(before)
 
-    async def _store(self, role: Role, changes: dict[bytes, bool] | None = None) -> bool:
+    async def _store(self, role: ReplicationRole, changes: dict[bytes, bool] | None = None) -> bool:
         """Replace the role; return False if it has changed meanwhile. Raises RegattaError.
 
         *changes* says for some names whether they are local from now on.
@@ -165,7 +167,7 @@ class RoleKeeper(WritePolicy):
         await tables.refresh()
         return False
 
-    def _encode(self, role: Role) -> ClusterRole | None:
+    def _encode(self, role: ReplicationRole) -> ClusterRole | None:
         """Return a record of the role that all members understand, if there is one."""
         all_have, cluster = self._engine.peers.all_have, self._engine.tables.cluster_id
         if all_have(ROLE_STATES):
@@ -183,7 +185,7 @@ class RoleKeeper(WritePolicy):
 
     # Local tables.
 
-    def _local_candidates(self, role: Role) -> list[bytes]:
+    def _local_candidates(self, role: ReplicationRole) -> list[bytes]:
         """Return the tables that become local with the next role, unless they are followed."""
         tables, before = self._engine.tables, self.role
         if before.leads:
@@ -196,7 +198,7 @@ class RoleKeeper(WritePolicy):
             names = set()
         return list(names - tables.followed - self.local_names)
 
-    async def newly_local(self, role: Role) -> set[bytes]:
+    async def newly_local(self, role: ReplicationRole) -> set[bytes]:
         """Return the tables that are recorded as local together with the next role."""
         states = await latest_states(self._engine, self._local_candidates(role))
         for table in states:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from regatta.pb.members_pb2 import ClusterRole
 from regatta.replication.roles import stored
-from regatta.replication.roles.role import Role, RoleCause, RoleState
+from regatta.replication.roles.role import ReplicationRole, RoleCause, RoleState
 from regatta.storage import TableState
 
 
@@ -21,7 +21,7 @@ class LocalFlags:
     topics: frozenset[bytes] = frozenset()  # filled from Kafka
     created: frozenset[bytes] = frozenset()  # in --tables.names, if there is a leader address
 
-    def reserved(self, role: Role) -> frozenset[bytes]:
+    def reserved(self, role: ReplicationRole) -> frozenset[bytes]:
         """Return the names under which a new table is local."""
         if role.leads:
             return self.listed
@@ -31,7 +31,11 @@ class LocalFlags:
 
 
 def local_in_format14(
-    record: ClusterRole, cluster: bytes, role: Role, flags: LocalFlags, tables: Sequence[TableState]
+    record: ClusterRole,
+    cluster: bytes,
+    role: ReplicationRole,
+    flags: LocalFlags,
+    tables: Sequence[TableState],
 ) -> frozenset[bytes]:
     """Return the names that are local in a cluster whose record, if any, has the older form."""
     followed = {table.name for table in tables if table.meta.upstream}

@@ -23,7 +23,7 @@ from typing import NamedTuple, assert_never
 
 from regatta.base import limits
 from regatta.replication.roles import events
-from regatta.replication.roles.role import Generation, Role, RoleCause, RoleState
+from regatta.replication.roles.role import Generation, ReplicationRole, RoleCause, RoleState
 from regatta.tables.history.epochs import are_related, are_rivals, replaces
 
 
@@ -47,37 +47,37 @@ class RoleAction(Enum):
     REJECT_UNRELATED = auto()
 
 
-class Transition(NamedTuple):
+class RoleStep(NamedTuple):
     """The result of an event."""
 
-    role: Role
+    role: ReplicationRole
     action: RoleAction = RoleAction.NONE
 
 
-def step(role: Role, event: events.RoleEvent) -> Transition:
+def step(role: ReplicationRole, event: events.RoleEvent) -> RoleStep:
     """Return the role after an event, and what to do once it is stored."""
     match event:
         case events.Tick():
             return on_tick(role, event)
         case events.Settled():
-            return Transition(role._replace(is_settled=True) if role == event.role else role)
-        case events.Connected():
-            return on_connected(role, event)
+            return RoleStep(role._replace(is_settled=True) if role == event.role else role)
+        case events.StreamBegun():
+            return on_stream_begun(role, event)
         case events.Superseded():
             return on_superseded(role, event)
         case events.HandOverRequested():
-            return Transition(role, response_to(role, event))
+            return RoleStep(role, response_to(role, event))
         case events.SuccessorChecked():
             return on_successor_checked(role, event)
         case events.FollowRequested():
             is_void = replaces(event.followed, event.origin)
             is_awaited = is_successor(role, event.successor) and not is_void
-            return Transition(role, RoleAction.RESUME if is_awaited else RoleAction.NONE)
+            return RoleStep(role, RoleAction.RESUME if is_awaited else RoleAction.NONE)
         case events.Granted():
             return on_granted(role, event)
         case events.Declined():
             is_void = role.state is RoleState.TAKING_OVER and is_successor(role, event.successor)
-            return Transition(enter(role, RoleState.FOLLOWER) if is_void else role)
+            return RoleStep(enter(role, RoleState.FOLLOWER) if is_void else role)
         case events.CaughtUp():
             return on_caught_up(role, event)
         case events.PromotionRequested():
@@ -87,17 +87,19 @@ def step(role: Role, event: events.RoleEvent) -> Transition:
         case events.DeletionsSaved():
             lost = role.lost_deletions
             left = lost and tuple(name for name in lost if name not in event.names)
-            return Transition(role._replace(lost_deletions=left))
+            return RoleStep(role._replace(lost_deletions=left))
         case _:
             assert_never(event)
 
 
-def enter(role: Role, state: RoleState) -> Role:
+def enter(role: ReplicationRole, state: RoleState) -> ReplicationRole:
     """Return the role in a state, without the facts that belong to the previous state."""
     return role._replace(state=state, successor=b"", lost_deletions=())
 
 
-def begin(role: Role, state: RoleState, cause: RoleCause, generation: Generation) -> Role:
+def begin(
+    role: ReplicationRole, state: RoleState, cause: RoleCause, generation: Generation
+) -> ReplicationRole:
     """Return the role in a state for which the tables must change."""
     identity = generation.origin if state is RoleState.LEADER else role.identity
     return enter(role, state)._replace(
@@ -105,9 +107,9 @@ def begin(role: Role, state: RoleState, cause: RoleCause, generation: Generation
     )
 
 
-def settle_or(role: Role, action: RoleAction = RoleAction.NONE) -> Transition:
+def settle_or(role: ReplicationRole, action: RoleAction = RoleAction.NONE) -> RoleStep:
     """Return a transition with *action*, unless the tables must be settled first."""
-    return Transition(role, action if role.is_settled else RoleAction.SETTLE)
+    return RoleStep(role, action if role.is_settled else RoleAction.SETTLE)
 
 
 def joined(first: tuple[str, ...], second: tuple[str, ...]) -> tuple[str, ...]:
@@ -115,7 +117,7 @@ def joined(first: tuple[str, ...], second: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(first + second))[: limits.stored_addresses_max]
 
 
-def on_tick(role: Role, tick: events.Tick) -> Transition:
+def on_tick(role: ReplicationRole, tick: events.Tick) -> RoleStep:
     """Continue whatever a failure has interrupted."""
     if tick.has_misplaced_tables and role.cause is not RoleCause.FLAGS:
         role = role._replace(is_settled=False)
@@ -126,7 +128,7 @@ def on_tick(role: Role, tick: events.Tick) -> Transition:
 # Switchovers.
 
 
-def response_to(role: Role, request: events.HandOverRequested) -> RoleAction:
+def response_to(role: ReplicationRole, request: events.HandOverRequested) -> RoleAction:
     """Return how to respond to a request for the writes."""
     if role.state is RoleState.HANDING_OVER and role.successor == request.successor:
         return settle_or(role, RoleAction.GRANT).action
@@ -137,10 +139,10 @@ def response_to(role: Role, request: events.HandOverRequested) -> RoleAction:
     return settle_or(role, RoleAction.CHECK_SUCCESSOR).action
 
 
-def on_successor_checked(role: Role, checked: events.SuccessorChecked) -> Transition:
+def on_successor_checked(role: ReplicationRole, checked: events.SuccessorChecked) -> RoleStep:
     """Stop accepting writes, unless the role has changed during the check."""
     if not (role.leads and role.is_settled and role.generation == checked.generation):
-        return Transition(role)
+        return RoleStep(role)
     role = begin(role, RoleState.HANDING_OVER, RoleCause.SWITCHOVER, role.generation)
     return settle_or(
         role._replace(
@@ -151,28 +153,28 @@ def on_successor_checked(role: Role, checked: events.SuccessorChecked) -> Transi
     )
 
 
-def is_successor(role: Role, identity: bytes) -> bool:
+def is_successor(role: ReplicationRole, identity: bytes) -> bool:
     """Return whether a hand-over to an identity is meant for this cluster, and still unused."""
     return not role.leads and role.identity == identity
 
 
-def is_valid(role: Role, grant: events.Granted) -> bool:
+def is_valid(role: ReplicationRole, grant: events.Granted) -> bool:
     """Return whether a grant entitles this cluster to the writes."""
     is_outdated = replaces(role.generation.origin, grant.generation.origin)
     return is_successor(role, grant.successor) and not is_outdated
 
 
-def on_granted(role: Role, grant: events.Granted) -> Transition:
+def on_granted(role: ReplicationRole, grant: events.Granted) -> RoleStep:
     """Record that no cluster accepts writes until this one does."""
     if not is_valid(role, grant):
-        return Transition(role)
+        return RoleStep(role)
     if not role.is_settled:
         return settle_or(role)
     role = enter(role, RoleState.TAKING_OVER)._replace(generation=grant.generation)
-    return Transition(role, RoleAction.CATCH_UP)
+    return RoleStep(role, RoleAction.CATCH_UP)
 
 
-def on_caught_up(role: Role, caught_up: events.CaughtUp) -> Transition:
+def on_caught_up(role: ReplicationRole, caught_up: events.CaughtUp) -> RoleStep:
     """Begin the next generation."""
     if not is_valid(role, caught_up.grant):
         return settle_or(role)
@@ -182,7 +184,7 @@ def on_caught_up(role: Role, caught_up: events.CaughtUp) -> Transition:
     return settle_or(begin(role, RoleState.LEADER, RoleCause.SWITCHOVER, generation))
 
 
-def has_taken_over(role: Role, stream: events.Connected) -> bool:
+def has_taken_over(role: ReplicationRole, stream: events.StreamBegun) -> bool:
     """Return whether a stream shows that the generation which this cluster ended has a next one."""
     if stream.generation.number is not None and stream.generation == role.generation:
         return False
@@ -194,16 +196,16 @@ def has_taken_over(role: Role, stream: events.Connected) -> bool:
 # Streams.
 
 
-def on_connected(role: Role, stream: events.Connected) -> Transition:
+def on_stream_begun(role: ReplicationRole, stream: events.StreamBegun) -> RoleStep:
     """Decide whether to follow a stream, and learn from it."""
     if stream.caller != role.identity:
-        return Transition(role, RoleAction.REJECT_EARLY)
+        return RoleStep(role, RoleAction.REJECT_EARLY)
     if is_replaced_by(role, Generation(stream.generation.origin)):
         return settle_or(step_down(role, stream.generation))
     if not role.is_settled:
         return settle_or(role)
     if rejection := rejection_of(role, stream):
-        return Transition(role, rejection)
+        return RoleStep(role, rejection)
     is_new = role.generation.origin not in (b"", stream.generation.origin)
     if role.state is RoleState.REPLACED:
         lost = stream.deleted if role.lost_deletions is None else role.lost_deletions
@@ -211,10 +213,10 @@ def on_connected(role: Role, stream: events.Connected) -> Transition:
         role = role._replace(generation=generation, lost_deletions=lost)
     elif is_new or role.state is RoleState.HANDING_OVER:
         role = enter(role, RoleState.FOLLOWER)._replace(generation=stream.generation)
-    return Transition(role, RoleAction.FOLLOW)
+    return RoleStep(role, RoleAction.FOLLOW)
 
 
-def rejection_of(role: Role, stream: events.Connected) -> RoleAction | None:
+def rejection_of(role: ReplicationRole, stream: events.StreamBegun) -> RoleAction | None:
     """Return why a stream must not be followed."""
     origin, known = stream.generation.origin, role.origin_given(stream.followed)
     if replaces(known, origin):
@@ -230,7 +232,7 @@ def rejection_of(role: Role, stream: events.Connected) -> RoleAction | None:
 # Promotions and adoptions.
 
 
-def is_replaced_by(role: Role, generation: Generation) -> bool:
+def is_replaced_by(role: ReplicationRole, generation: Generation) -> bool:
     """Return whether this cluster still has writable tables from an earlier generation."""
     if role.leads:
         return generation.is_after(role.generation)
@@ -238,13 +240,13 @@ def is_replaced_by(role: Role, generation: Generation) -> bool:
     return role.cause is RoleCause.FLAGS and generation.is_after(Generation(role.identity, 1))
 
 
-def step_down(role: Role, generation: Generation) -> Role:
+def step_down(role: ReplicationRole, generation: Generation) -> ReplicationRole:
     """Return the role of a cluster that a later generation has replaced."""
     role = begin(role, RoleState.REPLACED, RoleCause.PROMOTION, generation)
     return role._replace(lost_deletions=None)
 
 
-def on_superseded(role: Role, news: events.Superseded) -> Transition:
+def on_superseded(role: ReplicationRole, news: events.Superseded) -> RoleStep:
     """Step down for a later generation, or learn where its leader is."""
     if is_replaced_by(role, news.generation):
         role = step_down(role, news.generation)
@@ -256,17 +258,19 @@ def on_superseded(role: Role, news: events.Superseded) -> Transition:
         or role.generation.is_after(news.generation)
         or set(news.addresses) <= set(role.addresses)
     ):
-        return Transition(role)
+        return RoleStep(role)
     return settle_or(role._replace(addresses=joined(news.addresses, role.addresses)))
 
 
-def announcement_targets(role: Role, leader_addresses: tuple[str, ...]) -> tuple[str, ...]:
+def announcement_targets(
+    role: ReplicationRole, leader_addresses: tuple[str, ...]
+) -> tuple[str, ...]:
     """Return the addresses that must hear of the current generation, since they may not know it."""
     upstream = role.addresses + leader_addresses if role.leads else ()
     return joined(upstream, role.former_addresses)
 
 
-def on_promotion(role: Role, request: events.PromotionRequested) -> Transition:
+def on_promotion(role: ReplicationRole, request: events.PromotionRequested) -> RoleStep:
     """Begin a new epoch, unless this cluster has begun or recorded it already."""
     known, origin = role.generation.origin, request.new_origin
     if are_related(known, origin) and not replaces(origin, known):
@@ -276,7 +280,7 @@ def on_promotion(role: Role, request: events.PromotionRequested) -> Transition:
     return settle_or(role._replace(former_addresses=former))
 
 
-def on_adoption(role: Role, origin: bytes) -> Transition:
+def on_adoption(role: ReplicationRole, origin: bytes) -> RoleStep:
     """Follow another origin, and forget the previous one."""
     if role.leads or not role.is_settled or role.generation.origin == origin:
         return settle_or(role)

@@ -42,7 +42,7 @@ class Generation(NamedTuple):
         return self.number is not None and other.number is not None and self.number > other.number
 
 
-class Role(NamedTuple):
+class ReplicationRole(NamedTuple):
     """Everything that a cluster remembers about its role."""
 
     state: RoleState

@@ -15,7 +15,7 @@ from regatta.cluster.replica.format6 import promotion_steps
 from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.members_pb2 import ROLE_STATES
 from regatta.pb.mvcc_pb2 import Command
-from regatta.replication.roles.role import Role, RoleCause, RoleState
+from regatta.replication.roles.role import ReplicationRole, RoleCause, RoleState
 from regatta.storage import TableState
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine
@@ -27,7 +27,7 @@ UNKNOWN_REVISION = 1  # as the last revision that a replaced table shares with i
 
 
 async def settle_tables(
-    engine: Engine, role: Role, names: Sequence[bytes], is_current: Callable[[], bool]
+    engine: Engine, role: ReplicationRole, names: Sequence[bytes], is_current: Callable[[], bool]
 ) -> bool:
     """Give tables a role. Return False if it has ended meanwhile. Raises RegattaError."""
     for first in range(0, len(names), limits.reset_tables_together_max):
@@ -55,7 +55,7 @@ async def latest_states(engine: Engine, names: Sequence[bytes]) -> list[TableSta
             return [table for table in snapshot.groups() if table.name in wanted]
 
 
-async def settle_table(engine: Engine, role: Role, table: TableState) -> bool:
+async def settle_table(engine: Engine, role: ReplicationRole, table: TableState) -> bool:
     """Give a table a role. Return False if it has changed since it was read."""
     tables, name = engine.tables, table.name
     replica = tables.intact.get(name) or tables.damaged.get(name)
@@ -76,7 +76,7 @@ async def settle_table(engine: Engine, role: Role, table: TableState) -> bool:
     return True
 
 
-def commands_for(engine: Engine, role: Role, table: TableState) -> list[Command]:
+def commands_for(engine: Engine, role: ReplicationRole, table: TableState) -> list[Command]:
     """Return the commands that give a table a role."""
     upstream, origin = table.meta.upstream, role.generation.origin
     if role.leads:
@@ -96,7 +96,9 @@ def commands_for(engine: Engine, role: Role, table: TableState) -> list[Command]
     return []
 
 
-def start_writes(engine: Engine, role: Role, table: TableState, revision: int) -> list[Command]:
+def start_writes(
+    engine: Engine, role: ReplicationRole, table: TableState, revision: int
+) -> list[Command]:
     """Return the commands that make a followed table accept writes after *revision*."""
     if role.cause is RoleCause.SWITCHOVER:
         return [Command(type=Command.TAKE_OVER, previous_revision=revision)]

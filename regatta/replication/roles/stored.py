@@ -5,11 +5,11 @@ promotion changes the cluster's ID instead. Clusters keep that form while any me
 """
 
 from regatta.pb.members_pb2 import ClusterRole
-from regatta.replication.roles.role import Generation, Role, RoleCause, RoleState
+from regatta.replication.roles.role import Generation, ReplicationRole, RoleCause, RoleState
 from regatta.tables.history.epochs import epoch_of, replaces
 
 
-def encode(role: Role, cluster: bytes) -> ClusterRole:
+def encode(role: ReplicationRole, cluster: bytes) -> ClusterRole:
     """Return the record of a role in the cluster with the ID *cluster*."""
     record = common_fields(role, cluster)
     record.MergeFrom(
@@ -25,7 +25,7 @@ def encode(role: Role, cluster: bytes) -> ClusterRole:
     return record
 
 
-def encode_format14(role: Role, cluster: bytes) -> ClusterRole | None:
+def encode_format14(role: ReplicationRole, cluster: bytes) -> ClusterRole | None:
     """Return the record that older members understand, or None if they have none for the role."""
     record = common_fields(role, cluster)
     if role.state is RoleState.REPLACED:
@@ -37,7 +37,7 @@ def encode_format14(role: Role, cluster: bytes) -> ClusterRole | None:
     return record
 
 
-def common_fields(role: Role, cluster: bytes) -> ClusterRole:
+def common_fields(role: ReplicationRole, cluster: bytes) -> ClusterRole:
     """Return a record with the fields that both forms have."""
     return ClusterRole(
         cluster=cluster,
@@ -60,12 +60,12 @@ def applies(record: ClusterRole, cluster: bytes) -> bool:
 
 def decode(
     record: ClusterRole, cluster: bytes, followed: bytes, *, has_leader_address: bool
-) -> Role:
+) -> ReplicationRole:
     """Return the role of a cluster whose followed tables, if any, have the origin *followed*."""
     if not applies(record, cluster):
         role = implied_role(cluster, tuple(record.addresses), has_leader_address=has_leader_address)
     else:
-        role = Role(
+        role = ReplicationRole(
             *state_in(record),
             identity=record.identity,
             generation=Generation(record.origin, record.generation or None),
@@ -98,9 +98,11 @@ def state_in(record: ClusterRole) -> tuple[RoleState, RoleCause]:
     return RoleState.HANDING_OVER if record.successor else RoleState.FOLLOWER, RoleCause.SWITCHOVER
 
 
-def implied_role(cluster: bytes, addresses: tuple[str, ...], *, has_leader_address: bool) -> Role:
+def implied_role(
+    cluster: bytes, addresses: tuple[str, ...], *, has_leader_address: bool
+) -> ReplicationRole:
     """Return the role of a cluster that has not stored one."""
-    role = Role(RoleState.LEADER, RoleCause.FLAGS, cluster, Generation(cluster, 1))
+    role = ReplicationRole(RoleState.LEADER, RoleCause.FLAGS, cluster, Generation(cluster, 1))
     if epoch_of(cluster):
         return role._replace(
             cause=RoleCause.PROMOTION, addresses=addresses, former_addresses=addresses

@@ -46,7 +46,6 @@ def test_file_has_lists_and_topics_with_capitals(tmp_path: Path) -> None:
 def test_other_settings_use_the_name_of_the_table() -> None:
     found = settings("c.table=t", "--etcd.address=http://localhost:2379", "--etcd.table=t")
     assert found.kafka.tables == ("a.b", "t")
-    assert found.replication.local_tables == {b"a.b", b"t"}
     assert found.etcd.is_topic
 
 

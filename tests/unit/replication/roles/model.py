@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from regatta.replication.roles import events, machine, stored
 from regatta.replication.roles.machine import RoleAction
-from regatta.replication.roles.role import Generation, Role, RoleCause
+from regatta.replication.roles.role import Generation, ReplicationRole, RoleCause
 from regatta.tables.history.epochs import CLUSTER_ID, epoch_of, replaces
 
 NAMES = "ABC"  # also their addresses
@@ -37,8 +37,8 @@ class Table(NamedTuple):
 
 
 class Cluster(NamedTuple):
-    role: Role
-    durable: Role
+    role: ReplicationRole
+    durable: ReplicationRole
     table: Table
     followed: bytes  # the origin of the table
     # Lost in a restart:
@@ -112,7 +112,7 @@ class Model:
         roles = [stored.implied_role(identity(n), (), has_leader_address=n != "A") for n in NAMES]
         return World(tuple(Cluster(r, r, Table(r.leads, 1), identity("A")) for r in roles))
 
-    def _round_trip(self, at: int, role: Role) -> Role | None:
+    def _round_trip(self, at: int, role: ReplicationRole) -> ReplicationRole | None:
         encode = stored.encode_format14 if NAMES[at] in self.bounds.older else stored.encode
         if (record := encode(role, own := identity(NAMES[at]))) is None:
             return None
@@ -235,7 +235,9 @@ class Model:
     def admit(self, world, at, sender, caller, path, generation, is_current) -> Result:
         before = world.clusters[at]
         is_from_successor = NAMES[sender] in before.role.addresses
-        event = events.Connected(caller, generation, before.followed, is_current, is_from_successor)
+        event = events.StreamBegun(
+            caller, generation, before.followed, is_current, is_from_successor
+        )
         world, action = self.handle(world, at, event)
         if action is not RoleAction.FOLLOW:
             return world, None

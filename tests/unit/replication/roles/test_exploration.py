@@ -3,7 +3,7 @@
 import pytest
 
 from regatta.replication.roles import machine
-from regatta.replication.roles.machine import RoleAction, Transition
+from regatta.replication.roles.machine import RoleAction, RoleStep
 from regatta.replication.roles.role import RoleState
 from tests.unit.replication.roles.exploration import Exploration
 from tests.unit.replication.roles.model import MESH, STAR, Bounds
@@ -45,13 +45,13 @@ def test_other_trees_promotions_and_older_records_end_with_one_writer(bounds):
 def test_successor_of_an_earlier_hand_over_blocks_the_switch_back(monkeypatch):
     """Remember the successor forever, and follow only streams that show a running leader."""
 
-    def on_connected(role, stream, correct=machine.on_connected):
+    def on_stream_begun(role, stream, correct=machine.on_stream_begun):
         if role.successor and role.is_settled:
             action = RoleAction.FOLLOW if stream.is_current else RoleAction.REJECT_EARLY
-            return Transition(role, action)
+            return RoleStep(role, action)
         return correct(role, stream)
 
-    monkeypatch.setattr(machine, "on_connected", on_connected)
+    monkeypatch.setattr(machine, "on_stream_begun", on_stream_begun)
     assert Exploration(Bounds(changes=1, late=0)).run()
     with pytest.raises(AssertionError, match=r"^stuck"):
         Exploration(Bounds(changes=2, late=0)).run()

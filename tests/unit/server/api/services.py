@@ -109,7 +109,9 @@ class Upkeep:
         await asyncio.sleep(0)
         return regatta_pb2.ResetResponse(header=HEADER)
 
-    hold = release_net = promote = switchover = divergence = rewind = reset  # no REST routes
+    hold = release_net = promote = switchover = divergence = rewind = adopt = (
+        reset  # no REST routes
+    )
 
 
 class Names:
