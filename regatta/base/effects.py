@@ -23,10 +23,14 @@ class Effects:
         """Count a step, before it can have an effect."""
         self.step_count += 1
 
+    def drop_step(self) -> None:
+        """Stop counting a step that has turned out to have no effect."""
+        self.step_count -= 1
+
     def fail_step(self, error: RegattaError) -> None:
         """Stop counting a step if its *error* says that it has no effect."""
         if error.outcome is Outcome.NOT_APPLIED:
-            self.step_count -= 1
+            self.drop_step()
 
     def settle(self, error: RegattaError) -> RegattaError:
         """Return *error* with the outcome of the whole request."""

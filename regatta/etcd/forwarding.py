@@ -63,7 +63,7 @@ class ForwardedRequests:
             return await run(table, request, caller)
         except RegattaError as error:
             sent = errors.translated(explain(error, request.operation))
-            return ForwardResponse(code=sent.code, error=str(sent), response=encode_details(sent))
+            return ForwardResponse(code=sent.code, error=str(sent), details=encode_details(sent))
 
     def _table(self, name: bytes) -> ServedTable:
         if name not in self._tables:

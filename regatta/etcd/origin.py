@@ -134,7 +134,7 @@ class LeaderCluster:
         response = ForwardResponse.FromString(encoded)
         if not response.code:
             return response
-        failure = received_error(response.code, response.error, response.response)
+        failure = received_error(response.code, response.error, response.details)
         effects.current().fail_step(failure)  # the call has succeeded, so it still counts
         if failure.reason == Reason.PERMISSION_DENIED:
             raise denied_at_leader("its subject there lacks a permission on the table")

@@ -23,16 +23,18 @@ class ForwardRequest(_message.Message):
     def __init__(self, table: _Optional[bytes] = ..., operation: _Optional[str] = ..., request: _Optional[bytes] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
 
 class ForwardResponse(_message.Message):
-    __slots__ = ("response", "revision", "code", "error")
+    __slots__ = ("response", "revision", "code", "error", "details")
     RESPONSE_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     CODE_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    DETAILS_FIELD_NUMBER: _ClassVar[int]
     response: bytes
     revision: int
     code: int
     error: str
-    def __init__(self, response: _Optional[bytes] = ..., revision: _Optional[int] = ..., code: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
+    details: bytes
+    def __init__(self, response: _Optional[bytes] = ..., revision: _Optional[int] = ..., code: _Optional[int] = ..., error: _Optional[str] = ..., details: _Optional[bytes] = ...) -> None: ...
 
 class TablePosition(_message.Message):
     __slots__ = ("table", "incarnation", "revision", "checksum", "last_write", "last_change", "options")

@@ -14,7 +14,7 @@ import logging
 from collections.abc import Sequence
 from itertools import filterfalse
 
-from regatta.base import clock, limits
+from regatta.base import clock, effects, limits
 from regatta.base.errors import (
     NO_SWITCHOVERS,
     Aborted,
@@ -129,6 +129,7 @@ class Switchovers:
         request = HandOverRequest(cluster=identity, resumes=True)
         handed = await ask_leader(self._follower, request, limits.switchover_wait_s)
         if not handed.origin:
+            effects.current().drop_step()
             await self._roles.handle(Declined(identity))
             if not addresses:
                 return SwitchoverResponse()

@@ -203,8 +203,9 @@ def test_unfit_successor_changes_nothing(site, flag, reason):
     wait_until_followed(here, *(["table"] if "tables=" in flag else ["other", "table"]))
     if not flag:
         here.hold("table")
-    with pytest.raises(FailedPrecondition, match=f"nothing was changed: .*{reason}"):
+    with pytest.raises(FailedPrecondition, match=f"nothing was changed: .*{reason}") as refusal:
         here.switchover()
+    assert refusal.value.outcome == "NOT_APPLIED"
     with pytest.raises(FailedPrecondition, match="follows no other"):
         there.switchover()
     eu.kill_9()
