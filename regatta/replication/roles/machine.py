@@ -18,7 +18,7 @@ until it sees a later generation. It then forgets the successor, so nothing of o
 decide another.
 """
 
-from enum import Enum, auto
+from enum import Enum
 from typing import NamedTuple, assert_never
 
 from regatta.base import limits
@@ -30,21 +30,21 @@ from regatta.tables.history.epochs import are_related, are_rivals, replaces
 class RoleAction(Enum):
     """What the caller does next."""
 
-    NONE = auto()
-    SETTLE = auto()  # give the tables the role, report Settled, and repeat the event
-    RESUME = auto()  # ask for the grant, and serve no stream to the former leader meanwhile
-    CATCH_UP = auto()  # wait for the last writes, and report CaughtUp
+    NONE = "none"
+    SETTLE = "settle"  # give the tables the role, report Settled, and repeat the event
+    RESUME = "resume"  # ask for the grant, and serve no stream to the former leader meanwhile
+    CATCH_UP = "catch up"  # wait for the last writes, and report CaughtUp
     # For a request to hand over:
-    CHECK_SUCCESSOR = auto()
-    GRANT = auto()
-    DECLINE = auto()
-    RELAY = auto()
+    CHECK_SUCCESSOR = "check successor"
+    GRANT = "grant"
+    DECLINE = "decline"
+    RELAY = "relay"
     # For a stream:
-    FOLLOW = auto()
-    REJECT_EARLY = auto()  # its tables may still come from this cluster
-    REJECT_OUTDATED = auto()
-    REJECT_RIVAL = auto()
-    REJECT_UNRELATED = auto()
+    FOLLOW = "follow"
+    REJECT_EARLY = "reject early"  # its tables may still come from this cluster
+    REJECT_OUTDATED = "reject outdated"
+    REJECT_RIVAL = "reject rival"
+    REJECT_UNRELATED = "reject unrelated"
 
 
 class RoleStep(NamedTuple):

@@ -1,6 +1,6 @@
 """The state of the role machine."""
 
-from enum import Enum, auto
+from enum import Enum
 from typing import NamedTuple
 
 from regatta.tables.history.epochs import replaces
@@ -9,20 +9,20 @@ from regatta.tables.history.epochs import replaces
 class RoleState(Enum):
     """What a cluster does with the tables that are not local."""
 
-    LEADER = auto()  # accepts their writes
-    HANDING_OVER = auto()  # has stopped for a successor, which is not known to have taken over
-    FOLLOWER = auto()
-    TAKING_OVER = auto()  # is that successor, and awaits the last writes
-    REPLACED = auto()  # follows a cluster that took its place without a hand-over
+    LEADER = "leader"  # accepts their writes
+    HANDING_OVER = "handing over"  # has stopped, and waits for its successor
+    FOLLOWER = "follower"
+    TAKING_OVER = "taking over"  # is that successor, and awaits the last writes
+    REPLACED = "replaced"  # follows a cluster that took its place without a hand-over
 
 
 class RoleCause(Enum):
     """What last made a cluster lead or follow."""
 
-    FLAGS = auto()  # it follows if and only if it has --replication.leader-address
-    SWITCHOVER = auto()
-    PROMOTION = auto()
-    ADOPTION = auto()
+    FLAGS = "flags"  # it follows if and only if it has --replication.leader-address
+    SWITCHOVER = "switchover"
+    PROMOTION = "promotion"
+    ADOPTION = "adoption"
 
 
 class Generation(NamedTuple):

@@ -123,8 +123,8 @@ class Replication:
         if context.is_administrator:
             await self._add_followers(response)
         role = self.follower.roles.role
-        response.role = role.state.name.lower().replace("_", " ")
-        response.role_cause = role.cause.name.lower()
+        response.role = role.state.value
+        response.role_cause = role.cause.value
         response.is_partial = bool(self.follower.options.selected.patterns)
         response.is_replaced = bool(self.replacement)
         response.errors.extend(self.errors())

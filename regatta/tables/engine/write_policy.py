@@ -1,14 +1,14 @@
 """What the tables of a node need to know about the role of their cluster."""
 
-from enum import Enum, auto
+from enum import Enum
 
 
 class Creation(Enum):
     """Why a table is created."""
 
-    NEW = auto()
-    UNDELETED = auto()
-    FOLLOWED = auto()
+    NEW = "new"
+    UNDELETED = "undeleted"
+    FOLLOWED = "followed"
 
 
 class WritePolicy:
