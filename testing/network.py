@@ -25,6 +25,11 @@ class Line:
         self._is_open.set()
         self._writers: set[asyncio.StreamWriter] = set()
 
+    @property
+    def is_used(self) -> bool:
+        """Whether a connection is open, or held back."""
+        return bool(self._writers)
+
     def block(self) -> None:
         """Hold back all data. Connections stay open."""
         self._is_open.clear()

@@ -101,7 +101,7 @@ class FollowRequest(_message.Message):
 class FollowResponse(_message.Message):
     __slots__ = ("path", "tables", "as_of_ms", "batches", "ends", "listed_ms", "origin_time_ms", "names", "generation")
     class Table(_message.Message):
-        __slots__ = ("name", "revision", "is_deleted", "promoted_revision", "history_retention_ms", "as_of_ms", "problem", "delay_ms", "quota_bytes", "quota_keys", "oldest_revision")
+        __slots__ = ("name", "revision", "is_deleted", "promoted_revision", "history_retention_ms", "as_of_ms", "problem", "delay_ms", "quota_bytes", "quota_keys", "oldest_revision", "is_empty")
         NAME_FIELD_NUMBER: _ClassVar[int]
         REVISION_FIELD_NUMBER: _ClassVar[int]
         IS_DELETED_FIELD_NUMBER: _ClassVar[int]
@@ -113,6 +113,7 @@ class FollowResponse(_message.Message):
         QUOTA_BYTES_FIELD_NUMBER: _ClassVar[int]
         QUOTA_KEYS_FIELD_NUMBER: _ClassVar[int]
         OLDEST_REVISION_FIELD_NUMBER: _ClassVar[int]
+        IS_EMPTY_FIELD_NUMBER: _ClassVar[int]
         name: bytes
         revision: int
         is_deleted: bool
@@ -124,7 +125,8 @@ class FollowResponse(_message.Message):
         quota_bytes: int
         quota_keys: int
         oldest_revision: int
-        def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., is_deleted: _Optional[bool] = ..., promoted_revision: _Optional[int] = ..., history_retention_ms: _Optional[int] = ..., as_of_ms: _Optional[int] = ..., problem: _Optional[str] = ..., delay_ms: _Optional[int] = ..., quota_bytes: _Optional[int] = ..., quota_keys: _Optional[int] = ..., oldest_revision: _Optional[int] = ...) -> None: ...
+        is_empty: bool
+        def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., is_deleted: _Optional[bool] = ..., promoted_revision: _Optional[int] = ..., history_retention_ms: _Optional[int] = ..., as_of_ms: _Optional[int] = ..., problem: _Optional[str] = ..., delay_ms: _Optional[int] = ..., quota_bytes: _Optional[int] = ..., quota_keys: _Optional[int] = ..., oldest_revision: _Optional[int] = ..., is_empty: _Optional[bool] = ...) -> None: ...
     class Batch(_message.Message):
         __slots__ = ("table", "previous", "revision", "checksum", "entries")
         TABLE_FIELD_NUMBER: _ClassVar[int]

@@ -26,6 +26,10 @@ CANNOT_DELAY = (
     "it cannot apply --replication.delay: it has not reached its own leader, or it or the cluster "
     "that accepts the writes must be upgraded"
 )
+BEFORE_SWITCHOVER = (
+    "it does not know of the last switchover. If the leader has gone back to older directories, "
+    "run `regatta replication promote` at the most recent follower"
+)
 NOT_TAKEN_OVER = "it has not heard from the cluster to which this one has handed over"
 
 
@@ -51,6 +55,8 @@ async def admit(
             raise Unavailable(NOT_TAKEN_OVER, reason=Reason.SWITCHOVER_UNFINISHED)
         case RoleAction.REJECT_OUTDATED:
             raise FailedPrecondition(IS_OUTDATED, reason=Reason.OTHER_CLUSTER)
+        case RoleAction.REJECT_ENDED:
+            raise FailedPrecondition(BEFORE_SWITCHOVER, reason=Reason.OTHER_CLUSTER)
         case RoleAction.REJECT_RIVAL | RoleAction.REJECT_UNRELATED:
             follower.has_unrelated_leader = True
             raise FailedPrecondition(OTHER_CLUSTER, reason=Reason.OTHER_CLUSTER)

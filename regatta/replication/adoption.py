@@ -5,6 +5,8 @@ The role records the new origin, all tables are marked as diverged, and a rewind
 
 import asyncio
 import logging
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
 
 from regatta.base import clock, limits
 from regatta.base.errors import (
@@ -36,6 +38,8 @@ from regatta.tables.engine import Engine, newest_revision
 from regatta.tables.history.epochs import replaces
 
 log = logging.getLogger("regatta.following")
+
+NOT_CURRENT = "it does not hear from a cluster that accepts writes: adopt the leader there first"
 
 
 async def plan(engine: Engine, follower: Follower, expected: bytes) -> AdoptResponse:
@@ -88,8 +92,8 @@ async def find_leader(engine: Engine, follower: Follower) -> tuple[str, FollowRe
     leader, *others = leaders.values()
     if others:
         raise FailedPrecondition(
-            f"{UNCHANGED}: {leader[0]} and {others[0][0]} lead to different clusters that have "
-            "accepted writes in the last 10 s: stop one, or correct --replication.leader-address",
+            f"{UNCHANGED}: {leader[0]} and {others[0][0]} lead to different clusters that both "
+            "accept writes: stop one, or correct --replication.leader-address",
             reason=Reason.LEADER_CLUSTER_RESPONDS,
         )
     return leader
@@ -105,14 +109,29 @@ async def probe(engine: Engine, follower: Follower, address: str) -> FollowRespo
     )
     link = follower.link.to(address)
     try:
-        first = await first_response(link.follow(request))
+        async with asyncio.timeout(limits.leader_silence_s_max):
+            return await first_if_current(link.follow(request), begun_s)
+    except TimeoutError:
+        raise FailedPrecondition(NOT_CURRENT) from None
     except Unimplemented:
         return await first_response(Poller(engine, link).follow(request, begun_s))
     finally:
         await link.close()
-    if listed_s(first, begun_s) < begun_s - limits.leader_silence_s_max:
-        raise FailedPrecondition("it has not heard from a cluster that accepts writes")
-    return first
+
+
+async def first_if_current(
+    responses: AsyncGenerator[FollowResponse], begun_s: float
+) -> FollowResponse:
+    """Return a stream's first response once its sender has heard from a leader after *begun_s*."""
+    first = None
+    async with aclosing(responses):
+        async for beat in responses:
+            first = first or beat
+            if first.path and listed_s(beat, begun_s) >= begun_s:
+                return first
+            if listed_s(beat, begun_s) < clock.monotonic() - limits.switchover_lag_s_max:
+                break
+    raise FailedPrecondition(NOT_CURRENT)
 
 
 async def add_tables(engine: Engine, found: AdoptResponse, first: FollowResponse) -> None:
@@ -121,7 +140,8 @@ async def add_tables(engine: Engine, found: AdoptResponse, first: FollowResponse
         table.name: TableOptions(table.history_retention_ms, table.quota_bytes, table.quota_keys)
         for table in first.tables
     }
-    for table in await latest_states(engine, followed_names(engine)):
+    tables = await latest_states(engine, followed_names(engine))
+    for table in tables:
         if (upstream := table.meta.upstream) is None or not upstream.revision:
             continue
         if upstream.is_held:
@@ -136,10 +156,11 @@ async def add_tables(engine: Engine, found: AdoptResponse, first: FollowResponse
             is_missing=table.name not in listed,
             lost_options=divergence.lost_options(engine, table.name, options),
         )
-    if found.tables and all(table.is_missing for table in found.tables):
+    filled = {table.name for table in tables if table.key_count}
+    if filled and filled.isdisjoint(table.name for table in first.tables if not table.is_empty):
         raise FailedPrecondition(
-            f"{UNCHANGED}: {found.leader_address} has none of this cluster's tables: restore them "
-            "there first",
+            f"{UNCHANGED}: {found.leader_address} has none of this cluster's tables, or only "
+            "empty ones: restore them there first",
             reason=Reason.OTHER_CLUSTER,
         )
 

@@ -1,7 +1,7 @@
 """Tells former leaders of the current generation, and finds out whether they still write.
 
-A leader calls the clusters that it used to follow. A cluster that was once promoted keeps calling
-those that it replaced after it has handed over, since nobody else may know their addresses.
+Every cluster that has led calls those that it used to follow, also after it has handed over, since
+nobody else may know their addresses.
 """
 
 import asyncio
@@ -19,9 +19,12 @@ from regatta.replication.roles.machine import RoleAction, announcement_targets
 from regatta.replication.roles.role import Generation
 from regatta.replication.successors import Successors
 
+NO_TABLE = b"/"  # a pattern that matches no valid name
+follower_rounds = 5  # a leader calls this many times as often as a follower
+
 
 class Announcer:
-    """Calls each address once a second. Use it only on the event loop's thread."""
+    """Calls each address repeatedly. Use it only on the event loop's thread."""
 
     def __init__(self, follower: Follower, successors: Successors) -> None:
         self._follower, self._roles = follower, follower.roles
@@ -39,9 +42,9 @@ class Announcer:
         await asyncio.gather(*self._tasks.values(), return_exceptions=True)
 
     @property
-    def writer_address(self) -> str:
-        """The address of an earlier leader that still accepts writes, or "". Thread-safe."""
-        return min(self._writers.copy(), default="")
+    def writer(self) -> tuple[str, Generation] | None:
+        """An address at which another cluster accepts writes, and its generation. Thread-safe."""
+        return min(self._writers.copy().items(), default=None)
 
     @property
     def has_twin(self) -> bool:
@@ -70,35 +73,49 @@ class Announcer:
         del self._tasks[address]
 
     async def _call_repeatedly(self, address: str, link: LeaderConnection) -> None:
-        follower, known_there = self._follower, b""
         while address in self._targets():
-            writer = None
-            is_news = follower.reaches_origin and follower.origin != known_there
-            if follower.accepts_writes or is_news:
-                try:
-                    known_there = await self._announce(link)
-                except FailedPrecondition:  # it is outdated, or has this leader's ID in its chain
-                    writer = await self._find_writer(link)
-            if writer is None:
-                self._writers.pop(address, None)
-            else:
-                self._writers[address] = writer
-            await asyncio.sleep(limits.follower_retry_s)
+            await self._call(address, link)
+            for _ in range(follower_rounds):
+                await asyncio.sleep(limits.follower_retry_s)
+                if self._roles.role.leads:
+                    break
 
-    async def _announce(self, link: LeaderConnection) -> bytes:
-        """Request a stream, and return its origin. A leader steps down if that is a later one."""
-        follower, role = self._follower, self._roles.role
-        addresses = follower.options.own_addresses()[: limits.successor_addresses_max]
-        request = FollowRequest(origin=follower.origin, addresses=addresses)
-        if role.leads:
-            request.cluster, request.generation = role.identity, role.generation.number or 0
+    async def _call(self, address: str, link: LeaderConnection) -> None:
+        writer = None
+        if self._follower.accepts_writes or self._follower.reaches_origin:
+            try:
+                writer = await self._announce(address, link)
+            except FailedPrecondition:  # it is outdated, or has this leader's ID in its chain
+                writer = await self._find_writer(link)
+        if writer is None:
+            self._writers.pop(address, None)
+        else:
+            self._writers[address] = writer
+
+    async def _announce(self, address: str, link: LeaderConnection) -> Generation | None:
+        """Request a stream, from which a leader may learn that it was replaced.
+
+        Return the stream's generation if a cluster with unrelated tables accepts writes there.
+        """
+        role, (origin, number) = self._roles.role, self._follower.generation
+        request = FollowRequest(
+            cluster=role.identity if role.leads else b"",
+            origin=origin,
+            generation=number,
+            addresses=self._follower.options.own_addresses()[: limits.successor_addresses_max],
+            tables=[NO_TABLE],
+        )
         first = await first_response(link.follow(request))
-        if role.leads and self._roles.role.leads:
-            event = StreamBegun(role.identity, generation_in(first), followed=b"")
-            if await self._roles.handle(event) is RoleAction.REJECT_RIVAL:
+        if not (role.leads and self._roles.role.leads):
+            return None
+        match await self._roles.handle(StreamBegun(role.identity, generation_in(first), b"")):
+            case RoleAction.REJECT_RIVAL:
                 claim = Successor(cluster=first.path[0])
                 await self._successors.note(claim, link.address, is_plausible=True)
-        return first.path[0]
+            # An operator can remove only an address in the flags.
+            case RoleAction.REJECT_UNRELATED if address in self._roles.leaders:
+                return generation_in(first) if len(first.path) == 1 else None
+        return None
 
     async def _find_writer(self, link: LeaderConnection) -> Generation | None:
         """Return the generation of a cluster that accepts writes although it has ended."""

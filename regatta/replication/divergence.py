@@ -11,7 +11,7 @@ from regatta.base.printable import client_name, table_name
 from regatta.pb.following_pb2 import TablePosition
 from regatta.pb.members_pb2 import SWITCHOVERS
 from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.regatta_pb2 import DivergedTable
+from regatta.pb.regatta_pb2 import DivergedTable, HistoryChange
 from regatta.replication.followed_table import FollowedTable
 from regatta.replication.follower_node import Follower
 from regatta.replication.rewinding import (
@@ -21,6 +21,8 @@ from regatta.replication.rewinding import (
     rewind_position,
 )
 from regatta.replication.roles.events import DeletionsSaved
+from regatta.replication.roles.settling import UNKNOWN_REVISION
+from regatta.storage._history_reads import era_before
 from regatta.storage.table_meta import TableOptions
 from regatta.tables.engine import Engine, readable
 from regatta.tables.history.entry_batches import BatchCursor, position_in
@@ -64,12 +66,21 @@ async def describe(engine: Engine, follower: Follower, name: bytes) -> DivergedT
         found.is_missing = True
         found.lost_options.update(lost_options(engine, name, TableOptions()))
         return found
-    found.shared_revision = shared.revision
+    found.shared_revision, found.was_deleted = shared.revision, was_created_again(engine, name)
     if table is None or table.leader_options is None:
         return found
     found.lost_options.update(lost_options(engine, name, table.leader_options))
     is_lossless = not found.lost_options and await has_no_write_after(engine, shared)
     return None if is_lossless and may_rewind_by_itself(engine, table) else found
+
+
+def was_created_again(engine: Engine, name: bytes) -> bool:
+    """Return whether an old leader has deleted a table after the last revision that it shares."""
+    with engine.snapshot() as snapshot:
+        upstream, ended = readable(snapshot.find(name)).meta.upstream, era_before(snapshot, name)
+    if upstream is None or ended is None or ended.cause != HistoryChange.TABLE_DELETED:
+        return False
+    return upstream.was_own and UNKNOWN_REVISION < upstream.revision < ended.end
 
 
 def lost_options(engine: Engine, name: bytes, leaders: TableOptions) -> dict[str, int]:

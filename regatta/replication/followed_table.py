@@ -20,7 +20,7 @@ from regatta.cluster.replica.table_commands import (
 from regatta.pb.following_pb2 import FollowResponse, LastWrite, TablePosition
 from regatta.pb.members_pb2 import HISTORY, QUOTAS
 from regatta.pb.mvcc_pb2 import Command
-from regatta.replication.initial_copy import HistoryMismatch
+from regatta.replication.initial_copy import HistoryMismatch, predates
 from regatta.replication.lag import Lag, Shortfall
 from regatta.replication.proposals import Proposals, check_entries
 from regatta.replication.table_states import Availability, FollowState, can_change
@@ -102,6 +102,7 @@ class FollowedTable:
 
         # The leader cluster's option, and the replica that was last found to have it.
         self.leader_options: TableOptions | None = None
+        self._options_origin = b""
         self._options_set_in: Replica | None = None
 
         self._problem = self._logged_problem = ""
@@ -306,8 +307,9 @@ class FollowedTable:
             command = divergence_command(upstream, upstream.checksum)
             self._engine.change(replica, command).add_done_callback(asyncio.Future.exception)
 
-    def set_options(self, options: TableOptions) -> None:
-        """Note the table's options in the leader cluster."""
+    def set_options(self, options: TableOptions, origin: bytes = b"") -> None:
+        """Note the table's options in the leader cluster, whose ID is *origin*."""
+        self._options_origin = origin
         if options != self.leader_options:
             self.leader_options, self._options_set_in = options, None
             self._wake()
@@ -318,6 +320,8 @@ class FollowedTable:
             meta = snapshot.table_meta(replica.id)
         if meta.upstream is None or (meta.upstream.has_diverged and not meta.upstream.needs_copy):
             return  # a rewind saves the options first
+        if predates(meta.upstream, self._options_origin):
+            return  # it may yet turn out to have diverged
         own = meta.options
         wanted, all_have = self.leader_options or own, self._engine.peers.all_have
         if wanted == own:

@@ -17,7 +17,7 @@ from regatta.replication.go_regatta.polling import Poller
 from regatta.replication.lag import UNKNOWN, Shortfall
 from regatta.replication.leader_connection import LeaderConnection
 from regatta.replication.roles.keeper import RoleKeeper, newest_origin
-from regatta.replication.roles.role import Generation, RoleState
+from regatta.replication.roles.role import Generation
 from regatta.replication.selection import TablePatterns
 from regatta.replication.table_states import Availability
 from regatta.tables.engine import Engine, Replica
@@ -62,6 +62,7 @@ class Follower:
         self.newest_revision = 0  # among all tables of the leader
 
         self.problem = NO_RESPONSE  # empty while connected
+        self.has_lost_leader = False  # a connection has failed, and not because of a hand-over
         self.has_unrelated_leader = False  # one has responded since the last connection
         self.connected = asyncio.Event()
         self._news = asyncio.Event()  # replaced after each heartbeat and each change of role
@@ -242,11 +243,9 @@ class Follower:
         table = self.tables.get(name)
         if table is None or self.is_local(name):
             return self.is_local(name)
-        if self.roles.role.state is RoleState.HANDING_OVER and not self.has_unrelated_leader:
-            return False  # the client may mean the leader's table, and the successor needs this one
         is_damaged = name in self._engine.tables.damaged
         is_stopped = table.needs_operator(table.origin()[0]) or table.difference
-        return bool(self.problem or is_stopped or self.is_gone(name) or is_damaged)
+        return bool(self.has_lost_leader or is_stopped or self.is_gone(name) or is_damaged)
 
     @property
     def lack(self) -> str:

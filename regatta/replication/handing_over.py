@@ -42,16 +42,18 @@ class HandOvers:
         check_addresses(request.addresses)
         await self._roles.complete()
         begun_s = clock.monotonic()
-        match await self._roles.handle(HandOverRequested(request.cluster, request.resumes)):
-            case RoleAction.RELAY:
-                return await ask_leader(self._follower, request, 0.9 * left_s)
-            case RoleAction.DECLINE:
-                return HandOverResponse()
-            case RoleAction.CHECK_SUCCESSOR:
-                index = self._engine.tables.role_record.index
-                checked = await self._check(request)
-                begun_s = clock.monotonic()
-                await self._roles.handle(checked, within=index)
+        event = HandOverRequested(request.cluster, request.resumes)
+        while (action := await self._roles.handle(event)) is RoleAction.CHECK_SUCCESSOR:
+            version = self._engine.tables.version()  # a new table must be checked, too
+            checked = await self._check(request)
+            begun_s = clock.monotonic()
+            await self._roles.handle(checked, within=version)
+            if not self._roles.role.leads:
+                break
+        if action is RoleAction.RELAY:
+            return await ask_leader(self._follower, request, 0.9 * left_s)
+        if action is RoleAction.DECLINE:
+            return HandOverResponse()
         response = await self._grant(request.cluster)
         response.paused_ms = round((clock.monotonic() - begun_s) * 1000)
         return response

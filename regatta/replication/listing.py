@@ -39,7 +39,8 @@ def note_stream(follower: Follower, first: FollowResponse) -> None:
         note_gone(follower, follower.tables[name])
     if not follower.connected.is_set():
         log.info("following %s, which has %d tables", follower.link.address, len(first.tables))
-    follower.problem, follower.has_unrelated_leader = "", False
+    follower.problem = ""
+    follower.has_lost_leader = follower.has_unrelated_leader = False
     follower.connected.set()
     follower.has_work.set()
 
@@ -87,7 +88,7 @@ def note_listed(
         table = follower.add_table(listed.name)
     if listed.HasField("history_retention_ms"):
         options = listed.history_retention_ms, listed.quota_bytes, listed.quota_keys
-        table.set_options(TableOptions(*options))
+        table.set_options(TableOptions(*options), follower.origin)
     if table.gone_s is not None:
         table.gone_s, follower.version = None, follower.version + 1
     if not table.lag.leader_revision:

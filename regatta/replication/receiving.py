@@ -73,7 +73,7 @@ class Receiver:
     def _start(self, previous: asyncio.Task[None] | None) -> asyncio.Task[None]:
         follower = self._follower
         follower.problem = IS_LEADER if follower.accepts_writes else NO_RESPONSE
-        follower.has_unrelated_leader = False
+        follower.has_lost_leader = follower.has_unrelated_leader = False
         follower.connected.clear()
         if not follower.accepts_writes:
             follower.link.prefer(follower.roles.role.addresses)
@@ -90,13 +90,14 @@ class Receiver:
         retry_s = first_retry_s
         while link.address:
             begun_s, is_refused = clock.monotonic(), False
+            is_handing_over = self._follower.roles.role.state is RoleState.HANDING_OVER
             try:
                 await self._engine.cluster_id()
                 await self._follow()
                 continue
             except RegattaError as error:
                 is_refused = isinstance(error, FailedPrecondition)
-                self._note_problem(f"{link.address}: {error}")
+                self._note_problem(f"{link.address}: {error}", is_handing_over=is_handing_over)
             except Exception:
                 log.exception("replication failed and will be restarted")
                 self._note_problem(INTERNAL_ERROR)
@@ -105,12 +106,13 @@ class Receiver:
             await link.move_on(ends_calls=not is_refused)
             await asyncio.sleep(random.uniform(retry_s / 2, retry_s))
 
-    def _note_problem(self, problem: str) -> None:
+    def _note_problem(self, problem: str, *, is_handing_over: bool = False) -> None:
         follower = self._follower
         if self._logged.get(follower.link.address) != problem:
             self._logged[follower.link.address] = problem
             log.warning("not following the leader cluster: %s", problem)
         follower.problem = problem
+        follower.has_lost_leader = follower.has_unrelated_leader or not is_handing_over
         follower.connected.clear()
         follower.measure_changed()
         for table in follower.tables.values():

@@ -11,6 +11,7 @@ from contextlib import suppress
 from regatta.base import limits
 from regatta.base.errors import (
     NO_SWITCHOVERS,
+    Aborted,
     FailedPrecondition,
     NotFound,
     OutOfRange,
@@ -119,11 +120,13 @@ async def begin_rewind(engine: Engine, link: LeaderConnection, name: bytes, clie
     except NotFound:
         return await engine.tables.delete(name, client)
     replica = await engine.tables.for_write(name, adds_data=False)
-    with engine.snapshot() as snapshot:
-        upstream = snapshot.table_meta(replica.id).upstream
-    if upstream is not None and upstream.has_diverged:
-        await require_copy(engine, replica, upstream)
-    return None
+    while True:
+        with engine.snapshot() as snapshot:
+            upstream = snapshot.table_meta(replica.id).upstream
+        if upstream is None or not upstream.has_diverged:
+            return None
+        with suppress(Aborted):  # another request or node has changed the table
+            return await require_copy(engine, replica, upstream)
 
 
 async def require_copy(engine: Engine, replica: Replica, upstream: Upstream) -> None:

@@ -14,10 +14,12 @@ from regatta.replication.roles.role import RoleCause, RoleState
 from regatta.replication.successors import Successors
 from regatta.replication.switchover import UNFINISHED
 from regatta.tables.engine import Engine
+from regatta.tables.history.epochs import are_related
 
 NO_TAKEOVER = (
     "no cluster is known to accept writes: this one has handed them over, and has not heard from "
-    "its successor. Start the successor, or if it is lost, run `regatta replication promote` here"
+    "its successor. Run `regatta replication switchover` there, or if it is lost, `regatta "
+    "replication promote` here"
 )
 NO_UPDATES = (
     "no cluster is known to accept writes: this node has not heard from one for more than "
@@ -26,6 +28,10 @@ NO_UPDATES = (
 EARLIER_LEADER = (
     "two clusters accept writes: the former leader at {} has not stepped down. `regatta "
     "replication status` there shows what to do"
+)
+REBUILT_LEADER = (
+    "two clusters accept writes: the former leader at {} has lost its tables. Make it follow this "
+    "cluster, or remove its address from --replication.leader-address here"
 )
 REPLACED_ORIGIN = (
     "two clusters accept writes: another was promoted, and this cluster does not follow it. "
@@ -71,8 +77,10 @@ def second_writer(follower: Follower, successors: Successors, announcer: Announc
     """Return how it is known that two clusters accept writes, or an empty string."""
     if notice := successors.notice:
         return notice
-    if address := announcer.writer_address:
-        return EARLIER_LEADER.format(printable(address))
+    if writer := announcer.writer:
+        address, (origin, _) = writer
+        text = EARLIER_LEADER if are_related(origin, follower.origin) else REBUILT_LEADER
+        return text.format(printable(address))
     claim = successors.claim
     has_other_origin = claim is not None and claim.cluster != follower.origin
     return REPLACED_ORIGIN if has_other_origin and follower.reaches_origin else ""

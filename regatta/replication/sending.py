@@ -144,6 +144,7 @@ class ChangeStream:
                     self._add_shortfall(told)
                     if response.path and offer:
                         told.promoted_revision = self._offers.promoted_revision(offer)
+                        told.is_empty = not offer.table.key_count
                     (self._unready.discard if offer else self._unready.add)(name)
             await asyncio.sleep(0)
         response.as_of_ms = relative_ms(as_of_s, self._begun_s)

@@ -12,6 +12,7 @@ their chain has grown. No step is ever undone: after a failure, the remaining on
 import asyncio
 import logging
 from collections.abc import Sequence
+from contextlib import suppress
 from itertools import filterfalse
 
 from regatta.base import clock, effects, limits
@@ -27,6 +28,7 @@ from regatta.base.errors import (
 from regatta.base.printable import printable, table_name
 from regatta.pb.following_pb2 import HandOverRequest, HandOverResponse, TablePosition
 from regatta.pb.members_pb2 import SWITCHOVERS
+from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.regatta_pb2 import SwitchoverResponse
 from regatta.replication.follower_node import Follower
 from regatta.replication.handing_over import (
@@ -42,7 +44,7 @@ from regatta.replication.roles.events import CaughtUp, Declined, FollowRequested
 from regatta.replication.roles.machine import RoleAction, is_valid
 from regatta.replication.roles.role import Generation, RoleCause
 from regatta.tables.backups.restored_revisions import raise_new_tables
-from regatta.tables.engine import Engine
+from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.revisions import wait_for_origin
 
 log = logging.getLogger("regatta.following")
@@ -197,12 +199,23 @@ class Switchovers:
             name = position.table
             while is_valid(self._roles.role, grant) and not self._has(position):
                 if (replica := tables.intact.get(name)) is not None:
-                    await wait_for_origin(engine.data, replica, name, position.revision)
+                    await self._release(replica)
+                    with suppress(TimeoutError):
+                        async with asyncio.timeout(limits.follower_beat_s):
+                            await wait_for_origin(engine.data, replica, name, position.revision)
                 await asyncio.sleep(0.001)
         for name in tables.followed - {position.table for position in handed.positions}:
             await tables.refresh()
             if is_valid(self._roles.role, grant) and name in tables:  # the leader has deleted it
                 await tables.delete(name, "a switchover")
+
+    async def _release(self, replica: Replica) -> None:
+        """End a hold that came after the check. A leader holds no table."""
+        with self._engine.snapshot() as snapshot:
+            upstream = snapshot.table_meta(replica.id).upstream
+        if upstream is not None and upstream.is_held:
+            with suppress(Aborted):  # another node was faster
+                await self._engine.change(replica, Command(type=Command.RELEASE))
 
     def _has(self, position: TablePosition) -> bool:
         """Return whether a table has its final position, and the options that belong to it."""

@@ -74,6 +74,7 @@ class KeyNotFound(NotFound, KeyError):
     """The key in `table[key]` does not exist."""
 
     reason = Reason.KEY_NOT_FOUND
+    outcome = Outcome.NOT_APPLIED
 
 
 class PermissionDenied(RegattaError):

@@ -182,8 +182,7 @@ cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Comman
     cdef int first = command.kv.key.data[0] if command.kv.key.size else 0
     cdef MDB_val key
     if command.type == COMMAND_SET_ROLE:
-        role_key(&key)
-        return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
+        return set_role(run.tables, txn, command, revision, status)
     if first == MEMBERS_KEY:
         members_key(&key)
         return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
@@ -210,6 +209,19 @@ cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Comman
     if command.type != COMMAND_CREATE_TABLE:
         return COMMAND_UNKNOWN
     return table_create(run.tables, txn, catalogue, command, status)
+
+
+cdef int set_role(Tables *tables, MDB_txn *txn, const Command *command, uint64_t index,
+                  CommandStatus *status) noexcept nogil:
+    cdef MDB_val key
+    cdef int code = counters_need(tables, txn)
+    if code != 0:
+        return code
+    if 0 < command.previous_revision < tables.counters.next_group:
+        status.code, status.text = ABORTED, b"a table has been created: nothing was changed"
+        return 0
+    role_key(&key)
+    return record_replace(tables, txn, &key, command.kv.value, index, status)
 
 
 cdef int raise_new_tables(Tables *tables, MDB_txn *txn, uint64_t floor) noexcept nogil:

@@ -7,7 +7,7 @@ import tempfile
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from itertools import islice
+from itertools import chain, islice
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
@@ -33,6 +33,7 @@ Make this cluster follow a leader cluster that was rebuilt from a backup. The co
 of the followed tables to a file of JSON lines, and then copies the tables again. Each old table can
 be read until its copy is complete."""
 shown_writes_max, shown_columns_max = 10, 60  # for each table, and for each key or value
+request_tables_max = 200  # a request may have 64 KiB
 poll_s, recheck_s, stuck_s_max = 0.05, 2.0, 60.0
 
 
@@ -53,7 +54,9 @@ def rewind(client: "Client", options: argparse.Namespace) -> int:
     elif not save_and_confirm(client, tables, options, f"Rewind {counted(len(tables), 'table')}?"):
         return SUCCESS if options.dry_run else FAILED
     else:
-        client.rewind(*(os.fsencode(table.name) for table in tables))
+        names = [os.fsencode(table.name) for table in tables]
+        for first in range(0, len(names), request_tables_max):
+            client.rewind(*names[first : first + request_tables_max])
     if not options.dry_run:
         wait_until_rewound(client, options.tables)
     if tables:
@@ -118,6 +121,7 @@ def show_and_save(
 ) -> int:
     """Print a table's first lost writes, append all of them to *file*, and return their number."""
     writes = read_lost_writes(client.table(os.fsencode(table.name)), table, directory)
+    events = table_events(table)
     with writes.file:
         if writes.line_count or not table.was_deleted:
             print_text(printable(summary(table, writes)))
@@ -126,14 +130,11 @@ def show_and_save(
             if writes.line_count > shown_writes_max:
                 print_text(f"  and {writes.line_count - shown_writes_max:,} more")
         if file is not None:
-            file.writelines(writes.lines())
+            file.writelines(chain(events, writes.lines()))
     if table.was_deleted:
         print_text(printable(f"{table.name}: was deleted here, but the leader still has it"))
     for option, value in sorted(table.lost_options.items()):
-        print_text(f"  the leader lacks the option {option}={value}")
-    events = table_events(table)
-    if file is not None:
-        file.writelines(events)
+        print_text(f"  {option} is {value} here, and differs at the leader")
     return writes.line_count + len(events)
 
 

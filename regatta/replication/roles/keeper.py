@@ -16,7 +16,7 @@ from regatta.replication.roles.role import ReplicationRole, RoleCause, RoleState
 from regatta.replication.roles.settling import latest_states, settle_tables
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine
-from regatta.tables.engine.write_policy import Creation, WritePolicy
+from regatta.tables.engine.write_policy import CatalogueVersion, Creation, WritePolicy
 from regatta.tables.history.epochs import epoch_of
 
 log = logging.getLogger("regatta.following")
@@ -47,15 +47,17 @@ class RoleKeeper(WritePolicy):
 
     # Events.
 
-    async def handle(self, event: RoleEvent, *, within: int | None = None) -> RoleAction:
+    async def handle(
+        self, event: RoleEvent, *, within: CatalogueVersion | None = None
+    ) -> RoleAction:
         """Run an event, store and settle the role, and return the action. Raises RegattaError.
 
-        The event is dropped unless the role's record still has the index *within*, if that is set.
+        The event is dropped unless the catalogue still has the version *within*, if that is set.
         """
         tables = self._engine.tables
-        while within in (None, tables.role_record.index):
+        while within is None or within == tables.version():
             role, action = step(self.role, event)
-            if role != self.role and not await self._store(role):
+            if role != self.role and not await self._store(role, within=within):
                 continue
             if action is not RoleAction.SETTLE:
                 return action
@@ -89,7 +91,7 @@ class RoleKeeper(WritePolicy):
             names = sorted(tables.groups().keys() - self.local_names)
             is_done = await settle_tables(engine, role, names, lambda: self.role is role)
             if is_done and self.role is role:
-                await self.handle(Settled(role), within=tables.role_record.index)
+                await self.handle(Settled(role))
 
     async def _run(self) -> None:
         """Continue a change of role that has made no progress since the last check."""
@@ -143,13 +145,19 @@ class RoleKeeper(WritePolicy):
         for listener in self.listeners:
             listener(before)
 
-    async def _store(self, role: ReplicationRole, changes: dict[bytes, bool] | None = None) -> bool:
+    async def _store(
+        self,
+        role: ReplicationRole,
+        changes: dict[bytes, bool] | None = None,
+        *,
+        within: CatalogueVersion | None = None,
+    ) -> bool:
         """Replace the role; return False if it has changed meanwhile. Raises RegattaError.
 
         *changes* says for some names whether they are local from now on.
         """
         tables, before = self._engine.tables, self.role
-        local = self.local_names | await self.newly_local(role)
+        local = self.local_names | await self._newly_local(role)
         if changes:
             local = (local - changes.keys()).union(filter(changes.get, changes))
         if self.role is not before:
@@ -157,7 +165,9 @@ class RoleKeeper(WritePolicy):
         with suppress(Aborted):
             if (record := self._encode(role)) is not None:
                 record.local_tables.extend(sorted(local))
-                await tables.change_role(tables.role_record, record)
+                await tables.change_role(
+                    record, within.next_group if within and record.state else 0
+                )
                 return True
             if role.leads and role.identity != before.identity:
                 await tables.change_cluster_id(tables.cluster_id, role.identity)
@@ -188,17 +198,21 @@ class RoleKeeper(WritePolicy):
     def _local_candidates(self, role: ReplicationRole) -> list[bytes]:
         """Return the tables that become local with the next role, unless they are followed."""
         tables, before = self._engine.tables, self.role
-        if before.leads:
-            names = set() if role.leads else tables.groups().keys() & self.flags.listed
-        elif role.state is RoleState.REPLACED and before.cause is RoleCause.FLAGS:
-            names = tables.groups().keys() & self.flags.listed
-        elif tables.followed or role.cause is not RoleCause.FLAGS:
-            names = set(tables.groups())
-        else:  # it may be a leader that has not heard of its successor yet
-            names = set()
+        if before.leads and role.leads and before.cause is role.cause:
+            return []
+        groups = tables.groups()
+        steps_down = before.cause is RoleCause.FLAGS and role.state is RoleState.REPLACED
+        if role.leads and before.leads:  # a promotion, perhaps after the flag was removed
+            is_detached = before.cause is RoleCause.FLAGS
+            last = max((groups[name] for name in tables.followed if is_detached), default=0)
+            names = {name for name, group in groups.items() if group < last}
+        elif before.leads or role.cause is RoleCause.FLAGS or steps_down:
+            names = groups.keys() & self.flags.listed  # a wrong leader address must be reversible
+        else:
+            names = set(groups)
         return list(names - tables.followed - self.local_names)
 
-    async def newly_local(self, role: ReplicationRole) -> set[bytes]:
+    async def _newly_local(self, role: ReplicationRole) -> set[bytes]:
         """Return the tables that are recorded as local together with the next role."""
         states = await latest_states(self._engine, self._local_candidates(role))
         for table in states:
@@ -254,12 +268,11 @@ class RoleKeeper(WritePolicy):
             if role.leads:
                 raise handed_over()
             return False
-        if name in self.flags.listed or (kind is Creation.UNDELETED and name in self.local_names):
+        returns = kind is Creation.UNDELETED or name in self.flags.topics | self.flags.created
+        if name in self.flags.listed or (returns and name in self.local_names):
             return True
         if role.leads:
             return False
-        if role.cause is RoleCause.FLAGS:
-            return bool(self._engine.tables.followed)
         if name not in self.reserved_names:
             raise handed_over()
         return True

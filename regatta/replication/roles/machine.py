@@ -43,6 +43,7 @@ class RoleAction(Enum):
     FOLLOW = "follow"
     REJECT_EARLY = "reject early"  # its tables may still come from this cluster
     REJECT_OUTDATED = "reject outdated"
+    REJECT_ENDED = "reject ended"  # it belongs to a generation before a switchover
     REJECT_RIVAL = "reject rival"
     REJECT_UNRELATED = "reject unrelated"
 
@@ -149,6 +150,7 @@ def on_successor_checked(role: ReplicationRole, checked: events.SuccessorChecked
             identity=checked.new_identity,
             successor=checked.successor,
             addresses=checked.addresses,
+            former_addresses=joined(role.addresses, role.former_addresses),
         )
     )
 
@@ -225,6 +227,8 @@ def rejection_of(role: ReplicationRole, stream: events.StreamBegun) -> RoleActio
         return RoleAction.REJECT_RIVAL
     if role.leads or (stream.followed and not are_related(known, origin)):
         return RoleAction.REJECT_UNRELATED
+    if role.generation.is_after(stream.generation):
+        return RoleAction.REJECT_ENDED
     is_waiting = role.state is RoleState.HANDING_OVER and origin == role.generation.origin
     return RoleAction.REJECT_EARLY if is_waiting and not has_taken_over(role, stream) else None
 
@@ -266,8 +270,9 @@ def announcement_targets(
     role: ReplicationRole, leader_addresses: tuple[str, ...]
 ) -> tuple[str, ...]:
     """Return the addresses that must hear of the current generation, since they may not know it."""
-    upstream = role.addresses + leader_addresses if role.leads else ()
-    return joined(upstream, role.former_addresses)
+    if role.cause in (RoleCause.FLAGS, RoleCause.ADOPTION):
+        return ()
+    return joined(role.addresses + leader_addresses, role.former_addresses)
 
 
 def on_promotion(role: ReplicationRole, request: events.PromotionRequested) -> RoleStep:
@@ -275,7 +280,7 @@ def on_promotion(role: ReplicationRole, request: events.PromotionRequested) -> R
     known, origin = role.generation.origin, request.new_origin
     if are_related(known, origin) and not replaces(origin, known):
         return settle_or(role)
-    former = joined(role.addresses + request.leader_addresses, role.former_addresses)
+    former = joined(request.leader_addresses, role.former_addresses)
     role = begin(role, RoleState.LEADER, RoleCause.PROMOTION, Generation(origin, 1))
     return settle_or(role._replace(former_addresses=former))
 

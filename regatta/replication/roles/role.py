@@ -53,7 +53,7 @@ class ReplicationRole(NamedTuple):
     is_settled: bool = True  # all tables have this role
     successor: bytes = b""  # in HANDING_OVER: the identity that the successor has until it leads
     addresses: tuple[str, ...] = ()  # lead to the leader, and are tried before those in the flags
-    former_addresses: tuple[str, ...] = ()  # lead to clusters that its promotion has replaced
+    former_addresses: tuple[str, ...] = ()  # lead to earlier leaders
     # In REPLACED: the leader's tables that were deleted here; None until it has listed its tables.
     lost_deletions: tuple[bytes, ...] | None = ()
 

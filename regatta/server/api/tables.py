@@ -245,7 +245,8 @@ class TablesService:
         name = name_in(request)
         if name in self._read_only:
             raise table_read_only()
-        self._check_is_local(name, "undelete the table")
+        if self._follower is None or name not in self._follower.roles.local_names:
+            self._check_is_local(name, "undelete the table")
         self._engine.require_history()
         context.proposed = True
         requester = Requester(context.client, context.peer, context.author())

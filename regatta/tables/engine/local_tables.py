@@ -36,7 +36,7 @@ from regatta.storage import META_GROUP, ReadSnapshot, TableState
 from regatta.storage._scrub import ScrubFinding
 from regatta.storage._snapshot_transfer import copies
 from regatta.storage.opening import Stores
-from regatta.tables.engine.write_policy import Creation, WritePolicy
+from regatta.tables.engine.write_policy import CatalogueVersion, Creation, WritePolicy
 from regatta.tables.history.epochs import first_id
 from regatta.tables.history.waiting import wait_for_revision
 from regatta.tables.kv._work import command_work_us
@@ -332,6 +332,7 @@ class Tables:
             creation = asyncio.ensure_future(self._create(command, creator, kind))
             self._creating[name] = creation
             creation.add_done_callback(lambda _: self._creating.pop(name))
+            creation.add_done_callback(lambda done: done.cancelled() or done.exception())
         effects.current().is_writing = True  # the creation outlives a request that times out
         # Shielded, since other requests may be waiting for the same table.
         return await asyncio.shield(creation)
@@ -399,9 +400,19 @@ class Tables:
         with suppress(Aborted):  # another backup has been recorded at the same moment
             await self._propose(self.catalogue, command)
 
-    async def change_role(self, before: role_record.RoleRecord, role: ClusterRole) -> None:
-        """Store the cluster's role. Raises Aborted unless *before* is the stored record."""
-        await self._propose(self.catalogue, role_record.replace_command(before, role))
+    def version(self) -> CatalogueVersion:
+        """Return the version of this node's catalogue."""
+        with ReadSnapshot(self._stores.data) as snapshot:
+            return CatalogueVersion(self.role_record.index, snapshot.counters()[0])
+
+    async def change_role(self, role: ClusterRole, next_group: int = 0) -> None:
+        """Store the cluster's role. Raises Aborted if the record has changed meanwhile.
+
+        With *next_group*, that also happens if a table has been created with this group.
+        """
+        command = role_record.replace_command(self.role_record, role)
+        command.previous_revision = next_group
+        await self._propose(self.catalogue, command)
 
     async def _create(self, command: Command, creator: str, kind: Creation) -> Replica:
         name = command.kv.key

@@ -1,6 +1,14 @@
 """What the tables of a node need to know about the role of their cluster."""
 
 from enum import Enum
+from typing import NamedTuple
+
+
+class CatalogueVersion(NamedTuple):
+    """Changes with the role's record, and with every new table."""
+
+    role_index: int
+    next_group: int
 
 
 class Creation(Enum):

@@ -177,7 +177,10 @@ async def undelete(engine: Engine, requester: Requester, name: bytes) -> Rollbac
                 engine, requester, name, ALL_KEYS, Moment(deleted.last), unchanged_since=created
             )
         except RegattaError as error:
-            if isinstance(error, Aborted):
+            if engine.tables.is_followed(name):  # only this cluster has the deleted keys
+                reason = "the writes have moved to another cluster"
+                advice = "switch back, and run `regatta tables undelete` again"
+            elif isinstance(error, Aborted):
                 reason = "it was written meanwhile"
             else:
                 reason, advice = str(error), "run `regatta tables undelete` again"

@@ -16,6 +16,7 @@ from regatta.base.errors import (
     Reason,
     RegattaError,
     Unavailable,
+    handed_over,
 )
 from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue
 from regatta.storage.replacement_ids import is_restore
@@ -107,7 +108,9 @@ class StagedRollback:
                 "the table has no leader: a write may still take effect", reason=Reason.NO_LEADER
             ) from None
         except Aborted:
-            raise keys_changed() from None
+            self._engine.tables.note_origin(self._plan.name)
+            has_moved = self._plan.name in self._engine.tables.followed
+            raise (handed_over() if has_moved else keys_changed()) from None
 
     def _cancel(self) -> None:
         """Delete the copy, unless another restore has taken its place. Does not wait."""

@@ -1,6 +1,8 @@
-"""Interrupts a switchover between the hand-over and the takeover."""
+"""Interrupts a switchover at a chosen step."""
 
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
 
 from testing.daemon import Daemon
 from testing.network import Line, Network
@@ -8,6 +10,7 @@ from testing.waiting import wait_until
 from tests.integration.replication.clusters import Site
 
 HANDING_OVER = "handing the writes over"
+TO_EU = 0, 2
 
 
 class SlowLinks:
@@ -21,6 +24,16 @@ class SlowLinks:
             address = f"https://localhost:{self._network.add_line(number, 2, node.port, 0)}"
             node.flags += (f"--api.advertise-address={address}",)
         self.eu.flags += (f"--replication.leader-address={address}",)
+
+    @contextmanager
+    def checking_successor(self) -> Iterator[Future]:
+        """Begin a switchover to eu, and hold back the hub's call to it during the block."""
+        self._network.do(Line.block, TO_EU)
+        with ThreadPoolExecutor() as pool:
+            switching = pool.submit(self._site.client(self.eu).switchover)
+            wait_until(lambda: self._network.lines[TO_EU].is_used, "the hub's call")
+            yield switching
+            self._network.heal()
 
     def kill_during_switchover(self, former: Daemon, successor: Daemon) -> None:
         count = former.stderr.count(HANDING_OVER)

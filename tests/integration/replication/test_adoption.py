@@ -40,6 +40,7 @@ def test_each_level_adopts_the_leader_and_saves_its_tables(site, has_switched):
             assert here.table("table")["key"] == below.table("table")["key"] == b"1"
 
     with under_load([read]):
+        assert "adopt the leader there first" in run(edge, "replication", "adopt", "--yes").stderr
         for node, client in (eu, here), (edge, below):
             wait_for_error(client, "regatta replication adopt")
             assert "deletes it" in run(node, "replication", "adopt", "--dry-run").stdout
@@ -68,7 +69,8 @@ def test_adoption_refuses_the_wrong_leader_and_survives_a_restart(site):
     assert_refused("no leader responds")
     put_back(hub, None)
     assert_refused("has none of this cluster's tables")
-    there = site.client(hub)
+    (there := site.client(hub)).tables.create("table")
+    assert_refused("or only empty ones")
     there.table("table").update({str(n): random.randbytes(64 << 10) for n in range(80)})
     assert_refused("now leads to another cluster", b"an earlier ID")
     here.hold()

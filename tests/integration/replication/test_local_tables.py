@@ -43,9 +43,33 @@ def test_new_table_of_the_same_name_is_replicated_but_an_undeleted_one_is_not(si
         here.tables.delete(name)
     eu.flags = eu.flags[:-1]
     eu.restart()
+    wait_until_followed(there, "table")
+    there.switchover()
     here.undelete_table("undeleted")
+    here.switchover()
     here.table("new").put("key", "2")
     assert replicated_names(here, there) == ["new", "table"]
+
+
+def test_table_that_a_flag_creates_again_stays_local(site):
+    (_, eu), (there, here) = start_chain(site, (), ("--tables.names=own",))
+    here.switchover()
+    here.tables.delete("own")
+    eu.restart()
+    here.table("own").put("key", "1")
+    assert replicated_names(here, there) == ["table"]
+
+
+def test_wrong_leader_address_makes_no_table_local_for_good(site):
+    (hub, _), (there, here) = start_chain(site, ("--tables.names=table",), ())
+    site.start(other := site.member("other", "--tables.names=foreign"))
+    flags, hub.flags = hub.flags, (*hub.flags, *site.following(other))
+    hub.restart()
+    for _ in range(5):  # each takes a heartbeat, so the role is checked in between
+        wait_until_followed(there, "foreign")
+    hub.flags = flags
+    hub.restart()
+    assert "table" in replicated_names(there, here)
 
 
 def test_listed_table_of_a_leader_never_leaves_it(site):

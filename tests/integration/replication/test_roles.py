@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from regatta_client import FailedPrecondition, Unimplemented
+from regatta_client import FailedPrecondition, Unavailable, Unimplemented
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.auth import files
 from tests.integration.daemon.scrape import scrape
@@ -91,6 +91,49 @@ def test_leader_that_has_forgotten_its_hand_over_steps_down(site):
     assert there.switchover().table_count == 1
 
 
+def test_generation_before_two_switchovers_is_not_followed_and_ends(site):
+    (hub, eu, edge), (there, here, below) = start_chain(site, (), (), ())
+    copy_directories(hub, site.directory / "copy")
+    for client in here, below:
+        wait_until_followed(client, "table")
+        client.switchover()
+    here.table("table").put("new", "1")
+    edge.kill_9()
+    put_back(hub, site.directory / "copy")
+    eu.wait_for_line("it does not know of the last switchover")
+    with pytest.raises(Unavailable):
+        here.table("table").put("misrouted", "1")
+    edge.start()
+    assert [pair.key for pair in wait_until_equal(below, there, "table")] == [b"key", b"new"]
+    assert there.replication().role == "replaced"
+
+
+def test_leader_reports_a_former_leader_that_has_lost_its_directories(site):
+    (hub, eu), (there, here) = start_chain(site, (), ())
+    here.switchover()
+    put_back(hub, None)
+    wait_for_error(here, "two clusters accept writes")
+    hub.flags += site.following(eu)
+    hub.restart()
+    wait_until_followed(there, "table")
+    wait_until(lambda: not here.status().errors, "a healthy leader")
+
+
+@pytest.mark.parametrize("change", ["create", "hold"])
+def test_change_during_the_check_of_the_successor_leaves_a_writer(site, change):
+    links = SlowLinks(site)
+    links.eu.flags += ("--replication.tables=table",)
+    site.start(links.hub, links.eu)
+    there, here = site.client(links.hub), site.client(links.eu)
+    there.table("table").put("key", "1")
+    wait_until_followed(here, "table")
+    with links.checking_successor() as switching:
+        there.tables.create("other") if change == "create" else here.hold()
+        there.table("table").put("key", "2")
+    assert isinstance(switching.exception(), FailedPrecondition) == (change == "create")
+    assert there.table("table").increment("key") == 3
+
+
 def test_both_writers_are_unhealthy_until_the_old_leader_follows(site):
     subjects = {
         "eu": files.subject([{"rights": "read"}], "eu"),
@@ -148,11 +191,13 @@ def test_recovered_follower_continues_without_a_copy(site):
 
 def test_rewind_saves_lost_deletions_and_options_and_skips_other_tables(site):
     (hub, eu), (there, here) = start_chain(site, (), ())
-    for name in "deleted", "limited":
+    for name in "deleted", "limited", "renewed":
         there.table(name).put("key", "1")
-    wait_until_followed(here, "deleted", "limited")
+    wait_until_followed(here, "deleted", "limited", "renewed")
     eu.kill_9()
-    there.tables.delete("deleted")
+    for name in "deleted", "renewed":
+        there.tables.delete(name)
+    there.tables.create("renewed")
     there.tables.set_quota("limited", max_keys=7)
     hub.kill_9()
     eu.start()
@@ -168,9 +213,10 @@ def test_rewind_saves_lost_deletions_and_options_and_skips_other_tables(site):
     assert [(line["table"], line["event"], line.get("options")) for line in saved] == [
         ("deleted", "table-deleted", None),
         ("limited", "table-options", {"quota_keys": 7}),
+        ("renewed", "table-deleted", None),
     ]
     assert (there.divergence(), there.status().errors) == ([], [])
-    assert there.switchover().table_count == 3
+    assert there.switchover().table_count == 4
 
 
 def test_switchover_warns_of_selected_tables_and_says_that_it_outlasts_ctrl_c(site):

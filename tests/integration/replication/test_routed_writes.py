@@ -58,6 +58,7 @@ def test_write_that_is_not_replicated_in_time_is_applied(site: Site) -> None:
         "the follower's timeout, before the client's",
     )
     assert origin["k"] == b"v"
+    assert failure_of(table.update, dict.fromkeys(map(str, range(2000)), ""))[1] == "UNKNOWN"
 
 
 def rollbacks(table: Table) -> Iterator[None]:

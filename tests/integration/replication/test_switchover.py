@@ -2,14 +2,16 @@
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from itertools import count, islice
 
 import pytest
 
 from regatta_client import Client, FailedPrecondition, PermissionDenied, RegattaError
 from testing.daemon import Daemon, free_port
+from testing.faults import under_load
 from testing.network import Line, Network
-from testing.nodes import make_nodes, running
+from testing.nodes import make_nodes, running, set_members
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.auth import files
 from tests.integration.kafka.mock_cluster import MockCluster
@@ -180,6 +182,27 @@ def test_clusters_of_three_nodes_switch_over_under_load(site):
         assert written.items() <= {pair.key: pair.mod_revision for pair in pairs}.items()
         assert copy_count(*hub, *eu) == 1
         wait_until(lambda: len(clients[2].replication().followers) == 3, "all follower nodes")
+
+
+def test_former_leader_never_mistakes_a_deletion_for_that_of_its_copy(site):
+    def delete(client, stop):
+        while not stop.is_set():
+            if client.replication().leader:
+                with pytest.raises(RegattaError, match="follower"):
+                    client.tables.delete("table")
+
+    hub = [site.member(f"hub {number}") for number in range(3)]
+    set_members(hub, lambda _, number: hub[number - 1].raft_port)
+    site.start(*hub, eu := site.member("eu", leaders=tuple(hub)))
+    clients, here = list(map(site.client, hub)), site.client(eu)
+    clients[0].table("table").put("key", "1")
+    for _ in range(3):
+        wait_until_followed(here, "table")
+        with under_load(partial(delete, client) for client in clients):
+            here.switchover()
+            for client in clients:
+                wait_until_followed(client, "table")
+        clients[0].switchover()
 
 
 @pytest.mark.parametrize(

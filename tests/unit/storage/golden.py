@@ -230,10 +230,12 @@ def role_log(index: int) -> Log:
     explicit.generation, explicit.awaits_table_list = 2, True
     explicit.former_addresses.append("https://hub.example.com:8443")
     explicit.lost_deletions.append(b"deleted")
+    second = role_record.replace_command(stored, explicit)
+    second.previous_revision = 2 * GROUP
     return {
         "set the role": role_record.replace_command(role_record.RoleRecord(), role),
         "record a backup": backup_record.replace_command(b"", NOW_MS),
-        "set a role with a state": role_record.replace_command(stored, explicit),
+        "set a role with a state": second,
     }
 
 

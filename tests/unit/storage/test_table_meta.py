@@ -8,15 +8,18 @@ import pytest
 
 from regatta.base.errors import Code, FailedPrecondition
 from regatta.base.wire._command import revision_of_result
+from regatta.cluster.members import role_record
 from regatta.cluster.replica import format6
 from regatta.cluster.replica.table_commands import (
     quota_command,
     retention_command,
     upstream_command,
 )
+from regatta.pb.members_pb2 import ClusterRole
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.peer_pb2 import PieceRequest
-from regatta.storage import ReadSnapshot, StateMachine
+from regatta.raft import Entry
+from regatta.storage import META_GROUP, ReadSnapshot, StateMachine
 from regatta.storage._env import Environment
 from regatta.storage._migration import update_catalogue
 from regatta.storage.table_meta import Promotion, TableMeta, TableOptions, TableRole, Upstream
@@ -306,3 +309,17 @@ def test_command_of_an_earlier_role_does_not_stop_a_table(machine, kind):
     assert codes(applier, stop(kind, seen)) == [Code.ABORTED]
     assert codes(applier, stop(kind, revision_of_put(applier))) == [0]
     assert applier.state().meta.role == TableRole.FOLLOWED
+
+
+def test_role_is_not_changed_if_a_table_was_created_meanwhile(machine):
+    def change(next_group):
+        command = role_record.replace_command(role_record.RoleRecord(), ClusterRole())
+        command.previous_revision = next_group
+        return command
+
+    creation = table_creation(b"table", INCARNATION)
+    commands = creation, change(GROUP), change(GROUP + 1)
+    entries = [Entry(1, at, data=one.SerializeToString()) for at, one in enumerate(commands, 1)]
+    machine.apply(META_GROUP, entries)
+    settle(machine)
+    assert [code for code, _, _ in machine.take_results()] == [0, Code.ABORTED, 0]

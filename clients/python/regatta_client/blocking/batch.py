@@ -7,6 +7,7 @@ from typing import Protocol, Self
 
 from regatta_client.arguments import Text, check_count, to_bytes
 from regatta_client.errors import RegattaError, after_other_writes
+from regatta_client.reasons import Outcome
 from regatta_client.values import Write
 
 pending_bytes_max = 1 << 20  # a request is limited to 4 MiB, and a value to half of that
@@ -62,7 +63,12 @@ class Batch:
         self._pending.append(write)
         self._pending_bytes += size_bytes
         if len(self._pending) >= self._max_pending or self._pending_bytes >= pending_bytes_max:
-            self.flush()
+            try:
+                self.flush()
+            except RegattaError as error:
+                if error.outcome is Outcome.APPLIED:  # the rest of the batch is never sent
+                    error.outcome = Outcome.UNKNOWN
+                raise
 
     def __enter__(self) -> Self:
         return self

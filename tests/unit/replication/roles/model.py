@@ -210,8 +210,7 @@ class Model:
     def announce(self, world: World, at: int, to: int) -> Result:
         cluster = world.clusters[at]
         caller = cluster.role.identity if cluster.role.leads else b""
-        generation = cluster.role.generation if caller else Generation(cluster.origin)
-        return world, Message("serve", to, (at, caller, b"", generation, (NAMES[at],)))
+        return world, Message("serve", to, (at, caller, b"", cluster.generation, (NAMES[at],)))
 
     def serve(self, world, at, sender, caller, successor, generation, addresses) -> Result:
         world, report = self.note(world, at, generation, addresses)
