@@ -98,11 +98,14 @@ class Announcer:
         Return the stream's generation if a cluster with unrelated tables accepts writes there.
         """
         role, (origin, number) = self._roles.role, self._follower.generation
+        options = self._follower.options
+        is_fit_to_follow = role.leads or not (options.selected.patterns or options.delay_s)
+        addresses = options.own_addresses() if is_fit_to_follow else ()
         request = FollowRequest(
             cluster=role.identity if role.leads else b"",
             origin=origin,
             generation=number,
-            addresses=self._follower.options.own_addresses()[: limits.successor_addresses_max],
+            addresses=addresses[: limits.successor_addresses_max],
             tables=[NO_TABLE],
         )
         first = await first_response(link.follow(request))

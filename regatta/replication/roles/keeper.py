@@ -6,14 +6,15 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 from regatta.base import clock, limits
-from regatta.base.errors import Aborted, RegattaError, handed_over
+from regatta.base.errors import Aborted, DataLoss, RegattaError, ResourceExhausted, handed_over
 from regatta.pb.members_pb2 import ROLE_STATES, SWITCHOVERS, ClusterRole
 from regatta.replication.roles import stored
 from regatta.replication.roles.events import RoleEvent, Settled, Tick
-from regatta.replication.roles.locality import LocalFlags, local_in_format14
+from regatta.replication.roles.locality import LocalFlags, kept_in_change, local_in_format14
 from regatta.replication.roles.machine import RoleAction, step
 from regatta.replication.roles.role import ReplicationRole, RoleCause, RoleState
 from regatta.replication.roles.settling import latest_states, settle_tables
+from regatta.storage import TableState
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine
 from regatta.tables.engine.write_policy import CatalogueVersion, Creation, WritePolicy
@@ -28,11 +29,10 @@ class RoleKeeper(WritePolicy):
     def __init__(self, engine: Engine, flags: LocalFlags, leaders: tuple[str, ...]) -> None:
         """*leaders* are the addresses in --replication.leader-address."""
         self._engine, self.flags, self.leaders = engine, flags, leaders
-        self.listeners: list[
-            Callable[[ReplicationRole], None]
-        ] = []  # called with the previous role
+        self.listeners: list[Callable[[ReplicationRole], None]] = []  # get the previous role
         self.resume: Callable[[], None] = lambda: None  # continues a takeover
         self.local_names: frozenset[bytes] = frozenset()  # may include deleted tables
+        self._states: list[TableState] = []  # as last read for a record of the older form
         self.role = self._load()
         self.changed_s = clock.monotonic()  # when this node saw the state change
         self._is_stored = True  # False if older members prevent that
@@ -110,7 +110,8 @@ class RoleKeeper(WritePolicy):
                     await self._store(self.role)
                 logged = ""
             except RegattaError as error:
-                if logged != (logged := str(error)):
+                if str(error) != logged:
+                    logged = str(error)
                     log.warning("the change of the cluster's role will be retried: %s", error)
 
     # Storage.
@@ -123,7 +124,9 @@ class RoleKeeper(WritePolicy):
         if record.state:
             self.local_names = frozenset(record.local_tables)
             return stored.decode(record, cluster, b"", has_leader_address=has_address)
-        states = tables.stored_states()
+        with suppress(DataLoss, ResourceExhausted):  # a new role must take effect regardless
+            self._states = tables.stored_states()
+        states = self._states
         followed = newest_origin(table.meta.upstream for table in states)
         role = stored.decode(record, cluster, followed, has_leader_address=has_address)
         names = local_in_format14(record, cluster, role, self.flags, states)
@@ -165,9 +168,8 @@ class RoleKeeper(WritePolicy):
         with suppress(Aborted):
             if (record := self._encode(role)) is not None:
                 record.local_tables.extend(sorted(local))
-                await tables.change_role(
-                    record, within.next_group if within and record.state else 0
-                )
+                next_group = within.next_group if within and record.state else 0
+                await tables.change_role(record, next_group)
                 return True
             if role.leads and role.identity != before.identity:
                 await tables.change_cluster_id(tables.cluster_id, role.identity)
@@ -197,19 +199,10 @@ class RoleKeeper(WritePolicy):
 
     def _local_candidates(self, role: ReplicationRole) -> list[bytes]:
         """Return the tables that become local with the next role, unless they are followed."""
-        tables, before = self._engine.tables, self.role
-        if before.leads and role.leads and before.cause is role.cause:
+        tables = self._engine.tables
+        if role.leads and role == self.role:
             return []
-        groups = tables.groups()
-        steps_down = before.cause is RoleCause.FLAGS and role.state is RoleState.REPLACED
-        if role.leads and before.leads:  # a promotion, perhaps after the flag was removed
-            is_detached = before.cause is RoleCause.FLAGS
-            last = max((groups[name] for name in tables.followed if is_detached), default=0)
-            names = {name for name, group in groups.items() if group < last}
-        elif before.leads or role.cause is RoleCause.FLAGS or steps_down:
-            names = groups.keys() & self.flags.listed  # a wrong leader address must be reversible
-        else:
-            names = set(groups)
+        names = kept_in_change(self.role, role, self.flags, tables.groups(), tables.followed)
         return list(names - tables.followed - self.local_names)
 
     async def _newly_local(self, role: ReplicationRole) -> set[bytes]:
@@ -268,8 +261,8 @@ class RoleKeeper(WritePolicy):
             if role.leads:
                 raise handed_over()
             return False
-        returns = kind is Creation.UNDELETED or name in self.flags.topics | self.flags.created
-        if name in self.flags.listed or (returns and name in self.local_names):
+        inherits = kind is Creation.UNDELETED or name in self.flags.topics | self.flags.created
+        if name in self.flags.listed or (inherits and name in self.local_names):
             return True
         if role.leads:
             return False

@@ -30,6 +30,25 @@ class LocalFlags:
         return self.listed | self.topics | self.created
 
 
+def kept_in_change(
+    before: ReplicationRole,
+    role: ReplicationRole,
+    flags: LocalFlags,
+    groups: dict[bytes, int],
+    followed: set[bytes],
+) -> set[bytes]:
+    """Return the tables that a change of role makes local, unless they are followed."""
+    is_first = before.cause is RoleCause.FLAGS
+    if before.leads and role.leads:
+        # A follower is promoted after its flag was removed. It has offered its newer tables.
+        last = max((groups[name] for name in followed), default=0) if is_first else 0
+        return {name for name, group in groups.items() if group < last}
+    has_led = before.leads or (is_first and role.state is RoleState.REPLACED)
+    if has_led or role.cause is RoleCause.FLAGS:  # a wrong leader address must be reversible
+        return groups.keys() & flags.listed
+    return set(groups)
+
+
 def local_in_format14(
     record: ClusterRole,
     cluster: bytes,
