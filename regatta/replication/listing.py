@@ -24,9 +24,7 @@ problem_characters_max = 200
 def note_stream(follower: Follower, first: FollowResponse) -> None:
     """Handle the first response of a stream."""
     names = [printable(one[:name_characters_max]) for one in first.names]
-    if (
-        follower.path and follower.path[0] != first.path[0]
-    ):  # both may have accepted writes for a while
+    if follower.origin not in (b"", first.path[0]):  # both may have accepted writes for a while
         follower.heard_s = UNKNOWN
         for table in follower.tables.values():
             table.lag = Lag()
