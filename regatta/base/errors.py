@@ -280,6 +280,18 @@ def table_read_only() -> InvalidArgument:
     return InvalidArgument(TABLE_READ_ONLY, reason=Reason.TABLE_READ_ONLY)
 
 
+def not_a_follower() -> FailedPrecondition:
+    """Return the error for a request that only a follower cluster serves."""
+    text = "this cluster follows no other: connect to a follower"
+    return FailedPrecondition(text, reason=Reason.NOT_A_FOLLOWER)
+
+
+def no_followed_table() -> FailedPrecondition:
+    """Return the error for a request about all followed tables, if there is none."""
+    text = "this cluster has no followed table: connect to a follower"
+    return FailedPrecondition(text, reason=Reason.NOT_A_FOLLOWER)
+
+
 def handed_over() -> Unavailable:
     """Return the error for a write that must be routed again after a switchover."""
     return Unavailable(HANDED_OVER, reason=Reason.HANDED_OVER, outcome=Outcome.NOT_APPLIED)

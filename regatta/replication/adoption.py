@@ -28,6 +28,7 @@ from regatta.replication.go_regatta.polling import Poller
 from regatta.replication.handing_over import OVERTAKEN, UNCHANGED
 from regatta.replication.lag import listed_s
 from regatta.replication.leader_connection import NO_ADDRESS
+from regatta.replication.listing import options_in
 from regatta.replication.rewinding import begin_rewind, diverged_names
 from regatta.replication.roles.events import AdoptionRequested
 from regatta.replication.roles.machine import joined
@@ -51,15 +52,12 @@ async def plan(engine: Engine, follower: Follower, expected: bytes) -> AdoptResp
         raise FailedPrecondition(NO_FEATURE, reason=Reason.UPGRADE_REQUIRED)
     await follower.roles.complete()
     address, first = await find_leader(engine, follower)
-    role, found = (
-        follower.roles.role,
-        AdoptResponse(leader_id=first.path[0], leader_address=address),
-    )
+    found = AdoptResponse(leader_id=first.path[0], leader_address=address)
     if expected not in (b"", found.leader_id):
         text = f"{UNCHANGED}: leader_id: {address} now leads to another cluster: check it again"
         raise FailedPrecondition(text, reason=Reason.OTHER_CLUSTER)
-    known = role.origin_given(follower.followed_origin())
-    if role.cause is RoleCause.ADOPTION and known == found.leader_id:
+    known = follower.known_origin()
+    if follower.roles.role.cause is RoleCause.ADOPTION and known == found.leader_id:
         await follower.wait_until_connected(limits.switchover_wait_s)
         found.tables.extend(await divergence.find(engine, follower, ()))
     elif known in (b"", found.leader_id) or replaces(found.leader_id, known):
@@ -101,10 +99,10 @@ async def find_leader(engine: Engine, follower: Follower) -> tuple[str, FollowRe
 
 async def probe(engine: Engine, follower: Follower, address: str) -> FollowResponse:
     """Return the first response of a stream. Raises RegattaError unless it is up to date."""
-    role, begun_s = follower.roles.role, clock.monotonic()
+    begun_s = clock.monotonic()
     request = FollowRequest(
-        cluster=role.identity,
-        origin=role.origin_given(follower.followed_origin()),
+        cluster=follower.roles.role.identity,
+        origin=follower.known_origin(),
         tables=follower.options.selected.patterns,
     )
     link = follower.link.to(address)
@@ -136,10 +134,7 @@ async def first_if_current(
 
 async def add_tables(engine: Engine, found: AdoptResponse, first: FollowResponse) -> None:
     """Add the tables that an adoption replaces. Raises FailedPrecondition if it must not."""
-    listed = {
-        table.name: TableOptions(table.history_retention_ms, table.quota_bytes, table.quota_keys)
-        for table in first.tables
-    }
+    listed = {table.name: options_in(table) for table in first.tables}
     tables = await latest_states(engine, followed_names(engine))
     for table in tables:
         if (upstream := table.meta.upstream) is None or not upstream.revision:
@@ -154,7 +149,7 @@ async def add_tables(engine: Engine, found: AdoptResponse, first: FollowResponse
             name=table.name,
             revision=newest_revision(table),
             is_missing=table.name not in listed,
-            lost_options=divergence.lost_options(engine, table.name, options),
+            lost_options=divergence.changed_options(table.meta.options, options),
         )
     filled = {table.name for table in tables if table.key_count}
     if filled and filled.isdisjoint(table.name for table in first.tables if not table.is_empty):

@@ -86,7 +86,11 @@ def was_created_again(engine: Engine, name: bytes) -> bool:
 def lost_options(engine: Engine, name: bytes, leaders: TableOptions) -> dict[str, int]:
     """Return the options of a table that differ from the leader's."""
     with engine.snapshot() as snapshot:
-        own = readable(snapshot.find(name)).meta.options
+        return changed_options(readable(snapshot.find(name)).meta.options, leaders)
+
+
+def changed_options(own: TableOptions, leaders: TableOptions) -> dict[str, int]:
+    """Return those of the options *own* that differ from the leader's, by name."""
     return dict(own._asdict().items() - leaders._asdict().items())
 
 

@@ -87,13 +87,17 @@ class Follower:
             self._is_complete, names = True, []
         for name in names:
             self.add_table(name).measure(self.heard_s)
-        origin = self.roles.role.origin_given(self.followed_origin())
+        origin = self.known_origin()
         self.path, self.names = [origin] if origin else [], []
 
     def followed_origin(self) -> bytes:
         """Return the ID of the cluster that the followed tables come from; empty without tables."""
         tables = self.tables.values()
         return newest_origin(one.origin()[0] if one.has_changed else one.upstream for one in tables)
+
+    def known_origin(self) -> bytes:
+        """Return the ID of the cluster to follow, by the role and the tables; empty if unknown."""
+        return self.roles.role.origin_given(self.followed_origin())
 
     # The cluster's role.
 

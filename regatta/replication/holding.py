@@ -12,14 +12,16 @@ from regatta.base.errors import (
     Outcome,
     Reason,
     Unavailable,
+    no_followed_table,
     table_not_found,
 )
 from regatta.base.printable import table_name
-from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.members_pb2 import SWITCHOVERS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.follower_node import Follower
+from regatta.replication.rewinding import require_copy
 from regatta.storage._expiry_reader import first_deadlines
+from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.revisions import copied_revision
 
@@ -37,12 +39,24 @@ async def hold(engine: Engine, names: Sequence[bytes]) -> list[bytes]:
 
 async def release(engine: Engine, names: Sequence[bytes]) -> int:
     """Release the named tables, or all; return how many were held. Raises RegattaError."""
-    count = 0
-    for replica in (await choose(engine, names)).values():
-        with suppress(Aborted):  # not held
-            await engine.change(replica, Command(type=Command.RELEASE))
-            count += 1
-    return count
+    replicas = (await choose(engine, names)).values()
+    return sum([await release_table(engine, replica) for replica in replicas])
+
+
+async def release_table(engine: Engine, replica: Replica) -> bool:
+    """Release a table, and return whether it was held. Raises RegattaError."""
+    try:
+        await engine.change(replica, Command(type=Command.RELEASE))
+    except Aborted:
+        return False
+    return True
+
+
+def held_upstream(engine: Engine, replica: Replica) -> Upstream | None:
+    """Return the replication state of a table, or None unless the table is held."""
+    with engine.snapshot() as snapshot:
+        upstream = snapshot.table_meta(replica.id).upstream
+    return upstream if upstream is not None and upstream.is_held else None
 
 
 async def release_net(engine: Engine, follower: Follower, names: Sequence[bytes]) -> int:
@@ -52,18 +66,15 @@ async def release_net(engine: Engine, follower: Follower, names: Sequence[bytes]
     held = {}
     for name, replica in (await choose(engine, names)).items():
         await engine.catch_up(name)
-        with engine.snapshot() as snapshot:
-            upstream = snapshot.table_meta(replica.id).upstream
-        if upstream is not None and upstream.is_held:
+        if upstream := held_upstream(engine, replica):
             held[name] = replica, upstream
     revisions = await leader_revisions(follower, list(held))
     for name, (replica, upstream) in held.items():
         # A table that has missed nothing keeps its watchers. A rewind needs the operator's consent.
         if revisions[name] == upstream.revision or upstream.has_diverged:
-            command = Command(type=Command.RELEASE)
+            await engine.change(replica, Command(type=Command.RELEASE))
         else:
-            command = upstream_command(Command.REQUIRE_COPY, upstream, upstream.revision)
-        await engine.change(replica, command)
+            await require_copy(engine, replica, upstream)
     return len(held)
 
 
@@ -107,10 +118,7 @@ async def choose(engine: Engine, names: Sequence[bytes]) -> dict[bytes, Replica]
     intact = engine.tables.intact
     chosen = sorted(set(names) or (one for one in intact if has_copy(engine, one)))
     if not chosen:
-        raise FailedPrecondition(
-            "this cluster has no followed table: connect to a follower",
-            reason=Reason.NOT_A_FOLLOWER,
-        )
+        raise no_followed_table()
     return {name: intact[name] for name in chosen if name in intact}
 
 

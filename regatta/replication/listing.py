@@ -85,8 +85,7 @@ def note_listed(
             return
         table = follower.add_table(listed.name)
     if listed.HasField("history_retention_ms"):
-        options = listed.history_retention_ms, listed.quota_bytes, listed.quota_keys
-        table.set_options(TableOptions(*options), follower.origin)
+        table.set_options(options_in(listed), follower.origin)
     if table.gone_s is not None:
         table.gone_s, follower.version = None, follower.version + 1
     if not table.lag.leader_revision:
@@ -119,3 +118,8 @@ def note_gone(follower: Follower, table: FollowedTable) -> None:
 def generation_in(first: FollowResponse) -> Generation:
     """Return the generation that the first response of a stream names."""
     return Generation(first.path[0], first.generation or None)
+
+
+def options_in(listed: FollowResponse.Table) -> TableOptions:
+    """Return the options of one of the leader's tables."""
+    return TableOptions(listed.history_retention_ms, listed.quota_bytes, listed.quota_keys)

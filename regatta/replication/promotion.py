@@ -1,6 +1,6 @@
 """Promotes a follower cluster to accept writes without the consent of its leader."""
 
-from regatta.base.errors import Aborted, FailedPrecondition, Reason
+from regatta.base.errors import Aborted, FailedPrecondition, Reason, no_followed_table
 from regatta.base.printable import table_name
 from regatta.pb.members_pb2 import REVISION_FLOORS, ROLE_STATES
 from regatta.pb.mvcc_pb2 import Command
@@ -20,7 +20,6 @@ LEADER_IS_THERE = (
     "the leader cluster has responded within the last 10 s, and may still accept writes: stop it, "
     "or stop its writers and promote with --force"
 )
-NO_FOLLOWED_TABLE = "this cluster has no followed table: connect to a follower"
 IS_PARTIAL = (
     "this cluster selects its tables with --replication.tables, and its followers would lose all "
     "others: promote another cluster, or use --force"
@@ -48,8 +47,8 @@ async def promote(engine: Engine, follower: Follower, *, force: bool) -> dict[by
     role, tables = roles.role, await latest_states(engine, followed_names(engine))
     upstreams = {table.name: table.meta.upstream for table in tables if table.meta.upstream}
     if role.cause is RoleCause.FLAGS and not upstreams:
-        raise FailedPrecondition(NO_FOLLOWED_TABLE, reason=Reason.NOT_A_FOLLOWER)
-    if role.leads and role.cause is not RoleCause.FLAGS:
+        raise no_followed_table()
+    if role.has_taken_lead:
         await roles.complete()
     else:
         for table in tables:

@@ -123,7 +123,7 @@ class Receiver:
         options, role = self._follower.options, self._follower.roles.role
         return FollowRequest(
             cluster=role.identity,
-            origin=role.origin_given(self._follower.followed_origin()),
+            origin=self._follower.known_origin(),
             successor=role.successor,
             knows_added_ttls=self._engine.peers.all_have(ADDED_TTLS),
             knows_key_spaces=self._engine.peers.all_have(KEY_SPACES),

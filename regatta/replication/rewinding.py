@@ -130,7 +130,7 @@ async def begin_rewind(engine: Engine, link: LeaderConnection, name: bytes, clie
 
 
 async def require_copy(engine: Engine, replica: Replica, upstream: Upstream) -> None:
-    """Allow a copy to replace a diverged table. Raises Aborted unless it is still at *upstream*."""
+    """Allow a copy to replace a table. Raises Aborted unless it is still at *upstream*."""
     command = upstream_command(Command.REQUIRE_COPY, upstream, upstream.revision)
     await engine.change(replica, command)
 

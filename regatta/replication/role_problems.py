@@ -10,7 +10,7 @@ from regatta.base import clock, limits
 from regatta.base.printable import printable
 from regatta.replication.announcing import Announcer
 from regatta.replication.follower_node import Follower
-from regatta.replication.roles.role import RoleCause, RoleState
+from regatta.replication.roles.role import RoleState
 from regatta.replication.successors import Successors
 from regatta.replication.switchover import UNFINISHED
 from regatta.tables.engine import Engine
@@ -89,7 +89,7 @@ def second_writer(follower: Follower, successors: Successors, announcer: Announc
 def unfollowed_tables(engine: Engine, follower: Follower) -> tuple[str, int]:
     """Return why tables neither accept writes nor have a leader, and how many there are."""
     role, count = follower.roles.role, len(engine.tables.followed)
-    if role.leads and role.cause is not RoleCause.FLAGS:
+    if role.has_taken_lead:
         is_late = clock.monotonic() > follower.roles.changed_s + limits.role_change_s_max
         cause = NOT_WRITABLE if is_late else ""
     elif role.leads or not follower.link.address:

@@ -24,11 +24,11 @@ from regatta.base.errors import (
     Reason,
     RegattaError,
     Unavailable,
+    not_a_follower,
 )
 from regatta.base.printable import printable, table_name
 from regatta.pb.following_pb2 import HandOverRequest, HandOverResponse, TablePosition
 from regatta.pb.members_pb2 import SWITCHOVERS
-from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.regatta_pb2 import SwitchoverResponse
 from regatta.replication.follower_node import Follower
 from regatta.replication.handing_over import (
@@ -39,12 +39,13 @@ from regatta.replication.handing_over import (
     check_addresses,
 )
 from regatta.replication.health import delay_of, state_of
+from regatta.replication.holding import held_upstream, release_table
 from regatta.replication.reports import name_characters_max
 from regatta.replication.roles.events import CaughtUp, Declined, FollowRequested, Granted
 from regatta.replication.roles.machine import RoleAction, is_valid
 from regatta.replication.roles.role import Generation, RoleCause
 from regatta.tables.backups.restored_revisions import raise_new_tables
-from regatta.tables.engine import Engine, Replica
+from regatta.tables.engine import Engine
 from regatta.tables.history.revisions import wait_for_origin
 
 log = logging.getLogger("regatta.following")
@@ -54,7 +55,6 @@ UNFINISHED = (
     "switchover` at the successor again, or `regatta replication promote` at the former leader"
 )
 NOT_ARRIVED = "the last writes have not arrived"
-NOT_A_FOLLOWER = "this cluster follows no other: connect to a follower"
 
 
 class Switchovers:
@@ -112,7 +112,7 @@ class Switchovers:
         await roles.complete()
         if roles.role.leads:
             if roles.role.cause is RoleCause.FLAGS:
-                raise FailedPrecondition(NOT_A_FOLLOWER, reason=Reason.NOT_A_FOLLOWER)
+                raise not_a_follower()
             return SwitchoverResponse()
         if not self._engine.peers.all_have(SWITCHOVERS):
             raise FailedPrecondition(NO_SWITCHOVERS, reason=Reason.UPGRADE_REQUIRED)
@@ -199,7 +199,8 @@ class Switchovers:
             name = position.table
             while is_valid(self._roles.role, grant) and not self._has(position):
                 if (replica := tables.intact.get(name)) is not None:
-                    await self._release(replica)
+                    if held_upstream(engine, replica):  # after the check; a leader holds no table
+                        await release_table(engine, replica)
                     with suppress(TimeoutError):
                         async with asyncio.timeout(limits.follower_beat_s):
                             await wait_for_origin(engine.data, replica, name, position.revision)
@@ -208,14 +209,6 @@ class Switchovers:
             await tables.refresh()
             if is_valid(self._roles.role, grant) and name in tables:  # the leader has deleted it
                 await tables.delete(name, "a switchover")
-
-    async def _release(self, replica: Replica) -> None:
-        """End a hold that came after the check. A leader holds no table."""
-        with self._engine.snapshot() as snapshot:
-            upstream = snapshot.table_meta(replica.id).upstream
-        if upstream is not None and upstream.is_held:
-            with suppress(Aborted):  # another node was faster
-                await self._engine.change(replica, Command(type=Command.RELEASE))
 
     def _has(self, position: TablePosition) -> bool:
         """Return whether a table has its final position, and the options that belong to it."""

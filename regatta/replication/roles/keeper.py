@@ -243,7 +243,7 @@ class RoleKeeper(WritePolicy):
     @property
     def is_starting_writes(self) -> bool:
         """Whether the followed tables are about to accept writes."""
-        return self.role.leads and self.role.cause is not RoleCause.FLAGS
+        return self.role.has_taken_lead
 
     async def prepare_creation(self, name: bytes, kind: Creation) -> None:
         """Record whether a table that is about to be created is local. Raises RegattaError."""

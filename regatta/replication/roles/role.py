@@ -73,6 +73,11 @@ class ReplicationRole(NamedTuple):
         numbers = [number for of, number in (self.generation, heard) if of == origin and number]
         return Generation(origin, max(numbers, default=None))
 
+    @property
+    def has_taken_lead(self) -> bool:
+        """Whether a switchover or a promotion has made the cluster accept writes."""
+        return self.leads and self.cause is not RoleCause.FLAGS
+
     def origin_given(self, followed: bytes) -> bytes:
         """Return the newest known origin, if the followed tables come from *followed*."""
         origin = self.generation.origin

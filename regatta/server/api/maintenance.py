@@ -10,6 +10,7 @@ from regatta.base.errors import (
     InvalidArgument,
     NotFound,
     Reason,
+    not_a_follower,
     table_not_found,
 )
 from regatta.base.printable import client_name
@@ -80,9 +81,7 @@ class Maintenance:
     def _follower(self) -> Follower:
         """The node's follower. Raises FailedPrecondition if its cluster accepts writes."""
         if self._replication is None or self._replication.following is None:
-            raise FailedPrecondition(
-                "this cluster follows no other: connect to a follower", reason=Reason.NOT_A_FOLLOWER
-            )
+            raise not_a_follower()
         return self._replication.follower
 
     async def hash(self, request: HashRequest, context: Context) -> HashResponse:

@@ -18,7 +18,7 @@ from regatta.replication.role_problems import (
     second_writer,
     unfollowed_tables,
 )
-from regatta.replication.roles.role import RoleCause, RoleState
+from regatta.replication.roles.role import RoleState
 from regatta.replication.successors import STEPPED_DOWN, Successors
 from regatta.replication.switchover import Switchovers
 from regatta.server.api import response_sizes
@@ -133,7 +133,7 @@ class Replication:
             await add_tables(response, follower, context)
         else:
             response.problem = self.replacement or self.problems.unfollowed
-            response.is_promoted = role.cause is not RoleCause.FLAGS
+            response.is_promoted = role.has_taken_lead
         return response
 
     def _add_local_tables(self, response: ReplicationStatusResponse, context: Context) -> None:

@@ -18,8 +18,8 @@ from regatta.tables.rollback.planning import newest_change
 
 DISCARDED = (
     "the staged keys were discarded, and the table was not changed: another replacement, a "
-    "rollback, a restore or a switchover has begun, someone has written to the selected keys, or "
-    "the client was idle for too long. Start again"
+    "rollback or a restore has begun, someone has written to the selected keys, or the client was "
+    "idle for too long. Start again. A switchover discards staged keys too"
 )
 
 
