@@ -11,7 +11,7 @@ from regatta.base.wire._table_meta cimport (
 )
 from regatta.storage._catalogue cimport REVISION_FLOOR_MAX
 from regatta.storage._outcomes cimport history_begin
-from regatta.storage._positions cimport has_positions
+from regatta.storage._positions cimport has_positions, positions_drop
 
 from regatta.base.errors import Code
 
@@ -102,7 +102,8 @@ cdef int _promote(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *comma
         group.meta.promotion = Promotion(group.meta.upstream.revision, last,
                                          last + group.meta.revision_offset)
     group.meta.role = ROLE_ORDINARY
-    return role_update(txn, meta, group)
+    cdef int code = positions_drop(txn, meta, group.id) if command.drops_positions else 0
+    return code or role_update(txn, meta, group)
 
 
 cdef int revision_raise(MDB_txn *txn, MDB_dbi meta, Group *group, uint64_t floor) noexcept nogil:

@@ -6,10 +6,11 @@ still current, and proposes a command that has no effect if a later role has cha
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 
 from regatta.base import limits
-from regatta.base.errors import Aborted, DataLoss, NotFound
+from regatta.base.errors import Aborted, DataLoss, NotFound, Reason, RegattaError
 from regatta.base.printable import table_name
 from regatta.cluster.replica.format6 import promotion_steps
 from regatta.cluster.replica.table_commands import upstream_command
@@ -42,11 +43,26 @@ async def settle_tables(
     return True
 
 
+@contextmanager
+def unless_deleted() -> Iterator[None]:
+    """Skip the rest of a block if another request has deleted its table."""
+    try:
+        yield
+    except RegattaError as error:
+        if error.reason not in (Reason.TABLE_NOT_FOUND, Reason.TABLE_GONE):
+            raise
+
+
 async def latest_states(engine: Engine, names: Sequence[bytes]) -> list[TableState]:
     """Return those of the tables that exist, with all acknowledged changes. Raises RegattaError."""
+
+    async def catch_up(name: bytes) -> None:
+        with unless_deleted():
+            await engine.catch_up(name)
+
     for first in range(0, len(names), limits.reset_tables_together_max):
         some = names[first : first + limits.reset_tables_together_max]
-        await asyncio.gather(*map(engine.catch_up, some))
+        await asyncio.gather(*map(catch_up, some))
     with engine.snapshot() as snapshot:
         try:
             return list(filter(None, map(snapshot.find, names)))
@@ -101,11 +117,23 @@ def start_writes(
 ) -> list[Command]:
     """Return the commands that make a followed table accept writes after *revision*."""
     if role.cause is RoleCause.SWITCHOVER:
-        return [Command(type=Command.TAKE_OVER, previous_revision=revision)]
-    if not engine.has_table_meta:
+        command = Command(type=Command.TAKE_OVER)
+    elif engine.has_table_meta:
+        command = Command(type=Command.PROMOTE, revision_floor=floor_of(engine, table))
+    else:
         return promotion_steps(table)
-    floor = floor_of(engine, table)
-    return [Command(type=Command.PROMOTE, previous_revision=revision, revision_floor=floor)]
+    command.previous_revision = revision
+    # Another cluster may have read only part of the topic again, and left older values behind.
+    command.drops_positions = has_changed_elsewhere(table) and engine.peers.all_have(ROLE_STATES)
+    return [command]
+
+
+def has_changed_elsewhere(table: TableState) -> bool:
+    """Return whether a table was handed over, and has received a change since."""
+    upstream, hand_over = table.meta.upstream, table.meta.promotion
+    if upstream is None or upstream.was_own or hand_over is None:
+        return False
+    return table.era.changed > hand_over.revision
 
 
 def floor_of(engine: Engine, table: TableState) -> int:

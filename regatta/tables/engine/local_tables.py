@@ -14,7 +14,9 @@ from regatta.base import effects, limits
 from regatta.base.errors import (
     Aborted,
     DataLoss,
+    FailedPrecondition,
     InvalidArgument,
+    Outcome,
     Reason,
     RegattaError,
     ResourceExhausted,
@@ -346,7 +348,16 @@ class Tables:
                         await wait_for_revision(replica, replica.done + 1)
 
     async def for_restore(self, name: bytes, client: str) -> Replica:
-        """Return the replica of a table that is to be restored, even if it is damaged."""
+        """Return the replica of a table that is to be restored or refilled, even if it is damaged.
+
+        Raises FailedPrecondition if another cluster accepts its writes: it would stop following.
+        """
+        if not self._policy.accepts_writes(name):
+            raise FailedPrecondition(
+                "the table follows a leader cluster: replace it there; nothing was written",
+                reason=Reason.NOT_LEADER_CLUSTER,
+                outcome=Outcome.NOT_APPLIED,
+            )
         damaged = self.damaged.get(name)
         return damaged or await self.for_write(name, is_explicit=True, client=client)
 

@@ -18,6 +18,7 @@ from tests.integration.kafka.mock_cluster import MockCluster
 from tests.integration.replication.clusters import (
     content,
     problem_of,
+    start_chain,
     wait_until_equal,
     wait_until_followed,
 )
@@ -153,6 +154,46 @@ def test_kafka_topic_moves_with_restarts_before_and_after_a_switchover(site):
         wait_until_equal(site.client(leader), here, "orders")
         assert here.switchover().table_count == 1
     assert copy_count(hub, eu) == 1
+
+
+@pytest.mark.parametrize(("way_back", "retention_s"), [("switchover", 0), ("promotion", 3600)])
+def test_topic_is_read_again_only_if_another_cluster_has_changed_its_table(
+    site, way_back, retention_s
+):
+    (hub, _), (there, here) = start_chain(site, (), ())
+    broker, flags, table = MockCluster(), hub.flags, there.table("table")
+    table.set_retention(retention_s)
+
+    def consume_and_hand_over(key):
+        broker.produce("table", [(key, b"new")])
+        kafka = f"--kafka.brokers={broker.address}", f"--kafka.group-id={key.decode()}"
+        hub.flags = (*flags, *kafka, "--kafka.topics=table")
+        hub.restart()
+        wait_until(lambda: all(table.get(one) for one in (key, b"first")), "the records")
+        hub.flags = flags
+        hub.restart()
+        wait_until_equal(there, here, "table")
+        wait_until_followed(here, "table")
+        here.switchover()
+        return table.get("first")
+
+    first = consume_and_hand_over(b"first")
+    there.switchover()
+    assert consume_and_hand_over(b"second") == first
+    table.delete("first")  # as an old tombstone does, if the successor reads only part of the topic
+    there.switchover() if way_back == "switchover" else there.promote(force=True)
+    assert consume_and_hand_over(b"third").value == b"new"
+
+
+def test_refill_is_rejected_while_the_table_is_followed(site):
+    (_, eu), (there, here) = start_chain(site, (), ())
+    (broker := MockCluster()).produce("table", [(b"record", b"1")])
+    eu.flags += f"--kafka.brokers={broker.address}", "--kafka.topics=table"
+    eu.restart()
+    with pytest.raises(FailedPrecondition, match="follows a leader cluster"):
+        here.tables.refill("table")
+    there.table("table").put("new", "1")
+    assert [pair.key for pair in wait_until_equal(there, here, "table")] == [b"key", b"new"]
 
 
 def test_clusters_of_three_nodes_switch_over_under_load(site):

@@ -214,7 +214,9 @@ def promoted_log() -> Log:
         "release": Command(type=Command.RELEASE),
         "promote": Command(type=Command.PROMOTE, previous_revision=COPIED, revision_floor=10**14),
         "hand over": upstream_command(Command.HAND_OVER, Upstream(CLUSTER, 0)),
-        "take over": Command(type=Command.TAKE_OVER, previous_revision=10**14 + 1),
+        "take over": Command(
+            type=Command.TAKE_OVER, previous_revision=10**14 + 1, drops_positions=True
+        ),
         "hand over again": fenced,
         "require a copy": Command(type=Command.REQUIRE_COPY, previous_revision=10**14 + 3),
     }

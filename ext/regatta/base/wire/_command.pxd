@@ -129,6 +129,7 @@ cdef struct Command:
     Slice txn                   # an mvcc.v1.Txn, or for ETCD_TXN a TxnRequest
     bint has_leases
     bint is_replacement
+    bint drops_positions
     bint counts_versions        # not encoded: set by whoever applies it to a key space
     size_t answer_bytes_max     # limit for a transaction's responses; 0 for the default
     uint64_t time_ms            # start time of TTLs; for EXPIRE, the latest expiry time to delete

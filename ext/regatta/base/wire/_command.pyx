@@ -97,6 +97,8 @@ cdef int _fields_decode(Slice message, Command *command) noexcept nogil:
                 command.has_leases = field.value != 0
             elif field.number == 121:
                 command.is_replacement = field.value != 0
+            elif field.number == 122:
+                command.drops_positions = field.value != 0
         elif field.kind == KIND_BYTES:
             if field.number == 3:
                 if _pair_merge(field.bytes, &command.kv) < 0:
