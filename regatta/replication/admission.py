@@ -49,6 +49,7 @@ async def admit(
         is_current=len(first.path) == 1 or listed_s(first, begun_s) > follower.roles.changed_s,
         is_from_successor=uses_stored_address(follower),
         deleted=deleted_here(engine, follower, first) if role.lost_deletions is None else None,
+        heard=follower.heard_generation,
     )
     match await follower.roles.handle(event):
         case RoleAction.REJECT_EARLY:

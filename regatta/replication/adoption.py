@@ -33,7 +33,7 @@ from regatta.replication.rewinding import begin_rewind, diverged_names
 from regatta.replication.roles.events import AdoptionRequested
 from regatta.replication.roles.machine import joined
 from regatta.replication.roles.role import RoleCause
-from regatta.replication.roles.settling import latest_states
+from regatta.replication.roles.settling import latest_states, unless_deleted
 from regatta.storage.table_meta import TableOptions
 from regatta.tables.engine import Engine, newest_revision
 from regatta.tables.history.epochs import replaces
@@ -169,7 +169,8 @@ async def adopt(engine: Engine, follower: Follower, planned: AdoptResponse, clie
     await follower.wait_until_connected(limits.switchover_wait_s)
     diverged = set(await diverged_names(engine, ()))
     for table in planned.tables:
-        if table.name in diverged and follower.is_gone(table.name):
-            await engine.tables.delete(table.name, client)
-        elif table.name in diverged:
-            await begin_rewind(engine, follower.link, table.name, client)
+        with unless_deleted():
+            if table.name in diverged and follower.is_gone(table.name):
+                await engine.tables.delete(table.name, client)
+            elif table.name in diverged:
+                await begin_rewind(engine, follower.link, table.name, client)

@@ -21,7 +21,7 @@ from regatta.replication.rewinding import (
     rewind_position,
 )
 from regatta.replication.roles.events import DeletionsSaved
-from regatta.replication.roles.settling import UNKNOWN_REVISION
+from regatta.replication.roles.settling import UNKNOWN_REVISION, unless_deleted
 from regatta.storage._history_reads import era_before
 from regatta.storage.table_meta import TableOptions
 from regatta.tables.engine import Engine, readable
@@ -34,9 +34,10 @@ async def find(engine: Engine, follower: Follower, names: Sequence[bytes]) -> li
     """Return those of the named tables, or of all, that an operator must rewind."""
     found = {}
     for name in await diverged_names(engine, names):
-        table = await describe(engine, follower, name)
-        if table is not None and await diverged_names(engine, [name]):
-            found[name] = table
+        with unless_deleted():
+            table = await describe(engine, follower, name)
+            if table is not None and await diverged_names(engine, [name]):
+                found[name] = table
     for name in follower.roles.role.lost_deletions or ():
         if not names or name in names:
             revision = max(engine.revision_of(name)[0], 1)
@@ -51,7 +52,8 @@ async def rewind(engine: Engine, follower: Follower, names: Sequence[bytes], cli
     deleted = frozenset(follower.roles.role.lost_deletions or ()).intersection(names)
     if others := [name for name in names if name in engine.tables or name not in deleted]:
         for name in await diverged_names(engine, others):
-            await begin_rewind(engine, follower.link, name, client)
+            with unless_deleted():
+                await begin_rewind(engine, follower.link, name, client)
             log.warning("%s is rewinding table %s", client_name(client), table_name(name))
     await follower.roles.handle(DeletionsSaved(deleted))
 

@@ -30,17 +30,21 @@ EARLIER_LEADER = (
     "replication status` there shows what to do"
 )
 REBUILT_LEADER = (
-    "two clusters accept writes: the former leader at {} has lost its tables. Make it follow this "
-    "cluster, or remove its address from --replication.leader-address here"
+    "two clusters accept writes: the former leader at {} has lost its tables. Back it up, and make "
+    "it follow this cluster from empty directories and without --tables.names; or remove its "
+    "address from --replication.leader-address here"
 )
 REPLACED_ORIGIN = (
     "two clusters accept writes: another was promoted, and this cluster does not follow it. "
     "`regatta replication status` at this cluster's leader shows what to do"
 )
-WITHOUT_ADDRESS = "set --replication.leader-address, or run `regatta replication promote`"
+WITHOUT_ADDRESS = (
+    "set --replication.leader-address, or run `regatta replication promote`. If this cluster was "
+    "never meant to follow, delete the followed tables instead"
+)
 UNRELATED_LEADER = (
-    "the leader's address leads to another cluster. If the leader was rebuilt, run `regatta "
-    "replication adopt`"
+    "the leader's address leads to another cluster. If the writes had moved elsewhere, correct "
+    "--replication.leader-address. If the leader was rebuilt, run `regatta replication adopt`"
 )
 DIVERGED = "the leader has another history. Run `regatta replication rewind`"
 NOT_WRITABLE = "a change of this cluster's role is unfinished. The log shows why"

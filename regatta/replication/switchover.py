@@ -44,6 +44,7 @@ from regatta.replication.reports import name_characters_max
 from regatta.replication.roles.events import CaughtUp, Declined, FollowRequested, Granted
 from regatta.replication.roles.machine import RoleAction, is_valid
 from regatta.replication.roles.role import Generation, RoleCause
+from regatta.replication.roles.settling import unless_deleted
 from regatta.tables.backups.restored_revisions import raise_new_tables
 from regatta.tables.engine import Engine
 from regatta.tables.history.revisions import wait_for_origin
@@ -207,8 +208,9 @@ class Switchovers:
                 await asyncio.sleep(0.001)
         for name in tables.followed - {position.table for position in handed.positions}:
             await tables.refresh()
-            if is_valid(self._roles.role, grant) and name in tables:  # the leader has deleted it
-                await tables.delete(name, "a switchover")
+            if is_valid(self._roles.role, grant):  # the leader has deleted it
+                with unless_deleted():
+                    await tables.delete(name, "a switchover")
 
     def _has(self, position: TablePosition) -> bool:
         """Return whether a table has its final position, and the options that belong to it."""

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from regatta.base import limits
 from regatta.base.errors import StartError
+from regatta.base.printable import printable
 from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.arguments.times import span_s, ttl_s_max
 from regatta.cli.client import quotas, refilling, table_listing, target
@@ -16,6 +17,7 @@ from regatta.cli.exits import SUCCESS
 from regatta.cli.formats.encoding import as_utf8
 from regatta.cli.output.confirmation import is_confirmed
 from regatta.cli.output.facts import add_format_flag, print_facts
+from regatta.cli.output.text import print_notice
 from regatta_client.errors import about
 
 if TYPE_CHECKING:
@@ -41,6 +43,10 @@ set-quota limits the size of tables or their number of keys, and quotas lists th
 
 refill reads the Kafka topic of a table again, with the node's current settings. The old table keeps
 serving until the new one replaces it. Keys that the topic no longer has are lost."""
+COPY_WARNING = (
+    "regatta: warning: only this follower's copy of {} was deleted. It is copied again if the "
+    "leader still has the table"
+)
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -69,7 +75,18 @@ def run(arguments: Sequence[str]) -> int:
             )
         elif options.yes or is_confirmed(f"Delete {', '.join(options.names)} with all keys?"):
             change(options.names, client.tables.delete)
+            warn_of_copies(client, options.names)
     return SUCCESS
+
+
+def warn_of_copies(client: "Client", deleted: Sequence[str]) -> None:
+    """Name the deleted tables that the node will copy from its leader cluster again."""
+    from regatta_client import RegattaError
+
+    with suppress(RegattaError):  # the deletion has succeeded
+        for table in client.replication().tables:
+            if table.name in deleted and table.leader_revision:
+                print_notice(COPY_WARNING.format(printable(table.name)))
 
 
 def check(options: argparse.Namespace) -> None:

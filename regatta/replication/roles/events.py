@@ -32,6 +32,7 @@ class StreamBegun:
     is_current: bool = False  # the sender leads, or has heard from a leader since the hand-over
     is_from_successor: bool = False  # which serves no stream before it has taken over
     deleted: tuple[bytes, ...] | None = None  # the sender's tables that were deleted here, if known
+    heard: Generation | None = None  # in the previous stream; a follower does not store each one
 
 
 @dataclass(frozen=True, slots=True)

@@ -227,7 +227,7 @@ def rejection_of(role: ReplicationRole, stream: events.StreamBegun) -> RoleActio
         return RoleAction.REJECT_RIVAL
     if role.leads or (stream.followed and not are_related(known, origin)):
         return RoleAction.REJECT_UNRELATED
-    if role.generation.is_after(stream.generation):
+    if role.generation_of(origin, stream.heard or role.generation).is_after(stream.generation):
         return RoleAction.REJECT_ENDED
     is_waiting = role.state is RoleState.HANDING_OVER and origin == role.generation.origin
     return RoleAction.REJECT_EARLY if is_waiting and not has_taken_over(role, stream) else None

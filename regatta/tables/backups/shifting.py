@@ -18,7 +18,9 @@ from regatta.storage._read_snapshot import RestoreState
 from regatta.tables.backups.backup_stream import RestoreStep
 from regatta.tables.engine import Engine, ReadSnapshot, Replica
 
-SUPERSEDED = "this restore was cancelled, or superseded by another restore of the table"
+SUPERSEDED = (
+    "this restore was cancelled, or superseded by another restore of the table or by a switchover"
+)
 
 first_position = 1 << 62  # lowest position of a shift step: above any byte offset in a backup
 batch_keys_max = 250  # keys per log entry; each may be on a different page

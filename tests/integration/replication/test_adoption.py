@@ -2,6 +2,7 @@
 
 import json
 import random
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -54,6 +55,19 @@ def test_each_level_adopts_the_leader_and_saves_its_tables(site, has_switched):
             assert client.status().errors == []
     assert [table.name for table in here.tables.list()] == ["own", "table"]
     assert below.switchover().table_count == 1
+
+
+def test_concurrent_adoptions_both_delete_the_tables_that_the_leader_lacks(site):
+    (hub, _), (there, here) = start_chain(site, (), ())
+    for name in (names := [f"gone{number}" for number in range(20)]):
+        there.table(name).put("key", "1")
+    wait_until_followed(here, *names)
+    put_back(hub, None)
+    (there := site.client(hub)).table("table").put("new", "1")
+    with ThreadPoolExecutor() as threads:
+        list(threads.map(here.adopt, [b""] * 2))
+    wait_until_equal(there, here, "table")
+    assert [table.name for table in here.tables.list()] == ["table"]
 
 
 def test_adoption_refuses_the_wrong_leader_and_survives_a_restart(site):

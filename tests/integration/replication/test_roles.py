@@ -108,6 +108,24 @@ def test_generation_before_two_switchovers_is_not_followed_and_ends(site):
     assert there.replication().role == "replaced"
 
 
+def test_follower_that_has_never_led_rejects_an_ended_generation(site):
+    (hub, eu), (_, here) = start_chain(site, (), ())
+    copy_directories(hub, site.directory / "copy")
+    site.start(edge := site.member("edge", leaders=(hub,)))
+    wait_until_followed(here, "table")
+    here.switchover()
+    here.table("later").put("key", "1")
+    wait_until_followed(below := site.client(edge), "later")
+    eu.kill_9()
+    put_back(hub, site.directory / "copy")
+    edge.wait_for_line("it does not know of the last switchover")
+    with pytest.raises(Unavailable):
+        below.table("table").put("misrouted", "1")
+    eu.start()
+    here.table("table").put("new", "1")
+    assert [pair.key for pair in wait_until_equal(here, below, "table")] == [b"key", b"new"]
+
+
 def test_leader_reports_a_former_leader_that_has_lost_its_directories(site):
     (hub, eu), (there, here) = start_chain(site, (), ())
     here.switchover()
@@ -163,6 +181,19 @@ def test_follower_reports_that_its_leader_is_silent(site):
     assert [(table["name"], table["is_held"]) for table in status["tables"]] == [("table", False)]
     [member] = json.loads(run(eu, "members", "list", "--wait", "-o", "json").stdout)
     assert (member["id"], member["role"]) == (1, "voter")
+
+
+def test_deletion_without_the_leader_says_that_only_the_copy_is_gone(site):
+    (hub, eu), (there, here) = start_chain(site, (), ())
+    here.switchover()
+    wait_until_followed(there, "table")
+    eu.kill_9()
+    wait_until(lambda: there.replication().problem, "the lost connection")
+    done = run(hub, "tables", "delete", "table", "--yes")
+    assert (done.returncode, "only this follower's copy" in done.stderr) == (0, True)
+    eu.start()
+    wait_until_followed(there, "table")
+    assert run(eu, "tables", "delete", "table", "--yes").stderr == ""
 
 
 def test_follower_without_its_flag_is_unhealthy_until_it_is_promoted(site):

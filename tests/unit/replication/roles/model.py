@@ -235,7 +235,7 @@ class Model:
         before = world.clusters[at]
         is_from_successor = NAMES[sender] in before.role.addresses
         event = events.StreamBegun(
-            caller, generation, before.followed, is_current, is_from_successor
+            caller, generation, before.followed, is_current, is_from_successor, heard=before.heard
         )
         world, action = self.handle(world, at, event)
         if action is not RoleAction.FOLLOW:
