@@ -8,6 +8,7 @@ from enum import IntEnum
 from typing import Self
 
 from regatta.base import limits
+from regatta.base.start_error import StartError as StartError
 from regatta_client.reasons import Outcome as Outcome, Reason as Reason
 
 # Error texts used by more than one module. Released clients compare some of them.
@@ -245,16 +246,6 @@ HTTP_FAULTS = {
         reason=Reason.REQUEST_TOO_LARGE,
     ),
 }
-
-
-class StartError(Exception):
-    """The node cannot start. str() is one line; *remedy* says what to do, and may be empty."""
-
-    def __init__(self, problem: str, remedy: str = "", *, usage: bool = False) -> None:
-        super().__init__(problem)
-        self.remedy = remedy
-        # True if the command line was invalid: the exit code is then 2, not 1.
-        self.usage = usage
 
 
 def too_long(field: str, size: int) -> FailedPrecondition:

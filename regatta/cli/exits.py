@@ -1,6 +1,6 @@
 """Exit codes, and the errors that carry them."""
 
-from regatta.base.errors import StartError
+from regatta.base.start_error import StartError
 
 SUCCESS = 0
 FAILED = 1  # a server error or a local error

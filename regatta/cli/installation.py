@@ -4,7 +4,7 @@ import platform
 from pathlib import Path
 
 from regatta import __version__
-from regatta.base.errors import StartError
+from regatta.base.start_error import StartError
 
 SITE = Path(__file__).parents[2]
 # Packages that share files with regatta-kv, so that uninstalling either one removes those files.

@@ -8,8 +8,8 @@ from contextlib import suppress
 from io import TextIOWrapper
 from typing import NoReturn
 
-from regatta.base.errors import StartError
 from regatta.base.printable import printable
+from regatta.base.start_error import StartError
 from regatta.cli.exits import FAILED, INTERRUPTED, SUCCESS, Misread, exit_code_of
 from regatta.cli.registry import COMMANDS, module_of
 
