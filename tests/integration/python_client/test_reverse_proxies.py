@@ -63,6 +63,7 @@ class Workload:
                 self.mirrors.append(mirror)
                 listening, waiting = threads.submit(listen), threads.submit(wait_for_lock)
                 while not self.is_over.wait(0.01):
+                    assert not listening.done(), listening.result()
                     try:
                         table.increment(key := uuid4().hex.encode())
                         self.acknowledged[0].append(key)
@@ -92,6 +93,7 @@ class Workload:
                 self.mirrors.append(mirror)
                 listening, waiting = map(asyncio.create_task, [listen(), wait_for_lock()])
                 while not await asyncio.sleep(0.01, self.is_over.is_set()):
+                    assert not listening.done(), listening.result()
                     try:
                         await table.increment(key := uuid4().hex.encode())
                         self.acknowledged[1].append(key)
@@ -118,7 +120,16 @@ class Workload:
             newest = [keys[at : at + 1] for keys, at in zip(self.acknowledged, counts, strict=True)]
             return all(keys and self.has_seen(keys) for keys in newest)
 
-        wait_until(has_progressed, lambda: self.write_errors[-3:])
+        def state() -> dict[str, object]:
+            parts = {
+                "written": self.acknowledged,
+                "watched": self.watched,
+                "mirrored": self.mirrors,
+            }
+            sizes = {name: list(map(len, part)) for name, part in parts.items()}
+            return {"awaited": counts, **sizes, "errors": self.write_errors[-3:]}
+
+        wait_until(has_progressed, state)
 
 
 @pytest.fixture(scope="module")

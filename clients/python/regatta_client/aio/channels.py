@@ -100,13 +100,16 @@ class AsyncChannels:
                 with connection.waiting():
                     async with time_limit(call, first_s):
                         found = await anext(responses, None)
+                        # A node may hang between its only page and the end of the call.
+                        is_only = is_endless and not getattr(found, "more", True)
+                        ahead = await anext(responses, None) if is_only else None
                     has_begun = not needs_revision or getattr(found, "revision", 0) > 0
                     while has_begun and found is not None:
                         connection.note_answer()
                         yield found
                         if os.getpid() != process_id:
                             raise fork_error(connection)
-                        found = await anext(responses, None)
+                        found, ahead = ahead or await anext(responses, None), None
                 if has_begun:
                     return
                 wait_s = tries.wait_s(READS_AT.missing_at(tries.node.address.url))

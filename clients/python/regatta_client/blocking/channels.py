@@ -99,13 +99,16 @@ class Channels:
                 with connection.waiting():
                     with time_limit(call, first_s):
                         found = next(responses, None)
+                        # A node may hang between its only page and the end of the call.
+                        is_only = is_endless and not getattr(found, "more", True)
+                        ahead = next(responses, None) if is_only else None
                     has_begun = not needs_revision or getattr(found, "revision", 0) > 0
                     while has_begun and found is not None:
                         connection.note_answer()
                         yield found
                         if os.getpid() != process_id:
                             raise fork_error(connection)
-                        found = next(responses, None)
+                        found, ahead = ahead or next(responses, None), None
                 if has_begun:
                     return
                 wait_s = tries.wait_s(READS_AT.missing_at(tries.node.address.url))
