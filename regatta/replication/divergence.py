@@ -11,7 +11,7 @@ from regatta.base.printable import client_name, table_name
 from regatta.pb.following_pb2 import TablePosition
 from regatta.pb.members_pb2 import SWITCHOVERS
 from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.regatta_pb2 import DivergedTable, HistoryChange
+from regatta.pb.regatta_pb2 import DivergedTable
 from regatta.replication.followed_table import FollowedTable
 from regatta.replication.follower_node import Follower
 from regatta.replication.rewinding import (
@@ -22,7 +22,6 @@ from regatta.replication.rewinding import (
 )
 from regatta.replication.roles.events import DeletionsSaved
 from regatta.replication.roles.settling import UNKNOWN_REVISION, unless_deleted
-from regatta.storage._history_reads import era_before
 from regatta.storage.table_meta import TableOptions
 from regatta.tables.engine import Engine, readable
 from regatta.tables.history.entry_batches import BatchCursor, position_in
@@ -79,10 +78,12 @@ async def describe(engine: Engine, follower: Follower, name: bytes) -> DivergedT
 def was_created_again(engine: Engine, name: bytes) -> bool:
     """Return whether an old leader has deleted a table after the last revision that it shares."""
     with engine.snapshot() as snapshot:
-        upstream, ended = readable(snapshot.find(name)).meta.upstream, era_before(snapshot, name)
-    if upstream is None or ended is None or ended.cause != HistoryChange.TABLE_DELETED:
+        table = readable(snapshot.find(name))
+    upstream = table.meta.upstream
+    if upstream is None or not upstream.was_own or table.meta.promotion:  # it began as a copy
         return False
-    return upstream.was_own and UNKNOWN_REVISION < upstream.revision < ended.end
+    # A new table begins above the revisions of deleted ones. The history may lack the deletion.
+    return UNKNOWN_REVISION < upstream.revision < table.first_index - 1
 
 
 def lost_options(engine: Engine, name: bytes, leaders: TableOptions) -> dict[str, int]:

@@ -225,6 +225,8 @@ def test_rewind_saves_lost_deletions_and_options_and_skips_other_tables(site):
     for name in "deleted", "limited", "renewed":
         there.table(name).put("key", "1")
     wait_until_followed(here, "deleted", "limited", "renewed")
+    there.table("renewed").set_retention(0)  # the deletion must be found without a history
+    wait_until(lambda: not here.table("renewed").history_status().retention_s, "the option")
     eu.kill_9()
     for name in "deleted", "renewed":
         there.tables.delete(name)
@@ -245,6 +247,7 @@ def test_rewind_saves_lost_deletions_and_options_and_skips_other_tables(site):
         ("deleted", "table-deleted", None),
         ("limited", "table-options", {"quota_keys": 7}),
         ("renewed", "table-deleted", None),
+        ("renewed", "table-options", {"history_retention_ms": 0}),
     ]
     assert (there.divergence(), there.status().errors) == ([], [])
     assert there.switchover().table_count == 4
