@@ -3,9 +3,13 @@
 from contextlib import closing
 from typing import ClassVar
 
+import grpc
+
 from regatta.etcd.pb.kv_pb2 import Event
 from regatta.pb.regatta_pb2 import WatchRequest, WatchResponse
 from regatta_client import OutOfRange
+from regatta_client.errors import error_of
+from regatta_client.reasons import Reason
 from testing.etcd import Client as EtcdClient, etcd_client
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.positions.contents import TABLE, Pairs
@@ -74,7 +78,15 @@ class TokenWatch(Reader):
         assert self._read()
 
     def finish(self) -> Ending:
-        has_started_over = self._read()
+        return wait_until(self._resume, "a node that knows whether it is behind")
+
+    def _resume(self) -> Ending | None:
+        try:
+            has_started_over = self._read()
+        except grpc.RpcError as error:
+            if error_of(error, "").reason != Reason.STALE_NODE:
+                raise
+            return None  # a follower has not heard from its leader in time, and asks for a retry
         return Ending(self._pairs, has_started_over)
 
     def _read(self) -> bool:
