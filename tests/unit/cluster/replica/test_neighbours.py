@@ -178,19 +178,21 @@ async def make_and_delete(engine: Engine, name: bytes) -> None:
     await engine.tables.delete(name)
 
 
-def deleted_replicas() -> int:
+def deleted_replicas() -> set[Replica]:
     gc.collect()
-    return sum(isinstance(one, Replica) and one.is_deleted for one in gc.get_objects())
+    return {one for one in gc.get_objects() if isinstance(one, Replica) and one.is_deleted}
 
 
 def test_deleted_tables_leave_nothing_in_memory(tmp_path: Path) -> None:
+    earlier = deleted_replicas()  # of other tests in this process
+
     async def run() -> None:
         nodes = Neighbours(tmp_path, NODES)
         await nodes.start(*NODES)
         for turn in range(5):
             names = [b"%d-%d" % (turn, number) for number in range(20)]
             await asyncio.gather(*[make_and_delete(nodes.engines[1], name) for name in names])
-        await wait_until_async(lambda: not deleted_replicas())
+        await wait_until_async(lambda: deleted_replicas() <= earlier)
         await nodes.close()
 
     virtual_time.run(run())
