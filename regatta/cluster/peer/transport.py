@@ -65,6 +65,7 @@ class Transport:
         self._tls = tls
         self._known = known
         self._servers: list[asyncio.Server] = []
+        self._is_closed = False
         self._inbound: dict[int, InboundConnection] = {}  # the newest connection of each peer
         self.refusals = PacedLog(logger, *refusals_logged)
         self._queue_bytes_max = queue_bytes_max
@@ -126,6 +127,7 @@ class Transport:
 
     async def close(self) -> None:
         """Close all connections."""
+        self._is_closed = True
         for server in self._servers:
             server.close()
         for connection in [*self._inbound.values(), *self._inbound_requests.values()]:
@@ -225,6 +227,9 @@ class Transport:
 
     def add_inbound(self, connection: "InboundConnection", node: int) -> None:
         """Use this connection from *node*, and close its previous one."""
+        if self._is_closed:  # during the handshake; the peer must connect to the next transport
+            connection.end()
+            return
         connections = self._inbound_requests if connection.asks else self._inbound
         before = connections.get(node)
         connections[node] = connection

@@ -9,6 +9,7 @@ cdef class Transport:
     cdef object _tls
     cdef object _known
     cdef list _servers
+    cdef bint _is_closed
     cdef dict _inbound
     cdef readonly object refusals
     cdef readonly dict links

@@ -108,6 +108,27 @@ def test_messages_of_all_groups_arrive_in_order(tmp_path: Path) -> None:
     run(scenario())
 
 
+def test_peer_reconnects_if_transport_is_replaced_during_handshake(tmp_path: Path) -> None:
+    async def scenario() -> None:
+        async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
+            handshakes, is_replaced = [], asyncio.Event()
+
+            async def persist_slowly(node: int, _: bytes) -> None:
+                handshakes.append(node)
+                await is_replaced.wait()
+
+            two.known.persist = persist_slowly
+            await wait_until_async(lambda: len(handshakes) >= 2)  # one in each direction
+            await two.transport.close()
+            is_replaced.set()
+            again = Node(identity(2), two.port, {1: one.port}, tmp_path / str(two.port))
+            await again.transport.listen(await bind("127.0.0.1", two.port))
+            await wait_until_async(lambda: one.transport.send(GROUP, beat(1, 2)) or again.heard)
+            await again.transport.close()
+
+    run(scenario())
+
+
 @pytest.mark.parametrize(
     ("second", "reason"),
     [
