@@ -204,7 +204,7 @@ connection_busy_calls_max = 128
 # are more, it looks tables up in the catalogue.
 view_tables_max = 1_000
 
-# gc.freeze() is called after this many new tables: scanning 100 takes the garbage collector 2 ms.
+# gc.freeze() is called once the peak table count has grown by this much: scanning 100 takes 2 ms.
 tables_frozen_together = 100
 
 emptied_lines_max = 20  # log lines about emptied tables per emptied_lines_s

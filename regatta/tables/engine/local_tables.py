@@ -76,6 +76,7 @@ class Tables:
         self.cluster_id = b""  # identifies this cluster to others; empty until it is needed
         self._names: dict[int, bytes] = {}  # names of intact and damaged tables, by group
         self._unopened: dict[bytes, None] = {}  # created in the catalogue, but not opened yet
+        self._frozen_count = 0  # of tables, at the last gc.freeze()
         self._reopening: asyncio.TimerHandle | None = None
         self._creating: dict[bytes, asyncio.Future[Replica]] = {}
         self._creations = asyncio.Semaphore(limits.tables_made_together_max)
@@ -283,8 +284,10 @@ class Tables:
                     replica = self._add(table)
                     if self.on_opened is not None:
                         self.on_opened(replica)
-            if len(self.intact) % limits.tables_frozen_together < len(new):
+            if len(self.intact) >= self._frozen_count + limits.tables_frozen_together:
                 # Tables are long-lived: keep the garbage collector from rescanning all of them.
+                # Frozen cycles are never freed, so only a new maximum may cause this.
+                self._frozen_count = len(self.intact)
                 gc.freeze()
         self._unopened.clear()
 

@@ -192,9 +192,26 @@ def test_deleted_tables_leave_nothing_in_memory(tmp_path: Path) -> None:
         for turn in range(5):
             names = [b"%d-%d" % (turn, number) for number in range(20)]
             await asyncio.gather(*[make_and_delete(nodes.engines[1], name) for name in names])
-        await wait_until_async(lambda: deleted_replicas() <= earlier)
+        await asyncio.sleep(10)
+        assert deleted_replicas() <= earlier
         await nodes.close()
 
+    virtual_time.run(run())
+
+
+def test_tables_that_come_and_go_are_not_exempt_from_garbage_collection(tmp_path, monkeypatch):
+    async def run():
+        nodes = Neighbours(tmp_path, (1,))
+        await nodes.start(1)
+        await write(nodes.engines[1], put(b"key"))
+        await make_and_delete(nodes.engines[1], b"first")
+        frozen_count = gc.get_freeze_count()
+        for number in range(20):
+            await make_and_delete(nodes.engines[1], b"%d" % number)
+        assert gc.get_freeze_count() <= frozen_count
+        await nodes.close()
+
+    monkeypatch.setattr(limits, "tables_frozen_together", 2)
     virtual_time.run(run())
 
 
