@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 from regatta.base import limits
-from regatta.base.errors import Aborted, DataLoss, NotFound, Reason, RegattaError
+from regatta.base.errors import Aborted, DataLoss, Reason, RegattaError
 from regatta.base.printable import table_name
 from regatta.cluster.replica.format6 import promotion_steps
 from regatta.cluster.replica.table_commands import upstream_command
@@ -24,6 +24,7 @@ from regatta.tables.history.epochs import log_base, replaces
 
 log = logging.getLogger("regatta.following")
 
+DELETED = Reason.TABLE_NOT_FOUND, Reason.TABLE_GONE
 UNKNOWN_REVISION = 1  # as the last revision that a replaced table shares with its successor
 
 
@@ -49,7 +50,7 @@ def unless_deleted() -> Iterator[None]:
     try:
         yield
     except RegattaError as error:
-        if error.reason not in (Reason.TABLE_NOT_FOUND, Reason.TABLE_GONE):
+        if error.reason not in DELETED:
             raise
 
 
@@ -83,8 +84,10 @@ async def settle_table(engine: Engine, role: ReplicationRole, table: TableState)
             return True
         for command in commands_for(engine, role, table):
             await engine.change(replica, command)
-    except (Aborted, NotFound):
-        return False
+    except RegattaError as error:
+        if isinstance(error, Aborted) or error.reason in DELETED:
+            return False
+        raise
     if role.state is RoleState.REPLACED and table.meta.upstream is None:
         name_text = table_name(name)
         log.error("table %s no longer accepts writes: another cluster was promoted", name_text)
