@@ -189,10 +189,10 @@ class Measures:
                 writer.finish(TIMEOUT_S)
         return [writer.latency_s(0.99) * 1e3 for writer in writers]
 
-    def _fill(self, count: int) -> float:
+    def _fill(self, count: int, extra_s: float = 0.0) -> float:
         """Put keys that expire in random order within one second; return that second's start."""
         draw, value = random.Random(count), bytes(100)
-        end_s = time.monotonic() + FILL_S * self._scale + 2.5 * TURN_S
+        end_s = time.monotonic() + FILL_S * self._scale + 2.5 * TURN_S + extra_s
         for first in range(0, count, FILL_PAIRS):
             request = TxnRequest(table=pairs.TABLE)
             left_ms = max(int(1000 * (end_s - time.monotonic())), 1)
@@ -201,9 +201,11 @@ class Measures:
                 put.key, put.value = b"end-%012d" % number, value
                 put.ttl_ms = left_ms + draw.randrange(1000)
             self._kv.txn(request, timeout=TIMEOUT_S)
-        if time.monotonic() > end_s - 2.0:
+        if (overrun_s := time.monotonic() - (end_s - 2.0)) <= 0:
+            return end_s
+        if extra_s > TIMEOUT_S:
             raise ProgramError("the machine is too busy to store the keys in time")
-        return end_s
+        return self._fill(count, 2 * (extra_s + overrun_s))
 
     def late(self) -> None:
         """Print how long after their expiry time keys are deleted, idle and under load."""
