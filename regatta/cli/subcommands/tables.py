@@ -74,19 +74,15 @@ def run(arguments: Sequence[str]) -> int:
                 client, options.names, options.format, is_sure=options.yes, force=options.force
             )
         elif options.yes or is_confirmed(f"Delete {', '.join(options.names)} with all keys?"):
-            change(options.names, client.tables.delete)
-            warn_of_copies(client, options.names)
+            change(options.names, lambda name: delete(client, name))
     return SUCCESS
 
 
-def warn_of_copies(client: "Client", deleted: Sequence[str]) -> None:
-    """Name the deleted tables that the node will copy from its leader cluster again."""
-    from regatta_client import RegattaError
-
-    with suppress(RegattaError):  # the deletion has succeeded
-        for table in client.replication().tables:
-            if table.name in deleted and table.leader_revision:
-                print_notice(COPY_WARNING.format(printable(table.name)))
+def delete(client: "Client", name: str) -> None:
+    """Delete a table, and warn if the node may copy it from its leader cluster again."""
+    was_copy = client.tables.delete(name)
+    if was_copy:
+        print_notice(COPY_WARNING.format(printable(name)))
 
 
 def check(options: argparse.Namespace) -> None:

@@ -129,13 +129,14 @@ class TablesService:
             raise Unimplemented(
                 "method Delete not implemented for follower", reason=Reason.NOT_LEADER_CLUSTER
             )
+        was_copy = self._follower is not None and not self._follower.is_local(name)
         context.proposed = True
         try:
             async with self._before_hand_over(name):
                 await self._engine.tables.delete(name, context.peer, context.author())
         except NotFound:
             raise InvalidArgument(TABLE_NOT_FOUND, reason=Reason.TABLE_NOT_FOUND) from None
-        return DeleteTableResponse()
+        return DeleteTableResponse(was_copy=was_copy)
 
     async def raise_revision(
         self, request: RaiseRevisionRequest, context: Context

@@ -6,6 +6,7 @@ import subprocess
 
 import pytest
 
+from regatta.replication.follower_node import NO_RESPONSE
 from regatta_client import FailedPrecondition, Unavailable, Unimplemented
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.auth import files
@@ -183,12 +184,15 @@ def test_follower_reports_that_its_leader_is_silent(site):
     assert (member["id"], member["role"]) == (1, "voter")
 
 
-def test_deletion_without_the_leader_says_that_only_the_copy_is_gone(site):
+@pytest.mark.parametrize("restarts", [False, True])
+def test_deletion_without_the_leader_says_that_only_the_copy_is_gone(site, restarts):
     (hub, eu), (there, here) = start_chain(site, (), ())
     here.switchover()
     wait_until_followed(there, "table")
     eu.kill_9()
-    wait_until(lambda: there.replication().problem, "the lost connection")
+    if restarts:
+        hub.restart()
+    wait_until(lambda: there.replication().problem not in ("", NO_RESPONSE), "the lost connection")
     done = run(hub, "tables", "delete", "table", "--yes")
     assert (done.returncode, "only this follower's copy" in done.stderr) == (0, True)
     eu.start()

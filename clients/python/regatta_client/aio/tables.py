@@ -23,11 +23,15 @@ class AsyncTables:
         )
         return answer.id
 
-    async def delete(self, name: str) -> None:
-        """Delete a table with all its keys. Raises InvalidArgument if it does not exist."""
-        await self._nodes.call(
+    async def delete(self, name: str) -> bool:
+        """Delete a table with all its keys. Raises InvalidArgument if it does not exist.
+
+        Return whether it was only a follower cluster's copy.
+        """
+        response = await self._nodes.call(
             "/regatta.v1.Tables/Delete", pb.DeleteTableRequest(name=name), pb.DeleteTableResponse
         )
+        return response.was_copy
 
     async def raise_revision(self, name: str, above: int) -> int:
         """Make a table's revisions continue above a number, and return its revision."""

@@ -24,11 +24,15 @@ class Tables:
         )
         return answer.id
 
-    def delete(self, name: str) -> None:
-        """Delete a table with all its keys. Raises InvalidArgument if it does not exist."""
-        self._nodes.call(
+    def delete(self, name: str) -> bool:
+        """Delete a table with all its keys. Raises InvalidArgument if it does not exist.
+
+        Return whether it was only a follower cluster's copy.
+        """
+        response = self._nodes.call(
             "/regatta.v1.Tables/Delete", pb.DeleteTableRequest(name=name), pb.DeleteTableResponse
         )
+        return response.was_copy
 
     def raise_revision(self, name: str, above: int) -> int:
         """Make a table's revisions continue above a number, and return its revision."""

@@ -618,8 +618,10 @@ class DeleteTableRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ...) -> None: ...
 
 class DeleteTableResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("was_copy",)
+    WAS_COPY_FIELD_NUMBER: _ClassVar[int]
+    was_copy: bool
+    def __init__(self, was_copy: _Optional[bool] = ...) -> None: ...
 
 class RaiseRevisionRequest(_message.Message):
     __slots__ = ("name", "above")
