@@ -229,6 +229,10 @@ TOO_LARGE = "Received message larger than max"
 NOT_RESOLVED = ("errors resolving", "DNS resolution failed")
 NOT_SENT = ("failed to connect to all addresses", *NOT_RESOLVED)
 
+# The prefix of gRPC's message for a call above the last stream of a GOAWAY, which gRPC resends only
+# once. If an accepted call fails after a GOAWAY, the message begins with the cause of that failure.
+NOT_ACCEPTED = "Stream removed (GOAWAY received; Error code: 0;"
+
 # The prefixes of gRPC's messages for connections that ended before the response arrived.
 BROKEN = ("Stream removed", "Socket closed", "recvmsg:", "sendmsg:", "keepalive")
 
@@ -374,8 +378,7 @@ def error_of_call(call: "Call", address: str) -> RegattaError:
     from regatta_client.error_details import from_trailer  # rarely needed
 
     if call.is_refused:  # so even a write is safe to retry
-        text = f"no connection to {address}: the request was not accepted"
-        return NotAccepted(text, address, "Is the node stopping?")
+        return not_accepted(address)
     reason = call.reason
     if b"%" in reason:
         from urllib.parse import unquote_to_bytes  # rarely needed, and slow to load
@@ -404,6 +407,12 @@ def error_for(
     return error
 
 
+def not_accepted(address: str) -> NotAccepted:
+    """Return the error for a call that the server has refused without processing it."""
+    text = f"no connection to {address}: the request was not accepted"
+    return NotAccepted(text, address, "Is the node stopping?")
+
+
 def dial_error(code: str, text: str, address: str, proxy: str) -> RegattaError | None:
     """Return the error for a call that gRPC has not sent, or None if it may have sent it."""
     if code != "UNAVAILABLE" or not text.startswith(NOT_SENT):
@@ -429,6 +438,8 @@ def transport_error(code: str, text: str, address: str) -> RegattaError | None:
         return lost_response("the response ended without a gRPC status", address)
     if status := re.match(HTTP_STATUS, text):
         return http_error(int(status[1]), address)
+    if text.startswith(NOT_ACCEPTED):
+        return not_accepted(address)
     if text.startswith(BROKEN) and (
         code in ("UNAVAILABLE", "UNKNOWN", "INTERNAL") or "GOAWAY" in text
     ):

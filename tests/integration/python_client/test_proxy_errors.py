@@ -20,7 +20,6 @@ from regatta_client import (
     Unavailable,
     Unimplemented,
     clock,
-    compiled,
     tries,
 )
 from regatta_client.address import parse_address
@@ -183,10 +182,21 @@ def test_proxy_without_http2_is_reported(call: Call) -> None:
 
 
 def test_write_is_resent_until_server_accepts_it(call: Call) -> None:
-    count = 30 if compiled.is_used else 1  # the gRPC library resends a call once
+    count = 30
     with ScriptedServer(*[lambda _: go_away(0)] * count) as server:
         call(server.address, "put", "key", "value")
         assert server.request_count == count + 1
+
+
+@pytest.mark.parametrize("last_bytes", [b"", b"\xff" * 40], ids=["closed", "invalid frame"])
+def test_accepted_write_is_not_resent_after_goaway(call: Call, last_bytes: bytes) -> None:
+    def accept_and_close(stream: int) -> None:
+        server.connections[-1].sendall(go_away(stream) + last_bytes)
+
+    with ScriptedServer(accept_and_close) as server:
+        with pytest.raises(RegattaError, match="may still take effect"):
+            call(server.address, "put", "key", "value")
+        assert server.request_count == 1
 
 
 @pytest.mark.usefixtures("frozen_time")

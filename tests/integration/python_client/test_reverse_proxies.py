@@ -229,7 +229,9 @@ def test_write_burst_survives_request_limit_per_connection(
     proxy = Nginx(tmp_path, [node])
     # A busy machine needs longer for the handshakes of 128 concurrent calls.
     proxy.configuration = proxy.configuration.replace("grpc_connect_timeout 3s;", "")
-    with proxy:  # it sends GOAWAY after 1,000 requests
+    # Far below the default of 1,000, so that calls meet several GOAWAYs in a row.
+    proxy.configuration += "keepalive_requests 140;"
+    with proxy:
         assert sorted(asyncio.run(count())) == list(range(1, 3001))
 
 
