@@ -92,6 +92,8 @@ def free_port() -> int:
     for port in own_ports():
         with socket.socket() as listener, suppress(OSError):
             listener.bind(("127.0.0.1", port))
+            # A process that another thread is starting holds a copy of this socket for a moment.
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             return port
     raise AssertionError  # unreachable: own_ports() is infinite
 
