@@ -108,7 +108,7 @@ class TablesService:
     async def create(self, request: CreateTableRequest, context: Context) -> CreateTableResponse:
         """Create a table, and return once this node can read and write it."""
         name = name_in(request)
-        if self._follower is not None and not self._follower.is_local(name):
+        if self._is_followed(name):
             raise Unimplemented(
                 "method Create not implemented for follower", reason=Reason.NOT_LEADER_CLUSTER
             )
@@ -129,7 +129,7 @@ class TablesService:
             raise Unimplemented(
                 "method Delete not implemented for follower", reason=Reason.NOT_LEADER_CLUSTER
             )
-        was_copy = self._follower is not None and not self._follower.is_local(name)
+        was_copy = self._is_followed(name)
         context.proposed = True
         try:
             async with self._before_hand_over(name):
@@ -284,8 +284,11 @@ class TablesService:
                 reason=Reason.ROLE_CHANGED,
             )
 
+    def _is_followed(self, name: bytes) -> bool:
+        return self._follower is not None and not self._follower.is_local(name)
+
     def _check_is_local(self, name: bytes, action: str) -> None:
-        if self._follower is not None and not self._follower.is_local(name):
+        if self._is_followed(name):
             raise FailedPrecondition(
                 f"this is a follower cluster: {action} on the leader cluster",
                 reason=Reason.NOT_LEADER_CLUSTER,
