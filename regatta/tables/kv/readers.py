@@ -99,9 +99,10 @@ class ReaderThreads:
         while (job := self._take()) is not None:
             if self._is_done(job):
                 self._report(job)
-                continue
-            with self._changed:
-                self._put(job)
+            else:
+                with self._changed:
+                    self._put(job)
+            del job  # an idle thread must not retain the job's response buffer
 
     def _is_done(self, job: ReadJob) -> bool:
         try:

@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+import weakref
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -463,6 +464,22 @@ def test_jobs_run_without_starting_new_threads(monkeypatch: pytest.MonkeyPatch) 
             patch.setattr(threading.Thread, "start", Mock(side_effect=RuntimeError("no thread")))
             threads.add(ReadJob("a", lambda: Counted("a1", 1, [], gate), lambda: done.append("a1")))
         await wait_until_async(lambda: bool(done))
+        threads.close()
+        await asyncio.to_thread(threads.join)
+
+    asyncio.run(run())
+
+
+def test_idle_thread_does_not_retain_its_last_read() -> None:
+    async def run() -> None:
+        threads = ReaderThreads(1, 0.01)
+        gate, done = threading.Event(), asyncio.Event()
+        gate.set()
+        reads = [Counted("a1", 2, [], gate)]
+        read = weakref.ref(reads[0])
+        threads.add(ReadJob("a", reads.pop, done.set))
+        await done.wait()
+        await wait_until_async(lambda: read() is None, "the release of the read")
         threads.close()
         await asyncio.to_thread(threads.join)
 
