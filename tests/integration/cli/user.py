@@ -43,7 +43,8 @@ class User:
 
     def __init__(self, home: Path, variables: Mapping[str, str]) -> None:
         self.home = home
-        paths = os.environ.get("PYTHONPATH", f"{ROOT}:{ROOT / 'clients/python'}")
+        inherited = os.environ.get("PYTHONPATH")  # comes first: it may name an instrumented build
+        paths = ":".join(filter(None, (inherited, str(ROOT), str(ROOT / "clients/python"))))
         programs = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
         self.variables = {"HOME": str(home), "PATH": programs, "PYTHONPATH": paths, **variables}
 
