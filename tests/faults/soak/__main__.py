@@ -5,7 +5,7 @@
 Clients of every kind run in rounds. Between rounds, all keys are compared with the clients' models,
 and the idle daemon is measured so that leaks show. The exit code is 1 for a wrong response, for an
 error in the daemon's log, or if a measurement grows by at least 2 % and by more than its tolerance
-in the second half of the run. By then the caches are full, and both LMDB files have enough free
+in the second half of the run. A warm-up fills the caches, and gives both LMDB files enough free
 pages to reuse.
 """
 

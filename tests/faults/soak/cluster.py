@@ -50,10 +50,7 @@ ROUND_S = 10.0
 ROUNDS_TO_RESET = 5
 FAULTS = restarted, killed, reset  # of the third node, one per round
 KEEPERS_A_NODE = 100
-# Memory varies in steps of 4 MiB between samples. A node's caches take several minutes to fill,
-# so a shorter run detects only larger leaks.
-SLACK_MIB = 6
-YOUNG_S, YOUNG_SLACK_MIB = 300, 10
+SLACK_MIB = 6  # a member's memory varies by a few MiB between samples
 TOPIC, TOPIC_KEYS = "fed", 500
 FILE_GROWTH_MAX_MIB = 32  # a late checkpoint can keep this much from being reused
 
@@ -98,9 +95,8 @@ class ClusterSoak:
             Workload(node, seed + number, number * KEEPERS_A_NODE)
             for number, node in enumerate(visited)
         ]
-        slack_mib = YOUNG_SLACK_MIB if seconds < YOUNG_S else SLACK_MIB
         self._curves = [
-            ResourceUsage(node, f"node {n}: ", slack_mib) for n, node in enumerate(visited, 1)
+            ResourceUsage(node, f"node {n}: ", SLACK_MIB) for n, node in enumerate(visited, 1)
         ]
         self._file_mib: list[int] = []  # of the third node, after each round
         self._chance = random.Random(seed)

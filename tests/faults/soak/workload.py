@@ -12,7 +12,8 @@ import ngh2
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 
-from regatta.pb.regatta_pb2 import PutRequest, RangeRequest, RangeResponse
+from regatta.pb.mvcc_pb2 import RequestOp
+from regatta.pb.regatta_pb2 import PutRequest, RangeRequest, RangeResponse, TxnRequest
 from testing import h2peer, http2_frames, misbehaviours
 from testing.daemon import Daemon
 from testing.hostile_http2 import Connection, Endpoint, shut_down
@@ -25,6 +26,8 @@ SHARED, QUIET, FIXED, LEFT = b"shared", b"quiet", b"fixed", b"left"
 FIXED_KEYS, FIXED_VALUE_BYTES = 400, 32_768  # exceeds a stalled client's windows and our buffers
 TABLES = (SHARED, QUIET, FIXED, LEFT)
 BALLAST, BALLAST_BYTES = 50, 2 << 20  # per table; more than a Raft log retains
+# Ten keys for each of the 4,096 pages in the cache of recent changes (_recent_changes.pyx).
+OVERWRITTEN_KEYS, TXN_KEYS = 40_960, 4096
 BATCH = 32
 INVALID_ARGUMENT = 3
 WINDOW_BYTES = 1 << 20
@@ -76,6 +79,7 @@ class Workload:
 
     async def begin(self) -> None:
         """Fill the tables, and open the long-lived connection."""
+        await self.fill_change_cache()
         await self.make_ballast()
         await self.fill()
         await self.arrive()
@@ -86,6 +90,33 @@ class Workload:
         self.h2.client.update_settings({ngh2.Setting.INITIAL_WINDOW_SIZE: WINDOW_BYTES})
         self.h2.client.set_local_window_size(8 * WINDOW_BYTES)
         self.h2.poll()
+        await self.send_unknown_host()
+
+    async def send_unknown_host(self) -> None:
+        """Make the node load its certificate parser, which takes 3 MiB.
+
+        Otherwise the first mutated `:authority` header would do so, in any round.
+        """
+        url, tls = f"https://localhost:{self.daemon.port}", self.endpoint.tls("http/1.1")
+        async with (
+            aiohttp.ClientSession(headers={"Host": "unknown.invalid"}) as session,
+            session.post(url + "/v1/kv/range", ssl=tls) as response,
+        ):
+            check(response.status, 403, "the status for an unknown host")
+
+    async def fill_change_cache(self) -> None:
+        """Overwrite enough keys to make the whole cache of recent changes resident.
+
+        The rounds would take minutes to touch its 16 MiB, which looks like a leak.
+        """
+        for first in range(0, OVERWRITTEN_KEYS, TXN_KEYS):
+            for value in (b"old", b"new"):
+                puts = [
+                    RequestOp(request_put=RequestOp.Put(key=b"%d" % number, value=value))
+                    for number in range(first, first + TXN_KEYS)
+                ]
+                await self.grpc.kv.txn(TxnRequest(table=LEFT, success=puts), timeout=TIMEOUT_S)
+        await self.grpc.delete(LEFT, b"\0", b"\0")
 
     async def make_ballast(self) -> None:
         """Grow both LMDB files to their steady-state size, with free pages inside.
