@@ -154,8 +154,10 @@ class Replay:
 
     def past(self) -> KnownPast:
         """Return what is known about the history. A cut may undo trimming, but never adds to it."""
-        floors = self._floors[: self._reached_count + 1]  # up to the next step
-        floor_max = max(floors) if len(floors) > self._reached_count else None
+        # Recovery applies a compaction that is only logged so far. The first step that is sure to
+        # see it is the one after those that the two writers may have in flight.
+        end = self._reached_count + len((rewinding.ROLLED_BACK, rewinding.KEPT)) + 1
+        floor_max = max(self._floors[:end]) if len(self._floors) >= end else None
         return KnownPast(list(self._past.states), dict(self._past.newest), floor_max)
 
     @property
