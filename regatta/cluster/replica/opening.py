@@ -126,6 +126,7 @@ def config_of(node: int, applied: int, cluster: ClusterConfig) -> Config:
         committed_bytes_max=limits.commit_batch_bytes_max,
         check_quorum=True,
         pre_vote=True,
+        steps_down_on_removal=True,
     )
 
 

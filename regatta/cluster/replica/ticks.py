@@ -80,7 +80,9 @@ class Ticker:
 
     def set_nodes(self, nodes: Iterable[int]) -> None:
         """Set the nodes of the cluster."""
-        self.others = [other for other in nodes if other != self._node]
+        before, self.others = self.others, [other for other in nodes if other != self._node]
+        for node in set(before).difference(self.others):
+            self._replace_leader(node)  # it is no longer monitored, so its groups would sleep on
         self._last_heard = {node: self._last_heard.get(node, self._tick) for node in self.others}
         self._down.intersection_update(self.others)
         self._up.intersection_update(self.others)
@@ -242,6 +244,13 @@ class Ticker:
         """Mark *node* as down, and plan elections in the groups that it led."""
         self._down.add(node)
         self._up.discard(node)
+        self._replace_leader(node)
+        if self._is_isolated:  # groups that are awake come first
+            led = [replica for replica in self._handler.replicas if replica.leads]
+            self._to_hand_over = sorted(led, key=lambda replica: not replica.is_asleep)
+
+    def _replace_leader(self, node: int) -> None:
+        """Plan elections in the groups that *node* leads."""
         lost = [
             replica
             for replica in self._handler.replicas
@@ -253,9 +262,6 @@ class Ticker:
             self._handler.schedule(replica)
             replica.core.forget_leader()
             self.elections.add(replica, node)
-        if self._is_isolated:  # groups that are awake come first
-            led = [replica for replica in self._handler.replicas if replica.leads]
-            self._to_hand_over = sorted(led, key=lambda replica: not replica.is_asleep)
 
     @property
     def _is_isolated(self) -> bool:

@@ -4,7 +4,13 @@ import asyncio
 from functools import partial
 from pathlib import Path
 
+import pytest
+
 from regatta.cluster.members import Reconciler, member_changes
+from regatta.cluster.members.steps import to_change
+from regatta.cluster.replica import opening
+from regatta.raft import ChangeKind, Config
+from regatta.storage import META_GROUP
 from testing import virtual_time
 from testing.waiting import wait_until_async
 from tests.unit.cluster.replica.neighbours import Neighbours
@@ -50,6 +56,63 @@ def test_node_must_restart_if_removal_is_cancelled_late(tmp_path: Path) -> None:
         await reconciler_of(nodes, 1).change(partial(member_changes.promote, node=3))
         await wait_until_async(lambda: nodes.failures)
         assert nodes.failures == ["its removal was cancelled after it stopped serving: restart it"]
+        await nodes.close()
+
+    virtual_time.run(run())
+
+
+async def remove_leader(nodes: Neighbours, group: int) -> None:
+    """Make node 3 apply its own removal as a group's leader, and expect another leader.
+
+    This happens if a node is elected while its removal is in the log.
+    """
+    drivers = {node: reconciler_of(nodes, node)._driver for node in (1, 2, 3)}
+    first, leaving = (drivers[node].handler.by_group[group] for node in (1, 3))
+
+    def is_elected() -> bool:
+        for driver in drivers.values():
+            replica = driver.handler.by_group[group]
+            if replica.leads and replica is not leaving:
+                replica.core.transfer_leader(3)
+                driver.schedule(replica)
+        return leaving.leads and leaving.has_begun_term
+
+    await reconciler_of(nodes, 3).close()  # it would hand the group over again
+    await wait_until_async(is_elected)
+    leaving.core.propose_conf_change(to_change((ChangeKind.REMOVE_NODE, 3)))
+    drivers[3].schedule(leaving)
+    await wait_until_async(lambda: 3 not in first.core.conf_state.voters)
+    await wait_until_async(lambda: first.is_asleep)
+    reconciler_of(nodes, 3).end_service()
+    async with asyncio.timeout(3):  # virtual seconds
+        await wait_until_async(lambda: reconciler_of(nodes, 1).record.members.removed == [3])
+        await nodes.engines.pop(3).close()
+        await wait_until_async(lambda: first.core.leader in (1, 2))
+
+
+def test_catalogue_replaces_leader_that_was_removed(tmp_path: Path) -> None:
+    async def run() -> None:
+        nodes = Neighbours(tmp_path, (1, 2, 3))
+        await begin_to_leave(nodes)
+        await remove_leader(nodes, META_GROUP)
+        await nodes.close()
+
+    virtual_time.run(run())
+
+
+@pytest.mark.parametrize("is_older_version", [False, True])
+def test_idle_table_replaces_leader_that_was_removed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_older_version: bool
+) -> None:
+    if is_older_version:
+        older = {"steps_down_on_removal": False}
+        monkeypatch.setattr(opening, "Config", lambda **fields: Config(**fields | older))
+
+    async def run() -> None:
+        nodes = Neighbours(tmp_path, (1, 2, 3))
+        await begin_to_leave(nodes)
+        await remove_leader(nodes, (await nodes.engines[1].tables.for_write(TABLE)).id)
+        await write(nodes.engines[1], put(b"more"))
         await nodes.close()
 
     virtual_time.run(run())
