@@ -267,6 +267,7 @@ class PendingReads:
         self.new: list[PendingRead] = []
         # By request context, with the round in which the request was sent.
         self.asked: dict[bytes, tuple[int, list[PendingRead]]] = {}
+        self.overdue: list[bytes] = []  # contexts of the requests to send again
         # Each with the index that must be applied first.
         self.confirmed: deque[tuple[int, list[PendingRead]]] = deque()
         self.repeated_count = 0  # requests retried for lack of a response
@@ -276,7 +277,9 @@ class PendingReads:
         return len(self.new) + len(self.asked) + len(self.confirmed)
 
     def ask(self, core: Core) -> None:
-        """Request the index for the new reads."""
+        """Request the index for the new reads, and repeat the overdue requests."""
+        while self.overdue:
+            core.read_index(self.overdue.pop())
         if self.new:
             self.count += 1
             context = self.run_id + self.count.to_bytes(8, "big")
@@ -284,17 +287,27 @@ class PendingReads:
             core.read_index(context)
 
     def ask_lost_again(self) -> None:
-        """Retry requests that have had no response for several rounds."""
-        self.rounds += 1
-        self.ask_again(self.rounds - rounds_max)
+        """Retry requests that have had no response for several rounds. Drop abandoned reads.
 
-    def ask_again(self, before: int | None = None) -> None:
-        """Retry the requests sent up to round *before* (default: all). Drop abandoned reads."""
+        A retry keeps its context, so that a response that is merely late still counts. That is
+        safe because no read joins a request once it has been sent.
+        """
+        self.rounds += 1
         for context, (asked_round, reads) in list(self.asked.items()):
-            if before is None or asked_round <= before:
+            if asked_round > self.rounds - rounds_max:
+                continue
+            self.repeated_count += 1
+            if wanted := [read for read in reads if read.is_wanted]:
+                self.asked[context] = self.rounds, wanted
+                self.overdue.append(context)
+            else:
                 del self.asked[context]
-                self.repeated_count += 1
-                self.new += [read for read in reads if read.is_wanted]
+
+    def ask_again(self) -> None:
+        """Replace all requests with one to a new leader. Drop abandoned reads."""
+        self.repeated_count += len(self.asked)
+        self.new += [read for _, reads in self.asked.values() for read in reads if read.is_wanted]
+        self.asked.clear()
 
     def confirm(self, context: bytes, index: int) -> None:
         """Let the reads of a request begin once *index* is applied."""

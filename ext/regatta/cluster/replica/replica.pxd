@@ -50,6 +50,7 @@ cdef class PendingReads:
     cdef readonly int64_t rounds
     cdef public list new
     cdef readonly dict asked
+    cdef list overdue
     cdef readonly object confirmed
     cdef readonly uint64_t repeated_count
 

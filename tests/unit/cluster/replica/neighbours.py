@@ -25,6 +25,7 @@ class Neighbours:
         self.engines: dict[int, Engine] = {}
         self.failures: list[str] = []
         self.deaf: set[int] = set()  # nodes that can send but not receive
+        self.delays_s: dict[int, float] = {}  # by message type
         self.sent: Counter[int] = Counter()  # message counts by type
         self._root = root
         self._cluster = ClusterConfig(tuple(sorted(nodes)), TICK_S, can_grow=True)
@@ -48,7 +49,11 @@ class Neighbours:
         own = Member(id=node, directory_id=stores.node_id, features=identity.features)
 
         def send(group: int, message: Message) -> None:
-            asyncio.get_running_loop().call_soon(self._carry, engine, group, message)
+            loop = asyncio.get_running_loop()
+            if delay_s := self.delays_s.get(message.type):
+                loop.call_later(delay_s, self._carry, engine, group, message)
+            else:
+                loop.call_soon(self._carry, engine, group, message)
 
         engine.peers.join(send, self._ask, ids_of, own, MEMBERS)
         for other, there in self.engines.items():
