@@ -279,6 +279,7 @@ class PendingReads:
     def ask(self, core: Core) -> None:
         """Request the index for the new reads, and repeat the overdue requests."""
         while self.overdue:
+            self.count += 1
             core.read_index(self.overdue.pop())
         if self.new:
             self.count += 1
