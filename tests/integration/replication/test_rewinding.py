@@ -208,7 +208,12 @@ def test_only_failover_permission_stops_the_writes_of_an_old_leader(site, rights
     there, here = site.client(hub, token="operator"), site.client(eu)
     there.table("table").put("key", "1")
     wait_until_followed(here, "table")
-    here.promote(force=True)
+    eu.kill_9()
+    there.table("table").put("lost", "1")  # otherwise the hub would soon rewind by itself
+    hub.kill_9()
+    eu.start()
+    here.promote()
+    hub.start()
     wait_until(lambda: there.replication().is_replaced, "the news of the promotion")
     assert "was promoted to replace" in there.status().errors[0]
     assert "regatta_replication_replaced 1.0" in fetch(hub, "/metrics").text
