@@ -16,7 +16,7 @@ from regatta.cluster.peer import identity
 from regatta.cluster.replica import admission, opening
 from regatta.cluster.replica.ticks import NODES as NODES_GROUP
 from regatta.pb.members_pb2 import Member
-from regatta.raft import DamagedLog, Message
+from regatta.raft import DamagedLog, Message, MessageType
 from regatta.server.node.peer_addresses import addresses
 from regatta.tables.engine import Engine, Replica
 from testing import virtual_time
@@ -215,19 +215,12 @@ def test_tables_that_come_and_go_are_not_exempt_from_garbage_collection(tmp_path
     virtual_time.run(run())
 
 
-class Distant(Neighbours):
-    """Each message takes three ticks, as between continents."""
-
-    def _carry(self, sender: Engine, group: int, message: Message) -> None:
-        carry = super()._carry
-        asyncio.get_running_loop().call_later(3 * TICK_S, carry, sender, group, message)
-
-
 def test_distant_nodes_serve_linearizable_reads_of_sleeping_table(
     tmp_path: Path,
 ) -> None:
     async def run() -> None:
-        nodes = Distant(tmp_path, NODES)
+        nodes = Neighbours(tmp_path, NODES)
+        nodes.delays_s = dict.fromkeys(MessageType, 3 * TICK_S)  # as between continents
         await nodes.start(*NODES)
         await write(nodes.engines[1], put(b"key"))
         replicas = [await engine.tables.for_write(TABLE) for engine in nodes.engines.values()]
