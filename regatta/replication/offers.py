@@ -79,6 +79,13 @@ class Offer(NamedTuple):
     revision: int
 
 
+def write_time_ms(engine: Engine) -> int:
+    """Return the time by which this cluster stamps its writes; 0 if it does not, or unknown."""
+    with suppress(FailedPrecondition, Unavailable):
+        return engine.time_ms() if engine.peers.all_have(HISTORY) else 0
+    return 0
+
+
 class Offers:
     """The tables that followers may receive. Use it only on the event loop's thread."""
 
@@ -160,11 +167,7 @@ class Offers:
 
     def origin_time_ms(self) -> int:
         """Return the time by which the origin stamps its writes; 0 if it does not, or unknown."""
-        if self._upstream is not None:
-            return self._upstream.origin_time_ms()
-        with suppress(FailedPrecondition, Unavailable):
-            return self._engine.time_ms() if self._engine.peers.all_have(HISTORY) else 0
-        return 0
+        return self._upstream.origin_time_ms() if self._upstream else write_time_ms(self._engine)
 
     @property
     def names(self) -> list[str]:

@@ -22,6 +22,7 @@ from regatta.replication.follower_node import NO_RESPONSE, Follower
 from regatta.replication.lag import UNKNOWN
 from regatta.replication.leader_connection import NO_ADDRESS
 from regatta.replication.listing import note_beat, note_stream
+from regatta.replication.offers import write_time_ms
 from regatta.replication.proposals import Proposals
 from regatta.replication.roles.role import ReplicationRole, RoleState
 from regatta.tables.engine import Engine
@@ -58,9 +59,12 @@ class Receiver:
         """Start over if the cluster has begun or ceased to lead, or has another leader."""
         follower, role = self._follower, self._follower.roles.role
         if role.source != before.source:
-            has_all = before.leads and role.state is RoleState.HANDING_OVER
-            follower.heard_s = self._engine.status.as_of_s if has_all else UNKNOWN
-            follower.origin_offset_s = None
+            follower.heard_s, follower.origin_offset_s = UNKNOWN, None
+            if before.leads and role.state is RoleState.HANDING_OVER:
+                # It has all writes so far, and its clock stands in until the successor responds.
+                follower.heard_s = self._engine.status.as_of_s
+                if time_ms := write_time_ms(self._engine):
+                    follower.origin_offset_s = time_ms / 1000 - clock.monotonic()
             follower.version += 1
             follower.load_tables()
         elif role.addresses == before.addresses:

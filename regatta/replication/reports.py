@@ -45,13 +45,17 @@ class FollowerReports:
         self._newest: dict[tuple[str, int, str], tuple[float, str, bytes]] = {}
 
     def add(self, client: str, report: ReportRequest, subject: str = "", time_ms: int = 0) -> None:
-        """Store a report, replacing the node's previous one. *time_ms* is the origin's time."""
+        """Store a report, replacing the node's previous one.
+
+        *time_ms* is the origin's time, or 0 if it is not known.
+        """
         key = report.own.cluster[:8], report.node, subject
         self._newest.pop(key, None)
         if report.has_left:
             return
-        if 0 < report.origin_time_ms < time_ms:
-            add_to_lags(report, time_ms - report.origin_time_ms)  # its time in transit
+        if report.origin_time_ms:
+            transit_ms = time_ms - report.origin_time_ms if time_ms else limits.unknown_lag_ms
+            add_to_lags(report, max(transit_ms, 0))
         self._newest[key] = clock.monotonic(), client, report.SerializeToString()
         if len(self._newest) > limits.followers_max:
             [(busiest, _)] = Counter(one[2] for one in self._newest).most_common(1)

@@ -1,12 +1,16 @@
 """Any sequence of changes of role ends with one writer, and the status shows every other state."""
 
 import json
+import math
 import signal
 import subprocess
+import time
 
 import pytest
 
+from regatta.pb.following_pb2 import ReportRequest
 from regatta.replication.follower_node import NO_RESPONSE
+from regatta.replication.leader_connection import SERVICE
 from regatta_client import FailedPrecondition, Unavailable, Unimplemented
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.auth import files
@@ -54,6 +58,36 @@ def test_interrupted_switch_back_is_reported_and_completes_by_itself(site):
     here.table("table").put("key", "2")
     assert [client.replication().role for client in (there, here)] == ["leader", "follower"]
     assert [run(node, "status", "--all").returncode for node in (hub, eu)] == [0, 0]
+
+
+def test_late_report_counts_as_lag_during_a_hand_over(site):
+    def listed_lag_s():
+        report = ReportRequest(own={"name": "late"}, origin_time_ms=int((time.time() - 100) * 1000))
+        with hub.channel() as channel:
+            channel.unary_unary(f"{SERVICE}/Report")(report.SerializeToString(), TIMEOUT_S)
+        followers = site.client(hub).replication().followers
+        return next(one.lag_s for one in followers if one.name == "late")
+
+    links = SlowLinks(site)
+    site.start(hub := links.hub, links.eu)
+    site.client(hub).table("table").put("key", "1")
+    links.kill_during_switchover(former=hub, successor=links.eu)
+    assert 99 < listed_lag_s() < math.inf
+    hub.restart()
+    assert listed_lag_s() == math.inf
+
+
+def test_delayed_follower_keeps_following_during_a_hand_over(site):
+    links = SlowLinks(site)
+    site.start(hub := links.hub, links.eu)
+    site.client(hub).table("table").put("key", "1")
+    site.start(late := site.member("late", "--replication.delay=1s", leaders=(hub,)))
+    wait_until_equal(site.client(hub), site.client(late), "table")
+    late.kill_9()
+    site.client(hub).table("table").put("key", "2")
+    links.kill_during_switchover(former=hub, successor=links.eu)
+    late.start()
+    wait_until_equal(site.client(hub), site.client(late), "table")
 
 
 def test_options_that_were_set_just_before_a_switchover_move_along(site):

@@ -86,3 +86,9 @@ def test_time_in_transit_counts_as_lag() -> None:
     report = ReportRequest(own=Line(lag_ms=10), below=[Line(lag_ms=20)], origin_time_ms=5000)
     reports.add("address", report, time_ms=5300)
     assert [one.lag_ms for one in reports.lines()] == [310, 320]
+
+
+def test_lags_are_unknown_at_a_node_that_cannot_measure_the_time_in_transit() -> None:
+    reports = FollowerReports()
+    reports.add("address", ReportRequest(own=Line(), below=[Line()], origin_time_ms=5000))
+    assert [one.lag_ms for one in reports.lines()] == [limits.unknown_lag_ms] * 2
