@@ -12,6 +12,7 @@ from regatta.raft import ConfState, Core, Entry, HardState, Message, MessageType
 from tests.faults.simulation.disk import LogDisk, State
 
 _APP_RESP, _VOTE_RESP = int(MessageType.APP_RESP), int(MessageType.VOTE_RESP)
+_VOTE = int(MessageType.VOTE)
 
 
 class Violation(AssertionError):
@@ -268,7 +269,7 @@ class Invariants:
     # Responses that others rely on.
 
     def promised(self, node: int, message: Message) -> None:
-        """Check that the write behind an outgoing response is durable."""
+        """Check that the write behind an outgoing response or vote request is durable."""
         disk = self._disks[node]
         if message.reject:
             return
@@ -276,12 +277,13 @@ class Invariants:
             raise Violation(
                 "durable before sent", f"node {node} acknowledges {message.index} to {message.to}"
             )
-        if message.type == _VOTE_RESP:
+        if message.type in (_VOTE, _VOTE_RESP):
+            candidate = node if message.type == _VOTE else message.to
             kept = disk.state.term, disk.state.vote
-            if kept[0] < message.term or (kept[0] == message.term and kept[1] != message.to):
+            if kept[0] < message.term or (kept[0] == message.term and kept[1] != candidate):
                 raise Violation(
                     "durable before sent",
-                    f"node {node} votes for {message.to} in {message.term}, but stored {kept}",
+                    f"node {node} votes for {candidate} in {message.term}, but stored {kept}",
                 )
 
     def acknowledged(self, index: int, term: int, data: bytes) -> None:
