@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from testing.daemon import Daemon
 from testing.network import Line, Network
 from testing.waiting import wait_until
-from tests.integration.replication.clusters import Site
+from tests.integration.replication.clusters import Site, wait_until_followed
 
 HANDING_OVER = "handing the writes over"
 TO_EU = 0, 2
@@ -36,6 +36,7 @@ class SlowLinks:
             self._network.heal()
 
     def kill_during_switchover(self, former: Daemon, successor: Daemon) -> None:
+        wait_until_followed(self._site.client(successor), "table")  # or it is not ready
         count = former.stderr.count(HANDING_OVER)
         self._network.do(lambda line: setattr(line, "delay_s", 0.3))
         with ThreadPoolExecutor() as pool:
