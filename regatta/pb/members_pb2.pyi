@@ -27,6 +27,7 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     LAST_BACKUP: _ClassVar[Feature]
     COPIED_WRITES: _ClassVar[Feature]
     ROLE_STATES: _ClassVar[Feature]
+    STAGING_PURPOSES: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -45,6 +46,7 @@ REPLACEMENTS: Feature
 LAST_BACKUP: Feature
 COPIED_WRITES: Feature
 ROLE_STATES: Feature
+STAGING_PURPOSES: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained", "etcd_url", "etcd_table")

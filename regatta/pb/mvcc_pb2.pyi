@@ -40,7 +40,7 @@ class StoredKeyValue(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., create_revision: _Optional[int] = ..., mod_revision: _Optional[int] = ..., value: _Optional[bytes] = ..., deadline_ms: _Optional[int] = ..., version: _Optional[int] = ..., lease: _Optional[int] = ...) -> None: ...
 
 class TableMeta(_message.Message):
-    __slots__ = ("role", "upstream", "promotion", "revision_offset", "options", "key_space")
+    __slots__ = ("role", "upstream", "promotion", "revision_offset", "options", "key_space", "is_hidden", "has_logical_quota")
     class Role(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         ORDINARY: _ClassVar[TableMeta.Role]
@@ -97,16 +97,20 @@ class TableMeta(_message.Message):
     REVISION_OFFSET_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
     KEY_SPACE_FIELD_NUMBER: _ClassVar[int]
+    IS_HIDDEN_FIELD_NUMBER: _ClassVar[int]
+    HAS_LOGICAL_QUOTA_FIELD_NUMBER: _ClassVar[int]
     role: TableMeta.Role
     upstream: TableMeta.Upstream
     promotion: TableMeta.Promotion
     revision_offset: int
     options: TableMeta.Options
     key_space: TableMeta.KeySpace
-    def __init__(self, role: _Optional[_Union[TableMeta.Role, str]] = ..., upstream: _Optional[_Union[TableMeta.Upstream, _Mapping]] = ..., promotion: _Optional[_Union[TableMeta.Promotion, _Mapping]] = ..., revision_offset: _Optional[int] = ..., options: _Optional[_Union[TableMeta.Options, _Mapping]] = ..., key_space: _Optional[_Union[TableMeta.KeySpace, _Mapping]] = ...) -> None: ...
+    is_hidden: bool
+    has_logical_quota: bool
+    def __init__(self, role: _Optional[_Union[TableMeta.Role, str]] = ..., upstream: _Optional[_Union[TableMeta.Upstream, _Mapping]] = ..., promotion: _Optional[_Union[TableMeta.Promotion, _Mapping]] = ..., revision_offset: _Optional[int] = ..., options: _Optional[_Union[TableMeta.Options, _Mapping]] = ..., key_space: _Optional[_Union[TableMeta.KeySpace, _Mapping]] = ..., is_hidden: _Optional[bool] = ..., has_logical_quota: _Optional[bool] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("table", "type", "kv", "leader_index", "batch", "txn", "range_end", "prev_kvs", "sequence", "count", "source", "pairs_max", "closes_table", "waiter", "restore", "answer_bytes_max", "comparison", "time_ms", "by", "marks", "deleted_keys", "checksum", "meta", "previous_revision", "revision_floor", "positions", "author", "written_ms", "compact_revision", "etcd_txn", "has_leases", "is_replacement", "drops_positions")
+    __slots__ = ("table", "type", "kv", "leader_index", "batch", "txn", "range_end", "prev_kvs", "sequence", "count", "source", "pairs_max", "closes_table", "waiter", "restore", "answer_bytes_max", "comparison", "time_ms", "by", "marks", "deleted_keys", "checksum", "meta", "previous_revision", "revision_floor", "positions", "author", "written_ms", "compact_revision", "etcd_txn", "has_leases", "is_replacement", "drops_positions", "change_id")
     class CommandType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         PUT: _ClassVar[Command.CommandType]
@@ -207,18 +211,46 @@ class Command(_message.Message):
         settings: int
         def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., skipped: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., complete_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., applied: _Optional[int] = ..., settings: _Optional[int] = ...) -> None: ...
     class Restore(_message.Message):
-        __slots__ = ("id", "previous", "next", "incarnation", "last_write_ms")
+        __slots__ = ("id", "previous", "next", "incarnation", "last_write_ms", "purpose", "displaces", "slot", "ignores_conflicts")
+        class Purpose(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+            __slots__ = ()
+            UNSTATED: _ClassVar[Command.Restore.Purpose]
+            RESTORE: _ClassVar[Command.Restore.Purpose]
+            REFILL: _ClassVar[Command.Restore.Purpose]
+            FOLLOWER_COPY: _ClassVar[Command.Restore.Purpose]
+            UNDELETE: _ClassVar[Command.Restore.Purpose]
+            ROLLBACK: _ClassVar[Command.Restore.Purpose]
+            SYNC: _ClassVar[Command.Restore.Purpose]
+            REPLACEMENT: _ClassVar[Command.Restore.Purpose]
+            DRY_RUN: _ClassVar[Command.Restore.Purpose]
+        UNSTATED: Command.Restore.Purpose
+        RESTORE: Command.Restore.Purpose
+        REFILL: Command.Restore.Purpose
+        FOLLOWER_COPY: Command.Restore.Purpose
+        UNDELETE: Command.Restore.Purpose
+        ROLLBACK: Command.Restore.Purpose
+        SYNC: Command.Restore.Purpose
+        REPLACEMENT: Command.Restore.Purpose
+        DRY_RUN: Command.Restore.Purpose
         ID_FIELD_NUMBER: _ClassVar[int]
         PREVIOUS_FIELD_NUMBER: _ClassVar[int]
         NEXT_FIELD_NUMBER: _ClassVar[int]
         INCARNATION_FIELD_NUMBER: _ClassVar[int]
         LAST_WRITE_MS_FIELD_NUMBER: _ClassVar[int]
+        PURPOSE_FIELD_NUMBER: _ClassVar[int]
+        DISPLACES_FIELD_NUMBER: _ClassVar[int]
+        SLOT_FIELD_NUMBER: _ClassVar[int]
+        IGNORES_CONFLICTS_FIELD_NUMBER: _ClassVar[int]
         id: bytes
         previous: int
         next: int
         incarnation: bytes
         last_write_ms: int
-        def __init__(self, id: _Optional[bytes] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., last_write_ms: _Optional[int] = ...) -> None: ...
+        purpose: Command.Restore.Purpose
+        displaces: int
+        slot: int
+        ignores_conflicts: bool
+        def __init__(self, id: _Optional[bytes] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., last_write_ms: _Optional[int] = ..., purpose: _Optional[_Union[Command.Restore.Purpose, str]] = ..., displaces: _Optional[int] = ..., slot: _Optional[int] = ..., ignores_conflicts: _Optional[bool] = ...) -> None: ...
     class Comparison(_message.Message):
         __slots__ = ("behind", "size", "index", "node", "digest", "end")
         BEHIND_FIELD_NUMBER: _ClassVar[int]
@@ -267,6 +299,7 @@ class Command(_message.Message):
     HAS_LEASES_FIELD_NUMBER: _ClassVar[int]
     IS_REPLACEMENT_FIELD_NUMBER: _ClassVar[int]
     DROPS_POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    CHANGE_ID_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     type: Command.CommandType
     kv: KeyValue
@@ -300,7 +333,8 @@ class Command(_message.Message):
     has_leases: bool
     is_replacement: bool
     drops_positions: bool
-    def __init__(self, table: _Optional[bytes] = ..., type: _Optional[_Union[Command.CommandType, str]] = ..., kv: _Optional[_Union[KeyValue, _Mapping]] = ..., leader_index: _Optional[int] = ..., batch: _Optional[_Iterable[_Union[KeyValue, _Mapping]]] = ..., txn: _Optional[_Union[Txn, _Mapping]] = ..., range_end: _Optional[bytes] = ..., prev_kvs: _Optional[bool] = ..., sequence: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., count: _Optional[bool] = ..., source: _Optional[_Union[Command.Source, _Mapping]] = ..., pairs_max: _Optional[int] = ..., closes_table: _Optional[bool] = ..., waiter: _Optional[bytes] = ..., restore: _Optional[_Union[Command.Restore, _Mapping]] = ..., answer_bytes_max: _Optional[int] = ..., comparison: _Optional[_Union[Command.Comparison, _Mapping]] = ..., time_ms: _Optional[int] = ..., by: _Optional[int] = ..., marks: _Optional[bytes] = ..., deleted_keys: _Optional[bytes] = ..., checksum: _Optional[int] = ..., meta: _Optional[_Union[TableMeta, _Mapping]] = ..., previous_revision: _Optional[int] = ..., revision_floor: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[Command.Source, _Mapping]]] = ..., author: _Optional[bytes] = ..., written_ms: _Optional[int] = ..., compact_revision: _Optional[int] = ..., etcd_txn: _Optional[bytes] = ..., has_leases: _Optional[bool] = ..., is_replacement: _Optional[bool] = ..., drops_positions: _Optional[bool] = ...) -> None: ...
+    change_id: int
+    def __init__(self, table: _Optional[bytes] = ..., type: _Optional[_Union[Command.CommandType, str]] = ..., kv: _Optional[_Union[KeyValue, _Mapping]] = ..., leader_index: _Optional[int] = ..., batch: _Optional[_Iterable[_Union[KeyValue, _Mapping]]] = ..., txn: _Optional[_Union[Txn, _Mapping]] = ..., range_end: _Optional[bytes] = ..., prev_kvs: _Optional[bool] = ..., sequence: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., count: _Optional[bool] = ..., source: _Optional[_Union[Command.Source, _Mapping]] = ..., pairs_max: _Optional[int] = ..., closes_table: _Optional[bool] = ..., waiter: _Optional[bytes] = ..., restore: _Optional[_Union[Command.Restore, _Mapping]] = ..., answer_bytes_max: _Optional[int] = ..., comparison: _Optional[_Union[Command.Comparison, _Mapping]] = ..., time_ms: _Optional[int] = ..., by: _Optional[int] = ..., marks: _Optional[bytes] = ..., deleted_keys: _Optional[bytes] = ..., checksum: _Optional[int] = ..., meta: _Optional[_Union[TableMeta, _Mapping]] = ..., previous_revision: _Optional[int] = ..., revision_floor: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[Command.Source, _Mapping]]] = ..., author: _Optional[bytes] = ..., written_ms: _Optional[int] = ..., compact_revision: _Optional[int] = ..., etcd_txn: _Optional[bytes] = ..., has_leases: _Optional[bool] = ..., is_replacement: _Optional[bool] = ..., drops_positions: _Optional[bool] = ..., change_id: _Optional[int] = ...) -> None: ...
 
 class CommandResult(_message.Message):
     __slots__ = ("responses", "revision", "more", "number", "rest", "etcd_response")

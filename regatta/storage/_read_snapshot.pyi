@@ -55,6 +55,7 @@ class RestoreState(NamedTuple):
     position: int  # bytes of backup records applied so far
     key_count: int
     table_id: int = 0  # of the staged keys
+    purpose: int = 0  # a Command.Restore.Purpose
 
 def stored_table(key: bytes, record: bytes) -> TableState:
     """Return the TableState in a group's record. Raises DataLoss if there is none."""
@@ -126,7 +127,7 @@ class ReadSnapshot:
         """Return the record of the last complete backup, empty if there is none."""
     def marks(self, group_id: int, index: int) -> bytes:
         """Return the marks of an applied log entry, empty if all are MARK_DONE."""
-    def restoring(self, group_id: int) -> RestoreState | None:
+    def restoring(self, group_id: int, slot: int = 0) -> RestoreState | None:
         """Return the progress of the restore of a group's table, None if there is none."""
     def last_restored_key(self, group_id: int) -> bytes:
         """Return the greatest key of the restore in progress; empty if it has no keys."""

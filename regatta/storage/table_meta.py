@@ -66,6 +66,8 @@ class TableMeta(NamedTuple):
     revision_offset: int = 0  # the revision of a write is its log index plus this offset
     options: TableOptions = TableOptions()
     key_space: KeySpaceState = KeySpaceState()
+    is_hidden: bool = False  # it does not exist for clients until it is filled
+    has_logical_quota: bool = False  # its revisions do not count against the byte quota
 
     @property
     def is_awaited(self) -> bool:

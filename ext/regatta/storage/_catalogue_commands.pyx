@@ -23,7 +23,7 @@ from regatta.storage._positions cimport positions_drop
 from regatta.storage._record cimport number_read, number_write
 from regatta.storage._recorder cimport wall_ms
 from regatta.storage._restoring cimport (
-    RESTORE_ID_SIZE, restoring_drop, restoring_load, restoring_remove,
+    RESTORE_ID_SIZE, restoring_drop, restoring_drop_all, restoring_load, restoring_remove,
 )
 from regatta.storage._snapshot_transfer cimport (
     COPY_INSTALLED, MEMBERS_RECORD, ROLE_RECORD, TABLE_IS_AWAITED, CatalogueHead, Copy, TableHead,
@@ -181,7 +181,7 @@ cdef int table_drop(Tables *tables, MDB_txn *txn, CachedGroup *slot, uint64_t cl
     if code == 0:
         code = positions_drop(txn, tables.meta, group)
     if code == 0:
-        code = restoring_drop(txn, tables.meta, group)
+        code = restoring_drop_all(txn, tables.meta, group)
     if code == 0:
         code = name_remove(txn, tables.meta, name)
     if code == 0:

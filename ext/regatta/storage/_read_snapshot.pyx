@@ -23,7 +23,7 @@ from regatta.storage._lmdb_h cimport (
 from regatta.storage._outcomes cimport DELETED_KEYS, MARKS, History, history_load, outcomes_between
 from regatta.storage._positions cimport SourcePosition, position_parse, positions_first
 from regatta.storage._record cimport TABLE_ID_SIZE, number_write
-from regatta.storage._restoring cimport RESTORE_ID_SIZE, Restoring, restoring_load
+from regatta.storage._restoring cimport RESTORE_ID_SIZE, Restoring, in_slot, restoring_load
 from regatta.storage._scan cimport (
     SCAN_DAMAGED, SCAN_END, SCAN_FAILED, SCAN_PAGE, SCAN_PAUSED, Query, Scan, scan_begin, scan_end,
     scan_look_back, scan_next_page, scan_step,
@@ -91,6 +91,7 @@ class RestoreState(NamedTuple):
     position: int
     key_count: int
     table_id: int = 0
+    purpose: int = 0
 
 
 class HistoryState(NamedTuple):
@@ -252,14 +253,15 @@ cdef class ReadSnapshot:
         self.check_open()
         return outcomes_between(self.txn, self.environment.meta, MARKS, group_id, index, index).get(index, b"")
 
-    def restoring(self, uint64_t group_id):
+    def restoring(self, uint64_t group_id, uint64_t slot=0):
         cdef Restoring found
         self.check_open()
-        cdef int code = restoring_load(self.txn, self.environment.meta, group_id, &found)
+        cdef int code = restoring_load(self.txn, self.environment.meta, in_slot(group_id, slot), &found)
         if code == MDB_NOTFOUND:
             return None
         check(code)
-        return RestoreState(found.id[:RESTORE_ID_SIZE], found.position, found.table.key_count, found.table.id)
+        return RestoreState(found.id[:RESTORE_ID_SIZE], found.position, found.table.key_count, found.table.id,
+                            found.purpose)
 
     def last_restored_key(self, uint64_t group_id):
         cdef uint8_t[TABLE_ID_SIZE] room
@@ -352,7 +354,8 @@ cdef object era_state(const Era *era):
 
 cdef object _table_meta(const TableMeta *meta):
     if not (meta.role or meta.promotion.revision or meta.revision_offset or meta.quota_keys
-            or meta.options.history_retention_ms or meta.options.quota_bytes or meta.key_space.changed):
+            or meta.options.history_retention_ms or meta.options.quota_bytes or meta.key_space.changed
+            or meta.is_hidden or meta.has_logical_quota):
         return table_meta.DEFAULT
     upstream = promotion = None
     if meta.role == ROLE_FOLLOWED:
@@ -365,7 +368,8 @@ cdef object _table_meta(const TableMeta *meta):
                                          meta.promotion.floor)
     options = table_meta.TableOptions(meta.options.history_retention_ms, meta.options.quota_bytes, meta.quota_keys)
     return table_meta.TableMeta(meta.role, upstream, promotion, meta.revision_offset, options,
-                                table_meta.KeySpaceState(meta.key_space.changed, meta.key_space.compacted))
+                                table_meta.KeySpaceState(meta.key_space.changed, meta.key_space.compacted),
+                                <bint>meta.is_hidden, <bint>meta.has_logical_quota)
 
 
 cdef object _position(const SourcePosition *position):

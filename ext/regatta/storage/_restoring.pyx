@@ -1,4 +1,3 @@
-from libc.stdint cimport uint32_t
 from libc.string cimport memcpy
 
 from regatta.storage._catalogue cimport CATALOGUE_DAMAGED, garbage_add
@@ -10,11 +9,6 @@ cdef enum:
     KEY_SIZE = 9
     FLOOR_SIZE = 8              # size of the last field, which records before format 8 lack
 
-cdef struct Stored:             # little-endian
-    uint32_t checksum           # covers the key and everything after this field
-    uint32_t reserved
-    Restoring restoring
-
 
 cdef void _key(uint8_t *room, uint64_t group, MDB_val *key) noexcept nogil:
     room[0] = c'r'
@@ -25,7 +19,7 @@ cdef void _key(uint8_t *room, uint64_t group, MDB_val *key) noexcept nogil:
 cdef int restoring_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, Restoring *found) noexcept nogil:
     cdef uint8_t[KEY_SIZE] room
     cdef MDB_val key, value
-    cdef Stored stored
+    cdef Restoring stored
     cdef int code
     _key(room, group, &key)
     code = get(txn, meta, &key, &value)
@@ -34,19 +28,17 @@ cdef int restoring_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, Restoring *f
     if (value.mv_size not in (sizeof(stored), sizeof(stored) - FLOOR_SIZE)
             or not checksum_matches(&key, &value)):
         return CATALOGUE_DAMAGED
-    stored.restoring.revision_floor = 0
+    stored.revision_floor = 0
     memcpy(&stored, value.mv_data, value.mv_size)
-    found[0] = stored.restoring
+    found[0] = stored
     return 0
 
 
 cdef int restoring_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Restoring *restoring) noexcept nogil:
     cdef uint8_t[KEY_SIZE] room
     cdef MDB_val key, value
-    cdef Stored stored
+    cdef Restoring stored = restoring[0]
     _key(room, group, &key)
-    stored.checksum = stored.reserved = 0
-    stored.restoring = restoring[0]
     value.mv_data, value.mv_size = &stored, sizeof(stored)
     stored.checksum = stored_checksum(&key, &value)
     return put(txn, meta, &key, &value, 0)
@@ -67,3 +59,11 @@ cdef int restoring_drop(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nog
     if code == 0:
         code = restoring_remove(txn, meta, group)
     return 0 if code == MDB_NOTFOUND else code
+
+
+cdef int restoring_drop_all(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil:
+    cdef uint64_t slot
+    cdef int code = 0
+    for slot in range(SLOT_MAX + 1):
+        code = code or restoring_drop(txn, meta, in_slot(group, slot))
+    return code

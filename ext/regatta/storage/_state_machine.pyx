@@ -59,7 +59,7 @@ from regatta.storage._pthread_h cimport (
 from regatta.storage._record cimport number_write
 from regatta.storage._recorder cimport recorder_free, recorder_reset, wall_ms
 from regatta.storage._replay cimport COMMAND_UNKNOWN
-from regatta.storage._restoring cimport restoring_drop
+from regatta.storage._restoring cimport restoring_drop_all
 from regatta.storage._snapshot_transfer cimport (
     COPY_COMPLETE, COPY_INSTALLED, PIECE_MALFORMED, PIECE_SHORT, PIECE_UNEXPECTED, Copy, copy_add,
     copy_load, copy_remove, copy_store, piece_is_first,
@@ -714,7 +714,7 @@ cdef class StateMachine(BatchWriter):
         if code == 0:
             code = positions_replace(txn, self.environment.meta, item.group, sources)
         if code == 0:
-            code = restoring_drop(txn, self.environment.meta, item.group)
+            code = restoring_drop_all(txn, self.environment.meta, item.group)
         if code != 0:
             return code
         # The snapshot's table id is not a new one. This counter tells readers to reload their

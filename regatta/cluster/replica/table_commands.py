@@ -20,6 +20,8 @@ def meta_message(meta: TableMeta) -> mvcc_pb2.TableMeta:
         revision_offset=meta.revision_offset,
         options=meta.options._asdict() if any(meta.options) else None,
         key_space=meta.key_space._asdict() if meta.key_space.changed else None,
+        is_hidden=meta.is_hidden,
+        has_logical_quota=meta.has_logical_quota,
     )
 
 

@@ -14,7 +14,7 @@ from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._read_snapshot import RestoreState
 from regatta.storage.replacement_ids import is_replacement, stored_id
 from regatta.tables.engine import Applied, Engine, KeySelection, Replica
-from regatta.tables.rollback.planning import newest_change
+from regatta.tables.engine.client_changes import newest_change
 
 DISCARDED = (
     "the staged keys were discarded, and the table was not changed: another replacement, a "

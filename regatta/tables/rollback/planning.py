@@ -13,7 +13,8 @@ from regatta.storage import ReadSnapshot
 from regatta.storage._diff import DiffScan
 from regatta.storage.leases import lease_key
 from regatta.tables.engine import Engine
-from regatta.tables.history.change_pages import ChangeCursor, ChangePage, KeySelection
+from regatta.tables.engine.client_changes import newest_change
+from regatta.tables.history.change_pages import KeySelection
 from regatta.tables.history.timeline import Moment, Timeline
 
 DIFFERENCES_FIELD = RollbackResponse.DESCRIPTOR.fields_by_name["differences"].number
@@ -78,30 +79,6 @@ class RollbackPlan:
         """Raise Aborted if a selected key has changed after the revision *since*."""
         if changed := await newest_change(self.engine, self.client, self.name, self.keys, since):
             raise keys_changed(f"in revision {changed}, after {since}")
-
-
-async def newest_change(
-    engine: Engine, client: Hashable, name: bytes, keys: KeySelection, since: int
-) -> int:
-    """Return the last revision after *since* that has changed one of the keys, or 0.
-
-    Raises OutOfRange if the history does not reach back that far.
-    """
-    cursor: ChangeCursor | None = None
-
-    def start(snapshot: ReadSnapshot) -> tuple[None, ChangePage]:
-        timeline = Timeline(snapshot, name)
-        timeline.view(Moment(since))  # raises unless all later changes are known
-        first = cursor or ChangeCursor(timeline.newest)
-        return None, ChangePage(timeline, keys._replace(keys_only=True), first, since, 1)
-
-    while True:
-        async with engine.reading(client) as reading:
-            _, page = await reading.begin(start)
-        if page.changes:
-            return page.changes[0].revision
-        if (cursor := page.rest) is None:
-            return 0
 
 
 def keys_changed(when: str = "during the rollback") -> Aborted:

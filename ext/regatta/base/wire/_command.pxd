@@ -61,6 +61,7 @@ cdef enum:
     COMMAND_WRITTEN_FIELD = 117
     COMMAND_COMPACT_FIELD = 118
     COMMAND_ETCD_TXN_FIELD = 119
+    COMMAND_CHANGE_ID_FIELD = 123
     RESULT_REVISION_FIELD = 2
     RESULT_MORE_FIELD = 100
     RESULT_NUMBER_FIELD = 101
@@ -84,6 +85,16 @@ cdef enum:
     COMPARE_GREATER = 1
     COMPARE_LESS = 2
     COMPARE_NOT_EQUAL = 3
+
+    PURPOSE_UNSTATED = 0        # of a restore
+    PURPOSE_RESTORE = 1
+    PURPOSE_REFILL = 2
+    PURPOSE_FOLLOWER_COPY = 3
+    PURPOSE_UNDELETE = 4
+    PURPOSE_ROLLBACK = 5
+    PURPOSE_SYNC = 6
+    PURPOSE_REPLACEMENT = 7
+    PURPOSE_DRY_RUN = 8
 
     TARGET_VALUE = 0            # comparison targets
     TARGET_CREATE_REVISION = 100
@@ -117,6 +128,10 @@ cdef struct Restore:            # one part of a restore
     uint64_t previous
     uint64_t next
     Slice incarnation           # the table's new incarnation; only set in the last part
+    uint32_t purpose            # PURPOSE_*
+    uint32_t displaces          # a bit for each purpose
+    uint32_t slot
+    bint ignores_conflicts
 
 cdef struct Command:
     int type                    # COMMAND_*
@@ -145,6 +160,7 @@ cdef struct Command:
     Slice author
     uint64_t written_ms         # when it was proposed; 0 if an older node proposed it
     uint64_t compact_revision   # the history before this revision is dropped
+    uint64_t change_id          # 0 unless the change takes several revisions
 
 cdef struct Replicated:         # metadata that the upstream cluster sends with a log entry
     uint64_t revision

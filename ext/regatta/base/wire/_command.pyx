@@ -99,6 +99,8 @@ cdef int _fields_decode(Slice message, Command *command) noexcept nogil:
                 command.is_replacement = field.value != 0
             elif field.number == 122:
                 command.drops_positions = field.value != 0
+            elif field.number == COMMAND_CHANGE_ID_FIELD:
+                command.change_id = field.value
         elif field.kind == KIND_BYTES:
             if field.number == 3:
                 if _pair_merge(field.bytes, &command.kv) < 0:
@@ -218,6 +220,14 @@ cdef int _restore_merge(Slice message, Restore *restore) noexcept nogil:
                 restore.previous = field.value
             elif field.number == 3:
                 restore.next = field.value
+            elif field.number == 6:
+                restore.purpose = <uint32_t>field.value
+            elif field.number == 7:
+                restore.displaces = <uint32_t>field.value
+            elif field.number == 8:
+                restore.slot = <uint32_t>field.value
+            elif field.number == 9:
+                restore.ignores_conflicts = field.value != 0
         elif field.kind == KIND_BYTES:
             if field.number == 1:
                 restore.id = field.bytes

@@ -1,5 +1,5 @@
 """The metadata of a table (mvcc.v1.TableMeta), as commands carry it and the catalogue stores it."""
-from libc.stdint cimport uint8_t, uint32_t, uint64_t
+from libc.stdint cimport uint8_t, uint16_t, uint32_t, uint64_t
 
 from regatta.base.wire._reader cimport Slice
 
@@ -32,7 +32,9 @@ cdef struct KeySpace:           # all zeroes unless the table is served through 
     uint64_t compacted
 
 cdef struct TableMeta:          # stored verbatim, little-endian; has no padding
-    uint32_t role               # ROLE_*
+    uint16_t role               # ROLE_*
+    uint8_t is_hidden
+    uint8_t has_logical_quota
     uint32_t quota_keys         # an option; 0 for none
     Upstream upstream
     Promotion promotion

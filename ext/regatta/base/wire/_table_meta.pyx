@@ -8,7 +8,7 @@ cdef int meta_merge(Slice message, TableMeta *meta) noexcept nogil:
     cdef int code = field_next(&message, &field)
     while code > 0:
         if field.kind == KIND_VARINT and field.number == 1:
-            meta.role = <uint32_t>field.value
+            meta.role = <uint16_t>field.value
         elif field.kind == KIND_BYTES and field.number == 2:
             code = _upstream_merge(field.bytes, &meta.upstream)
         elif field.kind == KIND_BYTES and field.number == 3:
@@ -19,6 +19,10 @@ cdef int meta_merge(Slice message, TableMeta *meta) noexcept nogil:
             code = _options_merge(field.bytes, meta)
         elif field.kind == KIND_BYTES and field.number == 6:
             code = _numbers_merge(field.bytes, &meta.key_space.changed, 2)
+        elif field.kind == KIND_VARINT and field.number == 7:
+            meta.is_hidden = field.value != 0
+        elif field.kind == KIND_VARINT and field.number == 8:
+            meta.has_logical_quota = field.value != 0
         if code >= 0:
             code = field_next(&message, &field)
     return code
