@@ -418,14 +418,14 @@ scan_visits_max = 250_000  # keys that a stream or a diff visits in one read sna
 rollback_listed_max = 100  # differences in the response to a rollback
 rollback_forwarded_s_max = 3600.0  # for the leader cluster, if the client sets no timeout
 rollback_idle_s_max = 60.0  # without progress, a staged rollback is cancelled
-rollback_step_keys = 64  # compared or written at once; other requests wait for a step
-rollback_copy_keys = 512  # copied at once, which takes about as long
-rollback_pause_s = 0.001  # between steps, so that the requests that waited run first
+rollback_attempts_max = 3  # of a transaction whose keys expire; then it is staged
 
 # Replacements of tables, and quotas.
 replacement_operations_max = 10_000  # in one request
-replacement_step_keys = 2000  # copied or rolled back by one entry: about 2 ms of the data thread
-replacement_idle_s_max = 600.0  # without a request, the hidden table is discarded
+staging_step_keys = 2000  # copied or rolled back by one entry: about 2 ms of the data thread
+staging_steps_pending_max = 4  # of those entries
+refill_idle_s_max = 3600.0  # without a step, the staged table of a Kafka topic is discarded
+replacement_idle_s_max = 600.0  # without a request, the staged table is discarded
 # Differences that are written as one entry, in about 0.1 s of the data thread.
 replacement_changes_max = 50_000
 replacement_changes_bytes_max = 4 * MIB - 64 * KIB

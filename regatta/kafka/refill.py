@@ -8,7 +8,6 @@ apply to old records only if those are read again.
 import asyncio
 import json
 import logging
-import secrets
 import threading
 from collections.abc import Coroutine, Iterator, Mapping, Sequence
 from concurrent.futures import Future, wait
@@ -46,11 +45,10 @@ from regatta.kafka.old_table import OldTable
 from regatta.kafka.ordering import Ordering, is_failure
 from regatta.kafka.skips import log_skips
 from regatta.kafka.ttl import expiry_time_ms, stored_ttls
-from regatta.pb.maintenance_pb2 import RestoreInfo
 from regatta.pb.mvcc_pb2 import Command
-from regatta.tables.backups.backup_stream import RestoreStep
-from regatta.tables.backups.restoring import TableRestore, id_bytes
 from regatta.tables.engine import Engine, Position
+from regatta.tables.staging.policy import Purpose
+from regatta.tables.staging.staged_table import StagedTable
 
 log = logging.getLogger("regatta.consumer")
 
@@ -99,7 +97,6 @@ class Refill:
         For *registry* see Decoder.
         """
         self._begun_ms = unix_ms()
-        self._id = secrets.token_bytes(id_bytes)
         self._engine, self._loop, self._properties = engine, loop, properties
         self._topic = positions[0].topic
         self._settings = settings or TopicSettings(self._topic, self._topic)
@@ -119,8 +116,8 @@ class Refill:
             one: ttls.after_records(one) if old_table else ttls.configured
             for one in self._partitions
         }
-        self._part_count, self._is_guarded = 0, is_guarded
-        self._incoming: TableRestore | None = None
+        self._is_guarded = is_guarded
+        self._incoming: StagedTable | None = None
         self._near_miss_count = 0  # how often the old table was ahead by a few records
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, name="regatta-kafka-refill", daemon=True)
@@ -188,15 +185,16 @@ class Refill:
             while not self._stopping.is_set():
                 check_brokers(statistics)
                 order.add(poll(client))
-                parts = (part for chunk in order.chunks() for part in self._parts(chunk))
-                while some := list(islice(parts, limits.restore_commands_max)):
-                    self._run_on_loop(incoming.add(some))
+                commands = (one for chunk in order.chunks() for one in self._commands(chunk))
+                steps = (incoming.step(command.SerializeToString()) for command in commands)
+                while some := list(islice(steps, limits.restore_commands_max)):
+                    self._run_on_loop(incoming.append(some))
                 if not self._is_ready(ends):
                     continue
                 previous_count = self._key_count()
                 skipped_count = sum(one.skipped for one in self._contents.positions.values())
                 if self._is_guarded and skipped_count:
-                    key_count = self._run_on_loop(incoming.state()).key_count
+                    key_count = self._run_on_loop(incoming.stored()).key_count
                     check_loss(Refilled(previous_count, key_count, skipped_count))
                 if self._run_on_loop(self._replace_table(incoming)):
                     if order.disorder_warning:
@@ -266,14 +264,6 @@ class Refill:
                 raise FailedPrecondition(f"the refill {obstacle_at(piece).text}")
             yield self._contents.truncate(piece.end)
 
-    def _parts(self, messages: list[Message]) -> Iterator[RestoreStep]:
-        """Yield parts of the restore with the changes of *messages*."""
-        for command in self._commands(messages):
-            previous, self._part_count = self._part_count, self._part_count + 1
-            restore = Command.Restore(id=self._id, previous=previous, next=self._part_count)
-            command.restore.CopyFrom(restore)
-            yield RestoreStep(previous, self._part_count, command.SerializeToString())
-
     def _is_ready(self, ends: Mapping[int, int]) -> bool:
         """Return whether the new table includes *ends*, and is not behind the old one.
 
@@ -299,23 +289,21 @@ class Refill:
 
     # On the event loop.
 
-    async def _begin(self) -> TableRestore:
+    async def _begin(self) -> StagedTable:
         if self._ttl_ms:
             self._engine.time_ms()  # raises unless all nodes support TTLs
-        self._group = await self._engine.tables.for_restore(self._table, "")
-        info = RestoreInfo(table=self._table, id=self._id)
-        self._incoming = TableRestore(self._engine, self._group, info)
+        replica = await self._engine.tables.for_restore(self._table, "")
+        self._incoming = StagedTable(self._engine, replica, Purpose.REFILL)
         return self._incoming
 
     async def _discard(self) -> None:
         """Free the space of the new table, unless another restore has taken its place."""
-        if self._incoming and (await self._incoming.state()).position:
+        if self._incoming and (await self._incoming.stored()).position:
             await self._incoming.cancel()
 
-    async def _replace_table(self, incoming: TableRestore) -> bool:
+    async def _replace_table(self, incoming: StagedTable) -> bool:
         """Replace the old table, unless it is ahead of the new one by now."""
-        count, incarnation, now_ms = self._part_count, secrets.token_bytes(id_bytes), unix_ms()
-        restore = Command.Restore(id=self._id, previous=count, next=count, incarnation=incarnation)
+        now_ms = unix_ms()
         is_late = now_ms - self._begun_ms > self._incomplete_ms_max  # avoids refilling forever
         complete_ms = now_ms if is_late else self._begun_ms
         new = self._contents.positions.values()
@@ -330,12 +318,9 @@ class Refill:
         sources = sources_of(
             positions, in_turn=not (self._may_go_back or self._replaces_settings())
         )
-        last = Command(type=Command.FINISH_RESTORE, restore=restore, positions=sources)
         try:
-            await self._engine.change(self._group, last)
+            await incoming.finish(Command(positions=sources))
         except Aborted:
-            if (await incoming.state()).position != count:
-                raise  # another restore has begun
             self._near_miss_count += 1
             return False
         return True

@@ -422,7 +422,7 @@ class Difference(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., before: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ..., after: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ...) -> None: ...
 
 class RollbackRequest(_message.Message):
-    __slots__ = ("table", "key", "range_end", "to_revision", "to_time_ms", "dry_run", "unchanged_since", "refuse_staging", "forwarded_for", "forwarded_by")
+    __slots__ = ("table", "key", "range_end", "to_revision", "to_time_ms", "dry_run", "unchanged_since", "refuse_staging", "force", "forwarded_for", "forwarded_by")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
@@ -431,6 +431,7 @@ class RollbackRequest(_message.Message):
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     UNCHANGED_SINCE_FIELD_NUMBER: _ClassVar[int]
     REFUSE_STAGING_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
     table: bytes
@@ -441,12 +442,13 @@ class RollbackRequest(_message.Message):
     dry_run: bool
     unchanged_since: int
     refuse_staging: bool
+    force: bool
     forwarded_for: bytes
     forwarded_by: bytes
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., to_revision: _Optional[int] = ..., to_time_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ..., unchanged_since: _Optional[int] = ..., refuse_staging: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., to_revision: _Optional[int] = ..., to_time_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ..., unchanged_since: _Optional[int] = ..., refuse_staging: _Optional[bool] = ..., force: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
 
 class RollbackResponse(_message.Message):
-    __slots__ = ("header", "to_revision", "revision", "created", "changed", "deleted", "expired", "differences", "is_staged", "drops_history")
+    __slots__ = ("header", "to_revision", "revision", "created", "changed", "deleted", "expired", "differences", "is_staged", "drops_history", "locks")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     TO_REVISION_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -457,6 +459,7 @@ class RollbackResponse(_message.Message):
     DIFFERENCES_FIELD_NUMBER: _ClassVar[int]
     IS_STAGED_FIELD_NUMBER: _ClassVar[int]
     DROPS_HISTORY_FIELD_NUMBER: _ClassVar[int]
+    LOCKS_FIELD_NUMBER: _ClassVar[int]
     header: ResponseHeader
     to_revision: int
     revision: int
@@ -467,7 +470,8 @@ class RollbackResponse(_message.Message):
     differences: _containers.RepeatedCompositeFieldContainer[Difference]
     is_staged: bool
     drops_history: bool
-    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., to_revision: _Optional[int] = ..., revision: _Optional[int] = ..., created: _Optional[int] = ..., changed: _Optional[int] = ..., deleted: _Optional[int] = ..., expired: _Optional[int] = ..., differences: _Optional[_Iterable[_Union[Difference, _Mapping]]] = ..., is_staged: _Optional[bool] = ..., drops_history: _Optional[bool] = ...) -> None: ...
+    locks: int
+    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., to_revision: _Optional[int] = ..., revision: _Optional[int] = ..., created: _Optional[int] = ..., changed: _Optional[int] = ..., deleted: _Optional[int] = ..., expired: _Optional[int] = ..., differences: _Optional[_Iterable[_Union[Difference, _Mapping]]] = ..., is_staged: _Optional[bool] = ..., drops_history: _Optional[bool] = ..., locks: _Optional[int] = ...) -> None: ...
 
 class HistoryStatusRequest(_message.Message):
     __slots__ = ("name",)
@@ -486,7 +490,7 @@ class HistoryStatusResponse(_message.Message):
     def __init__(self, tables: _Optional[_Iterable[_Union[TableHistory, _Mapping]]] = ..., bytes: _Optional[int] = ..., bytes_max: _Optional[int] = ...) -> None: ...
 
 class TableHistory(_message.Message):
-    __slots__ = ("name", "retention_ms", "is_default", "oldest_revision", "oldest_time_ms", "revision", "bytes", "deleted_time_ms")
+    __slots__ = ("name", "retention_ms", "is_default", "oldest_revision", "oldest_time_ms", "revision", "bytes", "deleted_time_ms", "rollback_progress")
     NAME_FIELD_NUMBER: _ClassVar[int]
     RETENTION_MS_FIELD_NUMBER: _ClassVar[int]
     IS_DEFAULT_FIELD_NUMBER: _ClassVar[int]
@@ -495,6 +499,7 @@ class TableHistory(_message.Message):
     REVISION_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
     DELETED_TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    ROLLBACK_PROGRESS_FIELD_NUMBER: _ClassVar[int]
     name: str
     retention_ms: int
     is_default: bool
@@ -503,7 +508,8 @@ class TableHistory(_message.Message):
     revision: int
     bytes: int
     deleted_time_ms: int
-    def __init__(self, name: _Optional[str] = ..., retention_ms: _Optional[int] = ..., is_default: _Optional[bool] = ..., oldest_revision: _Optional[int] = ..., oldest_time_ms: _Optional[int] = ..., revision: _Optional[int] = ..., bytes: _Optional[int] = ..., deleted_time_ms: _Optional[int] = ...) -> None: ...
+    rollback_progress: float
+    def __init__(self, name: _Optional[str] = ..., retention_ms: _Optional[int] = ..., is_default: _Optional[bool] = ..., oldest_revision: _Optional[int] = ..., oldest_time_ms: _Optional[int] = ..., revision: _Optional[int] = ..., bytes: _Optional[int] = ..., deleted_time_ms: _Optional[int] = ..., rollback_progress: _Optional[float] = ...) -> None: ...
 
 class ReplicationStatusRequest(_message.Message):
     __slots__ = ()
@@ -744,7 +750,7 @@ class TableQuota(_message.Message):
     def __init__(self, name: _Optional[str] = ..., max_bytes: _Optional[int] = ..., max_keys: _Optional[int] = ..., bytes: _Optional[int] = ..., keys: _Optional[int] = ...) -> None: ...
 
 class StagingWriteRequest(_message.Message):
-    __slots__ = ("table", "operations", "id", "position", "copy", "must_exist", "forwarded_for", "forwarded_by")
+    __slots__ = ("table", "operations", "id", "position", "copy", "must_exist", "dry_run", "forwarded_for", "forwarded_by")
     class Copy(_message.Message):
         __slots__ = ("key", "range_end", "unchanged_since")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -760,6 +766,7 @@ class StagingWriteRequest(_message.Message):
     POSITION_FIELD_NUMBER: _ClassVar[int]
     COPY_FIELD_NUMBER: _ClassVar[int]
     MUST_EXIST_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
     table: bytes
@@ -768,9 +775,10 @@ class StagingWriteRequest(_message.Message):
     position: int
     copy: StagingWriteRequest.Copy
     must_exist: bool
+    dry_run: bool
     forwarded_for: bytes
     forwarded_by: bytes
-    def __init__(self, table: _Optional[bytes] = ..., operations: _Optional[_Iterable[_Union[_mvcc_pb2.RequestOp, _Mapping]]] = ..., id: _Optional[bytes] = ..., position: _Optional[int] = ..., copy: _Optional[_Union[StagingWriteRequest.Copy, _Mapping]] = ..., must_exist: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, table: _Optional[bytes] = ..., operations: _Optional[_Iterable[_Union[_mvcc_pb2.RequestOp, _Mapping]]] = ..., id: _Optional[bytes] = ..., position: _Optional[int] = ..., copy: _Optional[_Union[StagingWriteRequest.Copy, _Mapping]] = ..., must_exist: _Optional[bool] = ..., dry_run: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
 
 class StagingWriteResponse(_message.Message):
     __slots__ = ("header", "position")

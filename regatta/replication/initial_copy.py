@@ -6,24 +6,29 @@ Values that the old table already has are not sent again.
 """
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing
 
-from regatta.base.errors import Aborted, DataLoss, OutOfRange, RegattaError
+from regatta.base.errors import Aborted, DataLoss, OutOfRange
 from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, LastWrite, TablePosition
 from regatta.pb.members_pb2 import ADDED_TTLS, COPIED_WRITES, HISTORY, KEY_SPACES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.known_values import put_back
-from regatta.replication.proposals import Proposals, check_entries
+from regatta.replication.proposals import check_entries
 from regatta.replication.throttle import Throttle
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.epochs import replaces
 from regatta.tables.history.revisions import copied_revision
+from regatta.tables.staging.policy import Purpose
+from regatta.tables.staging.records import running_purpose
+from regatta.tables.staging.staged_table import StagedTable, cancel_any
+from regatta.tables.staging.steps import StagingStep
 
 # A position is revision * STEPS + a step number, so that consecutive positions always differ.
 STEPS = 1 << 10
+pending_steps_max = 4  # of up to 4 MiB each
 Source = Callable[[CopyRequest], AsyncGenerator[CopyResponse]]
 
 
@@ -55,9 +60,8 @@ class TableCopy:
         """
         self._received = LastWrite() if received is None else received
         self._engine, self._replica, self._name, self._cluster = engine, replica, name, cluster
-        self._proposals = Proposals(engine)
-        self._errors: list[RegattaError] = []
-        self._id, self._position, self._last_key = b"", 0, b""  # after the last proposal
+        self._staged = StagedTable(engine, replica, Purpose.FOLLOWER_COPY)
+        self._last_key = b""  # after the last proposal
         self._kept_id = b""  # if set, a copy of another incarnation may discard lost writes
         self.byte_count = 0  # received from the leader
 
@@ -75,13 +79,12 @@ class TableCopy:
                     self.byte_count += (size := len(chunk.entries) + len(chunk.pairs))
                     throttle.count(size, is_copy=True)
                     await self._complete(chunk)
-                    self._add(chunk)
+                    steps = self._steps(chunk)
                     self._received.CopyFrom(chunk.position.last_write)
+                    await self._staged.append(steps, 0 if chunk.is_last else pending_steps_max)
                     if chunk.is_last:
-                        await self._check_count(chunk)
+                        self._check_count(chunk)
                         return chunk
-                    await self._proposals.wait()
-                    self._check()
                     await throttle.wait_for_copy()
         except (OutOfRange, DataLoss):
             await self.cancel()
@@ -90,17 +93,19 @@ class TableCopy:
 
     async def cancel(self) -> None:
         """Discard the stored part of any copy."""
-        await self._engine.change(self._replica, Command(type=Command.CANCEL_RESTORE))
+        await cancel_any(self._engine, self._replica)
 
     def _request(self) -> CopyRequest:
         """Return the request for the rest of the copy."""
+        incarnation = b""
         with self._engine.snapshot() as snapshot:
-            if begun := snapshot.restoring(self._replica.id):
-                self._id, self._position = begun.id, begun.position
-                self._last_key = snapshot.last_restored_key(self._replica.id)
             table, known = snapshot.find(self._name), copied_revision(snapshot, self._name)
-        revision = self._position // STEPS
-        position = TablePosition(table=self._name, incarnation=self._id, revision=revision)
+            begun = snapshot.restoring(self._replica.id)
+            if begun and running_purpose(snapshot, table) == Purpose.FOLLOWER_COPY:
+                incarnation, self._staged.position = begun.id, begun.position
+                self._last_key = snapshot.last_restored_key(self._replica.id)
+        revision = self._staged.position // STEPS
+        position = TablePosition(table=self._name, incarnation=incarnation, revision=revision)
         if revision:
             position.last_write.CopyFrom(self._received)
         request = CopyRequest(position=position, last_key=self._last_key, origin=self._cluster)
@@ -123,48 +128,39 @@ class TableCopy:
                 reason = f"the leader has different writes up to revision {chunk.known_revision}"
                 raise HistoryMismatch(reason)
 
-    def _add(self, chunk: CopyResponse) -> None:
-        """Propose a chunk's entries for the keys copied so far, and then its new keys."""
-        self._id = chunk.position.incarnation
+    def _steps(self, chunk: CopyResponse) -> list[StagingStep]:
+        """Return the steps of a chunk: its entries for the keys so far, and then its new keys."""
+        self._staged.id, steps = chunk.position.incarnation, []
         if chunk.entries and self._last_key:
-            self._step(chunk, Command(range_end=self._last_key + b"\0"), chunk.entries)
-        self._step(chunk, Command(), chunk.pairs)
+            head = Command(range_end=self._last_key + b"\0")
+            steps.append(self._step(chunk, head, chunk.entries))
         self._last_key = chunk.last_key
+        return [*steps, self._step(chunk, Command(), chunk.pairs)]
 
-    def _step(self, chunk: CopyResponse, head: Command, rest: bytes) -> None:
+    def _step(self, chunk: CopyResponse, head: Command, rest: bytes) -> StagingStep:
         check_entries(rest)
-        previous = self._position
-        self._position = chunk.position.revision * STEPS + (previous + 1) % STEPS
-        head.type = Command.REPLICATED
-        head.restore.CopyFrom(Command.Restore(id=self._id, previous=previous, next=self._position))
-        self._proposals.add(self._replica, head, rest, self._errors.append)
+        previous = self._staged.position
+        position = chunk.position.revision * STEPS + (previous + 1) % STEPS
+        head.type = Command.REPLICATED  # if both have a field, the last one wins
+        return self._staged.step(rest + head.SerializeToString(), position - previous)
 
-    async def _check_count(self, last: CopyResponse) -> None:
+    def _check_count(self, last: CopyResponse) -> None:
         """Raise DataLoss unless the copy has the expected number of keys."""
-        await self._proposals.wait(0)
-        self._check()
         with self._engine.snapshot() as snapshot:
-            copied = snapshot.restoring(self._replica.id)
-        if copied and copied.position == self._position and copied.key_count != last.key_count:
-            raise DataLoss(f"the copy has {copied.key_count} keys instead of {last.key_count}")
+            key_count = self._staged.record(snapshot).key_count
+        if key_count != last.key_count:
+            raise DataLoss(f"the copy has {key_count} keys instead of {last.key_count}")
 
     async def finish(self, last: CopyResponse) -> None:
         """Replace the table with the copy that `stage` has stored. Raises RegattaError."""
         upstream = Upstream(self._cluster, last.position.revision, last.position.checksum)
-        end, at = upstream_command(Command.FINISH_RESTORE, upstream), self._position
-        end.restore.CopyFrom(
-            Command.Restore(id=self._id, previous=at, next=at, incarnation=self._id)
-        )
+        end = upstream_command(Command.FINISH_RESTORE, upstream)
+        end.restore.incarnation = self._staged.id
         if self._engine.peers.all_have(COPIED_WRITES):
             end.restore.last_write_ms = last.position.last_write.written_ms
         if last.HasField("key_space"):
             end.meta.key_space.CopyFrom(last.key_space)
-        changes = [self._engine.change(self._replica, end)]
+        changes: list[Awaitable[object]] = [self._staged.finish(end)]
         if last.oldest_revision and self._engine.peers.all_have(HISTORY):
-            compact = Command(type=Command.COMPACT_HISTORY, compact_revision=last.oldest_revision)
-            changes.append(self._engine.change(self._replica, compact))
-        await asyncio.gather(*changes)
-
-    def _check(self) -> None:
-        if self._errors:
-            raise self._errors[0]
+            changes.append(self._engine.tables.compact(self._name, last.oldest_revision))
+        await asyncio.gather(*changes)  # proposes both at once, in this order

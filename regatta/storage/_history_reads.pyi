@@ -19,8 +19,8 @@ def names_with_ended_eras(snapshot: ReadSnapshot) -> list[bytes]:
 def history_usage(snapshot: ReadSnapshot, name: bytes) -> HistoryUsage | None:
     """Return the disk space of a table name's history; None if it has nothing to trim."""
 
-def restoring_groups(snapshot: ReadSnapshot) -> list[int]:
-    """Return the groups that have an unfinished restore, rollback or replacement."""
+def restoring_groups(snapshot: ReadSnapshot) -> list[tuple[int, int]]:
+    """Return the group and the slot of each staged table."""
 
 def change_before(snapshot: ReadSnapshot, table_id: int, end: int) -> tuple[int, int]:
     """Return the revision and time of the last undo record before a revision, or zeroes."""

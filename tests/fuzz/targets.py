@@ -363,7 +363,7 @@ def backups(directory: Path) -> Iterator[Run]:
     """Fuzz the backup stream of a table. It must yield commands or be rejected."""
 
     def run(chance: Random) -> None:
-        stream = RecordReader(bytes(16), 0, 0)
+        stream = RecordReader(0, 0)
         commands = [
             etcd_messages.any_command(chance).SerializeToString() for _ in range(below(chance, 9))
         ]

@@ -38,17 +38,18 @@ ALLOWED: dict[str, str] = {
     "tables.consistency": "pb storage cluster.replica",
     "tables.kv": "base storage cluster.replica",
     "tables.engine": "pb raft storage cluster.replica cluster.members tables",
+    "tables.staging": "pb storage cluster.replica tables.history tables.engine",
     "tables.backups": "base.wire pb storage cluster.replica tables.history tables.snapshots "
-    "tables.engine",
-    "tables.rollback": "pb storage tables.history tables.engine",
-    "tables.replacement": "pb storage tables.engine tables.rollback",
+    "tables.engine tables.staging",
+    "tables.rollback": "pb storage tables.history tables.engine tables.staging",
+    "tables.replacement": "pb storage tables.engine tables.staging",
     "kafka": "base.wire pb config.kafka_properties config.topic_settings cluster.replica "
-    "tables.engine tables.backups",
+    "tables.engine tables.staging",
     "replication": "pb storage cluster.replica tables",
     "server.net": "base.http2 base.http1",
     "server.api": "base pb config.durations cluster.members tables.kv._permissions "
     "tables.kv._txn_request tables.engine tables.backups tables.rollback "
-    "tables.replacement replication server.net",
+    "tables.replacement tables.staging replication server.net",
     "server.auth": "config tables.kv._permissions server.api",
     "server.workers": "base storage cluster.replica tables.kv server",
     "server.admin": "base cluster.peer tables.engine kafka server.net server.api server.workers",

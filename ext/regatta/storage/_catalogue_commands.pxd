@@ -26,9 +26,9 @@ cdef int table_delete(Tables *tables, MDB_txn *txn, Pair deleted, CommandStatus 
 cdef int table_empty(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil
 # Remove a table id from the catalogue. The caller must end its era.
 cdef int pairs_detach(Tables *tables, MDB_txn *txn, const Group *group) noexcept nogil
-# Load the restore that *part* continues. The first part begins a new restore, and cancels any
-# other.
-cdef int restore_claim(Tables *tables, MDB_txn *txn, uint64_t group, const Restore *part,
+# Load the restore that *part* continues. The first part begins a new restore, unless another
+# one has precedence.
+cdef int restore_claim(Tables *tables, MDB_txn *txn, Group *group, const Restore *part,
                        Restoring *found, CommandStatus *status) noexcept nogil
 # Replace a table by the restored one, with a new *incarnation*.
 cdef int restore_end(Tables *tables, MDB_txn *txn, Group *group, const Restoring *restored,

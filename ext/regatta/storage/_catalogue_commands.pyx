@@ -23,19 +23,20 @@ from regatta.storage._positions cimport positions_drop
 from regatta.storage._record cimport number_read, number_write
 from regatta.storage._recorder cimport wall_ms
 from regatta.storage._restoring cimport (
-    RESTORE_ID_SIZE, restoring_drop, restoring_drop_all, restoring_load, restoring_remove,
+    RESTORE_ID_SIZE, in_slot, restoring_drop, restoring_drop_all, restoring_load, restoring_remove,
 )
 from regatta.storage._snapshot_transfer cimport (
     COPY_INSTALLED, MEMBERS_RECORD, ROLE_RECORD, TABLE_IS_AWAITED, CatalogueHead, Copy, TableHead,
     catalogue_has, copy_store, table_next_in,
 )
-from regatta.storage._staging cimport staging_end
+from regatta.storage._staging cimport staging_begin, staging_end
 
 from regatta.base.error_encoding import rejection
 from regatta.base.errors import Code, Reason
 
 cdef int INTERNAL = Code.INTERNAL
 cdef int CONFLICT = rejection(Code.ABORTED, Reason.CONFLICT)
+cdef int IN_PROGRESS = rejection(Code.FAILED_PRECONDITION, Reason.OPERATION_IN_PROGRESS)
 cdef int ROLE_CHANGED = rejection(Code.ABORTED, Reason.ROLE_CHANGED)
 cdef uint8_t[2] NOBODY = [0x28, 0x01]   # an encoded ConfState with nothing but auto_leave
 OUTCOMES_OF = <uint64_t>1 << 63
@@ -223,25 +224,31 @@ cdef int pairs_detach(Tables *tables, MDB_txn *txn, const Group *group) noexcept
     return code
 
 
-cdef int restore_claim(Tables *tables, MDB_txn *txn, uint64_t group, const Restore *part,
+cdef int restore_claim(Tables *tables, MDB_txn *txn, Group *group, const Restore *part,
                        Restoring *found, CommandStatus *status) noexcept nogil:
-    cdef int code = restoring_load(txn, tables.meta, group, found)
-    cdef bint is_there = code == 0 and memcmp(found.id, part.id.data, RESTORE_ID_SIZE) == 0
+    cdef uint64_t place = in_slot(group.id, part.slot)
+    cdef int code = restoring_load(txn, tables.meta, place, found)
+    cdef bint has_begun = code == 0 and memcmp(found.id, part.id.data, RESTORE_ID_SIZE) == 0
     if code != 0 and code != MDB_NOTFOUND:
         return code
-    if part.previous != (found.position if is_there else 0):
+    if part.previous != (found.position if has_begun else 0):
         status.code, status.text = CONFLICT, b"another part of a restore was applied first"
         return 0
-    if is_there:
+    if has_begun:
         return 0
-    code = restoring_drop(txn, tables.meta, group)
-    if code == 0:
-        code = counters_need(tables, txn)
+    if code == 0 and part.purpose and not part.displaces >> found.purpose & 1:
+        status.code = IN_PROGRESS
+        status.text = b"a restore or a large rollback of the table is unfinished, and nothing was written: wait for it"
+        return 0
+    code = restoring_drop(txn, tables.meta, place) or counters_need(tables, txn)
     memset(found, 0, sizeof(found[0]))
     memcpy(found.id, part.id.data, RESTORE_ID_SIZE)
+    found.purpose, found.ignores_conflicts = <uint8_t>part.purpose, part.ignores_conflicts
     found.table.id = tables.counters.next_table
     tables.counters.next_table += 1
     tables.counters_dirty = tables.has_garbage = True
+    if code == 0 and part.purpose and not part.slot:
+        return staging_begin(txn, tables.meta, group, found)
     return code
 
 

@@ -11,6 +11,7 @@ from regatta.base.wire._command cimport (
     COMMAND_GRANT_LEASE, COMMAND_HAND_OVER, COMMAND_INCREMENT, COMMAND_INCREMENT_WITH_TTL, COMMAND_PUT, COMMAND_PUT_BATCH,
     COMMAND_RAISE_REVISION, COMMAND_REPLICATED, COMMAND_SEQUENCE, COMMAND_SEQUENCE_FIELD,
     COMMAND_SET_ROLE, COMMAND_STAGE_KEYS, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT,
+    PURPOSE_DRY_RUN, PURPOSE_FOLLOWER_COPY, PURPOSE_ROLLBACK, PURPOSE_SYNC, PURPOSE_UNDELETE, PURPOSE_UNSTATED,
     RESULT_MORE_FIELD, RESULT_NUMBER_FIELD, RESULT_REST_FIELD, Command, Pair, Restore,
     changes_origin, changes_pairs, command_decode, count_version, empties_table, is_known, is_of_key_space,
     next_message, pair_decode,
@@ -42,7 +43,7 @@ from regatta.storage._increments cimport (
 )
 from regatta.storage._key_space_commands cimport key_space_run
 from regatta.storage._last_backup cimport LAST_BACKUP_KEY, last_backup_key
-from regatta.storage._leases cimport lease_find, lease_of, lease_release
+from regatta.storage._leases cimport lease_of, lease_release
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
 from regatta.storage._meta_commands cimport (
     meta_change, revision_raise, role_update, upstream_advance,
@@ -66,10 +67,12 @@ from regatta.storage._replay cimport (
     COMMAND_UNKNOWN, MARKS_DAMAGED, Part, load_pairs, replay_replicated,
 )
 from regatta.storage._restoring cimport (
-    RESTORE_ID_SIZE, Restoring, restoring_drop, restoring_load, restoring_store,
+    RESTORE_ID_SIZE, SLOT_MAX, Restoring, in_slot, restoring_drop, restoring_load, restoring_store,
 )
 from regatta.storage._scan cimport Query, compare_bytes
-from regatta.storage._staging cimport staging_copy, staging_write
+from regatta.storage._staging cimport (
+    staging_check, staging_copy, staging_drop_expired, staging_load, staging_write,
+)
 from regatta.storage._txn cimport transact
 from regatta.storage._writer_thread cimport ITEM_UNDONE
 
@@ -130,8 +133,9 @@ cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, 
 cdef inline int dispatch(Execution *run, MDB_txn *txn, Group *group, Slice message, Command *command,
                          uint64_t revision, CommandStatus *status) noexcept nogil:
     if command.type == COMMAND_CANCEL_RESTORE:
-        return cancel_replacement(run, txn, group, command) if command.is_replacement else cancel_restore(
-            run, txn, group)
+        if command.is_replacement or command.restore.purpose:
+            return cancel_by_id(run, txn, group, &command.restore)
+        return cancel_restore(run, txn, group)
     if is_of_key_space(command.type):
         return key_space_run(run, txn, group, message, command, status)
     if group.meta.key_space.changed and has_puts(command.type) and count_versions(run, command) < 0:
@@ -148,8 +152,13 @@ cdef inline int dispatch(Execution *run, MDB_txn *txn, Group *group, Slice messa
 cdef inline bint is_limited(const Group *group, const Command *command) noexcept nogil:
     """Return whether quotas apply: not to renewals, backups, refills and another cluster's writes."""
     if command.has_restore:
-        return command.type == COMMAND_FINISH_RESTORE and (command.is_replacement or group.local.is_staging)
+        return command.type == COMMAND_FINISH_RESTORE and (
+            command.is_replacement or is_rollback(group, command.restore.purpose))
     return has_puts(command.type) or command.type == COMMAND_ETCD_TXN or command.type == COMMAND_GRANT_LEASE
+
+
+cdef inline bint is_rollback(const Group *group, uint64_t purpose) noexcept nogil:
+    return purpose == PURPOSE_ROLLBACK or purpose == PURPOSE_UNSTATED and group.local.is_staging != 0
 
 
 cdef int run_within_quota(Execution *run, MDB_txn *txn, Group *group, Slice message, Command *command,
@@ -251,13 +260,19 @@ cdef inline bint is_allowed(const Execution *run, const Group *group, const Comm
             command.type == COMMAND_FINISH_RESTORE or changes_pairs(command.type)):
         status.code, status.text = HANDED_OVER, HANDED_OVER_TEXT
         return False
-    elif not is_followed or command.has_restore and not command.is_replacement or not (
-            command.is_replacement or changes_pairs(command.type) or command.type == COMMAND_RAISE_REVISION):
+    elif not is_followed or not is_local_write(command):
         return True
     else:
         status.text = b"the table follows a leader cluster: write there; nothing was written"
         status.code = NOT_LEADER_CLUSTER
     return False
+
+
+cdef inline bint is_local_write(const Command *command) noexcept nogil:
+    if command.restore.purpose:
+        return command.restore.purpose != PURPOSE_FOLLOWER_COPY and command.type != COMMAND_CANCEL_RESTORE
+    return command.is_replacement or not command.has_restore and (
+        changes_pairs(command.type) or command.type == COMMAND_RAISE_REVISION)
 
 
 cdef int run_from_source(Execution *run, MDB_txn *txn, Group *group, Slice message,
@@ -647,13 +662,14 @@ cdef int cancel_restore(Execution *run, MDB_txn *txn, const Group *group) noexce
     return restoring_drop(txn, run.tables.meta, group.id)
 
 
-cdef int cancel_replacement(Execution *run, MDB_txn *txn, const Group *group, const Command *command) noexcept nogil:
+cdef int cancel_by_id(Execution *run, MDB_txn *txn, const Group *group, const Restore *part) noexcept nogil:
     """Cancel a restore unless another one has taken its place."""
-    cdef Slice id = command.restore.id
+    cdef uint64_t place = in_slot(group.id, part.slot)
     cdef Restoring found
-    cdef int code = restoring_load(txn, run.tables.meta, group.id, &found)
-    if code == 0 and id.size == RESTORE_ID_SIZE and memcmp(found.id, id.data, RESTORE_ID_SIZE) == 0:
-        return cancel_restore(run, txn, group)
+    cdef int code = restoring_load(txn, run.tables.meta, place, &found)
+    if code == 0 and part.id.size == RESTORE_ID_SIZE and memcmp(found.id, part.id.data, RESTORE_ID_SIZE) == 0:
+        run.tables.has_garbage = True
+        return restoring_drop(txn, run.tables.meta, place)
     return 0 if code == MDB_NOTFOUND else code
 
 
@@ -669,63 +685,80 @@ cdef int write_differences(Execution *run, MDB_txn *txn, Group *group, Slice mes
 
 cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
                  uint64_t revision, CommandStatus *status) noexcept nogil:
-    """Execute a restore command on the staged table, which will replace the existing one."""
+    """Execute a command on the staged table, which will replace the existing one.
+
+    The purpose in the restore's first command holds for all of them. Without one, they have the effect
+    that they had before format 16.
+    """
     cdef const Restore *part = &command.restore
-    cdef bint is_last = command.type == COMMAND_FINISH_RESTORE
-    cdef Table table = group.table
-    cdef DeletionMark before = deletions_mark(&run.deletions)
+    cdef bint is_behind = False
     cdef Restoring found
     cdef int code
-    if part.id.size != RESTORE_ID_SIZE or part.incarnation.size != (INCARNATION_SIZE if is_last else 0):
+    if part.purpose > PURPOSE_DRY_RUN:
+        return COMMAND_UNKNOWN
+    if not is_valid_part(command):
         status.code, status.text = INTERNAL, b"malformed command in the log"
         return 0
-    code = restore_claim(run.tables, txn, group.id, part, &found, status)
+    code = restore_claim(run.tables, txn, group, part, &found, status)
     if code != 0 or status.code != 0:
         return code
     found.revision_floor = max(found.revision_floor, min(command.revision_floor, REVISION_FLOOR_MAX))
-    if is_last:
-        return finish_restore(run, txn, group, message, command, &found, status)
-    if command.type == COMMAND_STAGE_KEYS:
-        code = stage_keys(run, txn, group, command, &found.table, status)
-    else:
-        group.table = found.table
-        code = change(run, txn, group, message, command, max(revision, found.revision_floor), status)
-        deletions_undo(&run.deletions, before)
-        found.table, group.table = group.table, table
-        if code == 0 and group.local.is_staging and command.type == COMMAND_PUT_BATCH:
-            code = release_ended(txn, run, table.id, &found.table, message)
-        if code == 0 and command.is_replacement and hidden_exceeds_quota(
-                &group.meta, &table, &found.table, group.local.is_staging, run.quota_text, status):
-            return ITEM_UNDONE
-    status.code = status_in_doubt(status.code)      # even a part that has failed advances the position
-    found.position = part.next
-    return restoring_store(txn, run.tables.meta, group.id, &found) if code == 0 else code
-
-
-cdef int release_ended(MDB_txn *txn, const Execution *run, uint64_t table, Table *staged, Slice rest) noexcept nogil:
-    """Delete the keys that a rollback has just staged, if their leases have ended since it read them."""
-    cdef MDB_cursor *cursor = NULL
-    cdef uint64_t count = 0
-    cdef Slice message
-    cdef Pair pair
-    cdef int code = cursor_open(txn, run.data, &cursor)
+    if command.type == COMMAND_FINISH_RESTORE:
+        if found.purpose:
+            code = staging_check(txn, run.tables.meta, group, &found, &is_behind)
+            if is_behind or command.previous_revision not in (0, revision - 1):
+                status.code, status.text = CONFLICT, b"another entry was applied first"
+                return code
+        return code or finish_restore(run, txn, group, message, command, &found, status)
+    code = stage(run, txn, group, message, command, &found, max(revision, found.revision_floor), status)
     if code != 0:
         return code
-    while code == 0 and next_message(&rest, COMMAND_BATCH_FIELD, &message) > 0:
-        if pair_decode(message, &pair) == 0 and pair.lease:
-            code = lease_find(txn, run.data, table, pair.lease)
-        if code == MDB_NOTFOUND:
-            code = lease_release(cursor, staged, NULL, pair.lease, NULL, &count)
-    cursor_close(cursor)
+    status.code = status_in_doubt(status.code)      # even a part that has failed advances the position
+    found.position = part.next
+    return restoring_store(txn, run.tables.meta, in_slot(group.id, part.slot), &found)
+
+
+cdef inline bint is_valid_part(const Command *command) noexcept nogil:
+    cdef const Restore *part = &command.restore
+    cdef bint is_last = command.type == COMMAND_FINISH_RESTORE
+    if part.id.size != RESTORE_ID_SIZE or part.incarnation.size != (INCARNATION_SIZE if is_last else 0):
+        return False
+    if part.purpose == PURPOSE_DRY_RUN:
+        return 1 <= part.slot <= SLOT_MAX and command.type == COMMAND_TXN
+    return part.slot == 0
+
+
+cdef int stage(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
+               Restoring *found, uint64_t revision, CommandStatus *status) noexcept nogil:
+    cdef bint is_copy = found.purpose == PURPOSE_SYNC or is_rollback(group, found.purpose)
+    cdef DeletionMark before = deletions_mark(&run.deletions)
+    cdef Table table = group.table
+    cdef int code
+    if command.type == COMMAND_STAGE_KEYS:
+        return stage_keys(run, txn, group, command, found, revision, status)
+    if command.type == COMMAND_PUT_BATCH and found.purpose == PURPOSE_UNDELETE:
+        return staging_load(txn, run.data, group, found, message, revision)
+    if command.type == COMMAND_TXN and command.is_replacement:
+        code = staging_write(txn, run.data, group, found, command, revision)
+    else:
+        group.table = found.table
+        code = change(run, txn, group, message, command, revision, status)
+        deletions_undo(&run.deletions, before)
+        found.table, group.table = group.table, table
+    if code == 0 and is_copy and command.type == COMMAND_PUT_BATCH:
+        code = staging_drop_expired(txn, run.data, group, found, message)
+    if code == 0 and command.is_replacement and hidden_exceeds_quota(
+            &group.meta, &table, &found.table, is_copy, run.quota_text, status):
+        return ITEM_UNDONE
     return code
 
 
-cdef int stage_keys(Execution *run, MDB_txn *txn, Group *group, const Command *command, Table *staged,
-                    CommandStatus *status) noexcept nogil:
+cdef int stage_keys(Execution *run, MDB_txn *txn, Group *group, const Command *command, Restoring *found,
+                    uint64_t revision, CommandStatus *status) noexcept nogil:
     cdef bint more = False
     if not key_is_valid(command.kv.key, status):
         return 0
-    cdef int code = staging_copy(txn, run.data, run.tables.meta, group, staged, command, &more)
+    cdef int code = staging_copy(txn, run.data, run.tables.meta, group, found, command, revision, &more)
     return ENOMEM if code == 0 and write_varint(&run.results, RESULT_MORE_FIELD, more) < 0 else code
 
 
@@ -768,7 +801,9 @@ cdef int end_cause(const Group *group, const Command *finish) noexcept nogil:
     if finish.is_replacement:
         return END_REPLACED
     if finish.meta.role != ROLE_FOLLOWED:
-        return END_ROLLED_BACK if group.local.is_staging else END_RESTORED
+        if finish.restore.purpose == PURPOSE_UNDELETE or is_rollback(group, finish.restore.purpose):
+            return END_ROLLED_BACK
+        return END_RESTORED
     if group.meta.upstream.has_diverged or not has_upstream_revisions(group):
         return END_UNRECORDED
     return END_COPIED
@@ -776,7 +811,7 @@ cdef int end_cause(const Group *group, const Command *finish) noexcept nogil:
 
 cdef int change(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
                 uint64_t revision, CommandStatus *status) noexcept nogil:
-    """Apply backup records (puts, deletes, renewals), a replacement's writes, or a chunk of a full copy."""
+    """Apply backup records (puts, deletes, renewals), a rollback's writes, or a chunk of a full copy."""
     cdef uint64_t deleted
     cdef Query query
     cdef Part part
@@ -786,8 +821,6 @@ cdef int change(Execution *run, MDB_txn *txn, Group *group, Slice message, const
         return replicate(run, txn, group, &part, message, status)
     if command.type == COMMAND_PUT_BATCH or command.type == COMMAND_DELETE_BATCH:
         return run_batch(run, txn, group, NULL, message, command, revision, status)
-    if command.type == COMMAND_TXN and command.is_replacement:
-        return staging_write(txn, run.data, &group.table, command, revision)
     if command.type in (COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_ADD_TTL):
         return touch(run, txn, group, message, command)
     if command.type != COMMAND_DELETE or not key_is_valid(command.kv.key, status):

@@ -11,10 +11,10 @@ from regatta.base.wire._command cimport COMMAND_BATCH_FIELD, DEADLINE_FIELD, LEA
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._writer cimport message_begin, message_end, write_bytes, write_varint
 from regatta.storage._env cimport cursor_close, cursor_open
-from regatta.storage._leases cimport lease_find
+from regatta.storage._leases cimport lease_load
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
-from regatta.storage._record cimport Record, record_open
+from regatta.storage._record cimport Record, is_lease_key, record_open
 from regatta.storage._scan cimport (
     KEY_ABSENT, Query, Scan, compare_bytes, scan_begin, scan_end, scan_look_back, scan_next,
     write_pair,
@@ -39,6 +39,8 @@ cdef struct Side:
     Scan scan
     SideState state
 
+cdef uint64_t KEEP_TTL = <uint64_t>-1     # as the expiry time of a put
+cdef const char *HEX_DIGITS = b"0123456789abcdef"
 cdef size_t page_bytes_max = limits.history_page_bytes
 
 
@@ -52,17 +54,20 @@ cdef class DiffScan:
     cdef bint keys_only
     cdef bint is_exact          # expiry times are compared, and written as they are
     cdef bint has_writes
+    cdef bint is_undelete
     cdef uint32_t number
     cdef size_t listed_left, changes_left, visits_left
     cdef uint64_t now_ms        # 0 unless the differences are for a rollback
     cdef Buffer listed_bytes, put_bytes, delete_bytes
     cdef Slice next_key         # where the next page begins; NULL data while this one is not full
-    cdef readonly uint64_t created, changed, deleted, expired, unchanged
+    cdef readonly uint64_t created, changed, deleted, expired, unchanged, locks
+    cdef readonly int64_t added_bytes
+    cdef Slice first_key, last_key      # of those that differ
 
     def __cinit__(self, ReadSnapshot snapshot not None, tuple before not None, tuple after not None,
                   bytes key not None, bytes range_end not None, *, uint32_t number, size_t listed_max,
                   size_t changes_max, bint keys_only=False, uint64_t now_ms=0, bint is_exact=False,
-                  bint with_writes=False):
+                  bint with_writes=False, bint is_undelete=False):
         cdef Query query
         self.snapshot, self.bounds = snapshot, (key, range_end)
         self.keys_only, self.number, self.now_ms = keys_only, number, now_ms
@@ -70,6 +75,7 @@ cdef class DiffScan:
         self.listed_left, self.changes_left = listed_max, changes_max
         self.visits_left = limits.scan_visits_max
         memset(&query, 0, sizeof(query))
+        self.is_undelete = query.with_leases = is_undelete
         query.key = Slice(<const uint8_t *><char *>key, len(key))
         query.range_end = Slice(<const uint8_t *><char *>range_end, len(range_end))
         self._begin(&self.before.scan, &query, before[0], before[1])
@@ -112,6 +118,12 @@ cdef class DiffScan:
         rest = None if self.next_key.data == NULL else self.next_key.data[:self.next_key.size]
         return content(&self.listed_bytes), content(&self.put_bytes), content(&self.delete_bytes), rest
 
+    def changed_range(self):
+        self.snapshot.check_open()
+        if self.first_key.data == NULL:
+            return None
+        return self.first_key.data[:self.first_key.size], self.last_key.data[:self.last_key.size]
+
     cdef int _step(self) noexcept nogil:
         """Advance a side, or compare the next key. Returns MDB_NOTFOUND at the end of the page."""
         cdef Side *before = &self.before
@@ -138,46 +150,80 @@ cdef class DiffScan:
     cdef int _compare(self, Slice key, const Scan *before, const Scan *after) noexcept nogil:
         """Note a key's difference, if it has one. A side is NULL if it lacks the key."""
         cdef Record old, new
-        cdef int code
         if (before != NULL and after != NULL and before.value.mv_data == after.value.mv_data
                 or before == after):
             return 0            # the same record, or none
         if (before != NULL and record_open(&before.key, &before.value, &old) < 0
                 or after != NULL and record_open(&after.key, &after.value, &new) < 0):
             return UNDO_DAMAGED
-        if before != NULL and after != NULL and is_same(&old, &new) and (
-                not self.is_exact or old.deadline_ms == new.deadline_ms):
+        if before != NULL and after != NULL and is_same(&old, &new) and not self._has_other_ttl(&old, &new):
             self.unchanged += 1
             return 0
-        if self.now_ms and after != NULL and new.lease:
-            code = lease_find(self.snapshot.txn, self.snapshot.environment.data, self.before.scan.table, new.lease)
-            if code == MDB_NOTFOUND:
-                self.expired, after = self.expired + 1, NULL
-            elif code != 0:
-                return code
-        # A key with a TTL, such as a lock, is renewed by whoever created it. If that has changed, the
-        # key is created again, so that its present owner loses it.
-        cdef bint is_replaced = (self.now_ms and before != NULL and after != NULL and (old.deadline_ms or old.lease)
-                                 and (new.deadline_ms or new.lease) and old.create_revision != new.create_revision)
-        if is_replaced and write_change(&self.delete_bytes, key, old.mod_revision, NULL) < 0:
-            return ENOMEM
-        if after != NULL and 0 < new.deadline_ms <= self.now_ms:
-            if before != NULL and old.deadline_ms:      # keep the current expiry time
-                new.deadline_ms = max(old.deadline_ms, self.now_ms + 1) if is_replaced else <uint64_t>-1
-            else:
-                self.expired += 1
-                after = NULL
+        if not self.now_ms:
+            return self._note(key, before, &old, after, &new)
+        if not self.is_undelete and (before != NULL and is_lock(key, &old) or after != NULL and is_lock(key, &new)):
+            self.locks += 1
+            return 0
+        return self._roll_back(key, before, &old, after, &new)
+
+    cdef inline bint _has_other_ttl(self, const Record *old, const Record *new) noexcept nogil:
+        """Return whether two expiry times count as different. A rollback does not undo renewals."""
+        return old.deadline_ms != new.deadline_ms and (
+            self.is_exact or 0 < self.now_ms < new.deadline_ms and old.mod_revision != new.mod_revision)
+
+    cdef int _roll_back(self, Slice key, const Scan *before, const Record *old, const Scan *after,
+                        Record *new) noexcept nogil:
+        """Note a key's return to the record *new*, unless that has expired."""
+        cdef int code = self._find_lease(new.lease) if after != NULL and new.lease else 0
+        if code == MDB_NOTFOUND:
+            self.expired, after = self.expired + 1, NULL
+        elif code != 0:
+            return code
+        if after != NULL and 0 < new.deadline_ms <= self.now_ms and not (before != NULL and old.deadline_ms):
+            self.expired, after = self.expired + 1, NULL
         if before == after:
             return 0
-        self.created += before == NULL
+        # A key with a TTL, such as a lock, is renewed by whoever created it. If that has changed, the
+        # key is created again, so that its present owner loses it.
+        cdef bint is_replaced = (before != NULL and after != NULL and can_expire(old) and can_expire(new)
+                                 and old.create_revision != new.create_revision)
+        if is_replaced and write_change(&self.delete_bytes, key, 0, NULL) < 0:
+            return ENOMEM
+        if after != NULL and 0 < new.deadline_ms <= self.now_ms:    # keep the current expiry time
+            new.deadline_ms = max(old.deadline_ms, self.now_ms + 1) if is_replaced else KEEP_TTL
+        return self._note(key, before, old, after, new)
+
+    cdef int _find_lease(self, uint64_t lease) noexcept nogil:
+        """Return MDB_NOTFOUND if a lease has ended. That of a deleted table has ended once it is due."""
+        cdef uint64_t table = self.after.scan.table if self.is_undelete else self.before.scan.table
+        cdef Record record
+        cdef int code = lease_load(self.snapshot.txn, self.snapshot.environment.data, table, lease, &record)
+        return MDB_NOTFOUND if code == 0 and self.is_undelete and record.deadline_ms <= self.now_ms else code
+
+    cdef int _note(self, Slice key, const Scan *before, const Record *old, const Scan *after,
+                   const Record *new) noexcept nogil:
+        self.created += before == NULL and not is_lease_key(key)
         self.deleted += after == NULL
         self.changed += before != NULL and after != NULL
+        self.added_bytes += quota_size(after) - quota_size(before)
         self.changes_left -= 1
-        if self._list(key, before, &old, after, &new) < 0 or self.has_writes and write_change(
-                &self.put_bytes if after != NULL else &self.delete_bytes, key,
-                old.mod_revision if before != NULL and self.now_ms else 0, &new if after != NULL else NULL) < 0:
+        self.last_key = key
+        if self.first_key.data == NULL:
+            self.first_key = key
+        if self._list(key, before, old, after, new) < 0 or self.has_writes and self._write(
+                key, old if before != NULL else NULL, after, new) < 0:
             return ENOMEM
         return 0
+
+    cdef int _write(self, Slice key, const Record *old, const Scan *after, const Record *new) noexcept nogil:
+        cdef uint64_t expected = 0
+        if self.is_undelete and after != NULL:
+            return write_pair(&self.put_bytes, COMMAND_BATCH_FIELD, &after.key, new, False)
+        if self.now_ms and old != NULL and (not can_expire(old) or after != NULL and new.deadline_ms == KEEP_TTL):
+            expected = old.mod_revision
+        if after == NULL:
+            return write_change(&self.delete_bytes, key, expected, NULL)
+        return write_change(&self.put_bytes, key, expected, new)
 
     cdef int _list(self, Slice key, const Scan *before, const Record *old, const Scan *after,
                    const Record *new) noexcept nogil:
@@ -229,6 +275,26 @@ cdef inline int order_of(const Side *before, const Side *after) noexcept nogil:
 cdef inline bint is_same(const Record *old, const Record *new) noexcept nogil:
     return ((old.deadline_ms == 0) == (new.deadline_ms == 0) and old.lease == new.lease
             and compare_bytes(old.value.data, old.value.size, new.value.data, new.value.size) == 0)
+
+
+cdef inline bint can_expire(const Record *record) noexcept nogil:
+    return record.deadline_ms != 0 or record.lease != 0
+
+
+cdef inline bint is_lock(Slice key, const Record *record) noexcept nogil:
+    """Return whether a key belongs to a lock or an election of etcd: it ends in "/" and its lease's id."""
+    cdef bint is_negative = <int64_t>record.lease < 0
+    cdef uint64_t rest = -record.lease if is_negative else record.lease
+    cdef size_t size = key.size
+    while rest and size and key.data[size - 1] == HEX_DIGITS[rest & 15]:
+        rest, size = rest >> 4, size - 1
+    if is_negative and size and key.data[size - 1] == c'-':
+        size -= 1
+    return record.lease != 0 and rest == 0 and size > 0 and key.data[size - 1] == c'/'
+
+
+cdef inline int64_t quota_size(const Scan *side) noexcept nogil:
+    return 0 if side == NULL else side.key.mv_size + side.value.mv_size
 
 
 cdef int write_change(Buffer *out, Slice key, uint64_t mod_revision, const Record *record) noexcept nogil:

@@ -19,6 +19,7 @@ from regatta.storage._record cimport (
     STORED_KEY_MAX, USER_KEY_MAX, Record, number_read, record_open, stored_key,
 )
 from regatta.storage._recorder cimport REORDERED_MS_MAX
+from regatta.storage._restoring cimport SLOT_SHIFT
 from regatta.storage._scan cimport compare_bytes, write_pair
 from regatta.storage._undo cimport (
     PAST_WALKING, UNDO_DAMAGED, UNDO_EXPIRED, UNDO_KEY_MAX, Era, Past, Undo, change_up_to,
@@ -105,7 +106,8 @@ def restoring_groups(ReadSnapshot snapshot not None):
     cdef int code = cursor_get(on.cursor, &key, &value, MDB_SET_RANGE)
     groups = []
     while code == 0 and key.mv_size == 9 and (<char *>key.mv_data)[0] == c'r':
-        groups.append(number_read(<uint8_t *>key.mv_data + 1))
+        slot, group = divmod(number_read(<uint8_t *>key.mv_data + 1), <uint64_t>1 << SLOT_SHIFT)
+        groups.append((group, slot))
         code = cursor_get(on.cursor, &key, &value, MDB_NEXT)
     check(0 if code == MDB_NOTFOUND else code)
     return groups

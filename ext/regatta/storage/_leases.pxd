@@ -11,7 +11,7 @@ from regatta.storage._deletions cimport Deletions
 from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn
 from regatta.storage._pairs cimport Table
 from regatta.storage._record cimport (
-    LEASE_KEY_SIZE, LEASE_PREFIX_SIZE, is_lease_key, lease_prefix, number_read, number_write,
+    LEASE_KEY_SIZE, LEASE_PREFIX_SIZE, Record, is_lease_key, lease_prefix, number_read, number_write,
 )
 from regatta.storage._recorder cimport Recorder
 
@@ -30,6 +30,8 @@ cdef inline Slice lease_key(uint8_t *room, uint64_t lease) noexcept nogil:
 
 # Returns MDB_NOTFOUND unless the lease exists.
 cdef int lease_find(MDB_txn *txn, MDB_dbi data, uint64_t table, uint64_t lease) noexcept nogil
+# The same, and load its record.
+cdef int lease_load(MDB_txn *txn, MDB_dbi data, uint64_t table, uint64_t lease, Record *record) noexcept nogil
 # Delete the keys of a lease, and add their number to *count*. Unless *deletions* is NULL, each is
 # passed to deletions_take.
 cdef int lease_release(MDB_cursor *cursor, Table *table, Recorder *recorder, uint64_t lease,

@@ -6,11 +6,11 @@ from regatta.storage._lease_index cimport attached_first, attached_next
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_val
 from regatta.storage._pairs cimport pair_release
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
-from regatta.storage._record cimport TABLE_ID_SIZE, USER_KEY_MAX, Record, record_open, stored_key
+from regatta.storage._record cimport TABLE_ID_SIZE, USER_KEY_MAX, record_open, stored_key
 from regatta.storage._undo cimport UNDO_DAMAGED
 
 
-cdef int _load(MDB_txn *txn, MDB_dbi data, uint64_t table, uint64_t lease, Record *record) noexcept nogil:
+cdef int lease_load(MDB_txn *txn, MDB_dbi data, uint64_t table, uint64_t lease, Record *record) noexcept nogil:
     cdef uint8_t[LEASE_KEY_SIZE] key
     cdef uint8_t[TABLE_ID_SIZE + LEASE_KEY_SIZE] room
     cdef MDB_val stored, value
@@ -20,7 +20,7 @@ cdef int _load(MDB_txn *txn, MDB_dbi data, uint64_t table, uint64_t lease, Recor
 
 
 cdef int lease_find(MDB_txn *txn, MDB_dbi data, uint64_t table, uint64_t lease) noexcept nogil:
-    return _load(txn, data, table, lease, NULL)
+    return lease_load(txn, data, table, lease, NULL)
 
 
 cdef int lease_release(MDB_cursor *cursor, Table *table, Recorder *recorder, uint64_t lease,
@@ -42,7 +42,7 @@ cdef int lease_release(MDB_cursor *cursor, Table *table, Recorder *recorder, uin
 def read_lease(ReadSnapshot snapshot not None, uint64_t table_id, long long lease):
     cdef Record record
     snapshot.check_open()
-    cdef int code = _load(snapshot.txn, snapshot.environment.data, table_id, <uint64_t>lease, &record)
+    cdef int code = lease_load(snapshot.txn, snapshot.environment.data, table_id, <uint64_t>lease, &record)
     if code == MDB_NOTFOUND:
         return None
     check(code)

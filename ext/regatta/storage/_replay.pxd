@@ -10,6 +10,7 @@ from regatta.base.wire._reader cimport Slice
 from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
 from regatta.storage._pairs cimport Table
 from regatta.storage._recorder cimport Recorder
+from regatta.storage._scan cimport compare_bytes
 
 cdef enum:
     MARKS_DAMAGED = -12         # distinct from LMDB's codes: malformed marks, notes or KeyValues
@@ -39,6 +40,9 @@ cdef struct Part
 # Execute a command that empties the whole table or compacts its history. Returns 0 or an LMDB code.
 ctypedef int (*ChangeTable)(Part *part, MDB_txn *txn, const Command *command) noexcept nogil
 
+ctypedef int (*OnWrite)(Part *part, Slice key, Slice range_end) noexcept nogil
+ctypedef int (*OnExpiry)(Part *part, Slice key, uint64_t time_ms) noexcept nogil
+
 cdef struct Part:               # initialize with zeroes
     Table table                 # the part that was copied
     Slice low                   # inclusive lower bound of its keys
@@ -47,9 +51,10 @@ cdef struct Part:               # initialize with zeroes
     # Both are set if the part is a whole followed table, and otherwise NULL.
     Recorder *recorder
     ChangeTable change_table
-    Slice guarded_key           # a write to this key or range sets has_conflict; empty for none
-    Slice guarded_end
-    bint has_conflict
+    # Only a staged table has these. The first two are called before a write, also outside the part.
+    OnWrite on_write
+    OnWrite on_added_ttl
+    OnExpiry on_expiry          # takes the place of a delete
     bint was_emptied            # the sink got the deletes of the keys, but not those of the leases
 
 # Apply the entry with *revision*, whose command is *message*, using its *marks*
@@ -69,3 +74,12 @@ cdef int tell_entry(Sink *sink, bint is_followed, uint64_t revision, int kind, S
 # Return whether an entry with these marks may have written keys. Follower clusters receive all such
 # entries, so they find the same ones.
 cdef bint is_write(const Command *command, Slice marks) noexcept nogil
+
+
+cdef inline bint is_less(Slice a, Slice b) noexcept nogil:
+    return compare_bytes(a.data, a.size, b.data, b.size) < 0
+
+
+# Return whether a range bound means "unbounded".
+cdef inline bint is_end(Slice key) noexcept nogil:
+    return key.size == 1 and key.data[0] == 0

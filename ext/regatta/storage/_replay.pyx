@@ -27,7 +27,7 @@ from regatta.storage._record cimport (
     STORED_KEY_MAX, USER_KEY_MAX, Record, new_record, number_read, record_size, record_write, stored_key,
 )
 from regatta.storage._recorder cimport key_space_begin, recorder_stamp
-from regatta.storage._scan cimport Query, compare_bytes
+from regatta.storage._scan cimport Query
 
 cdef enum:
     DEPTH_MAX = 8               # command nesting; deeper than the state machine allows
@@ -154,7 +154,7 @@ cdef int _execute(Run *run, Slice message, const Command *command, int mark,
         pair.deadline_ms = number_read(rest.data)
         return _put(run, &pair)
     if command.type == COMMAND_EXPIRE:
-        return _drop_listed(run, True)
+        return _drop_listed(run, command)
     if command.type == COMMAND_TOUCH_BATCH:
         return _touch_batch(run, message)
     if command.type == COMMAND_TOUCH or command.type == COMMAND_ADD_TTL:
@@ -231,7 +231,7 @@ cdef int _run_in_key_space(Run *run, const Command *command, int mark, Slice pat
     if command.type == COMMAND_GRANT_LEASE:
         return _put(run, &command.kv)
     if command.type == COMMAND_REVOKE_LEASE:
-        return _drop_listed(run, False)
+        return _drop_listed(run, command)
     if run.part.recorder != NULL:
         run.part.recorder.key_space.compacted = command.revision_floor
     return 0
@@ -263,9 +263,9 @@ cdef int _etcd_transact(Run *run, Slice rest, Slice path, size_t *position, int 
 cdef int _put(Run *run, const Pair *logged) noexcept nogil:
     cdef Pair pair = logged[0]
     count_version(&pair, run.counts_versions)
-    _guard(run.part, pair.key, Slice(NULL, 0))
-    if not has_key(run.part, pair.key):
-        return 0
+    cdef int code = _announce(run.part, pair.key, Slice(NULL, 0))
+    if code != 0 or not has_key(run.part, pair.key):
+        return code
     if run.part.sink != NULL:
         return run.part.sink.put(run.part.sink, &pair, run.revision)
     return pair_put(run.txn, run.data, &run.part.table, run.part.recorder, &pair, run.revision, NULL,
@@ -280,9 +280,9 @@ cdef int _drop(Run *run, Slice key, Slice range_end) noexcept nogil:
         return 0                # the state machine rejected it
     if run.part.sink != NULL:
         return _tell_deleted(run, key, range_end)
-    _guard(run.part, key, range_end)
-    if not _clip(run.part, key, range_end, &query):
-        return 0
+    cdef int code = _announce(run.part, key, range_end)
+    if code != 0 or not _clip(run.part, key, range_end, &query):
+        return code
     return pairs_delete(run.txn, run.data, &run.part.table, run.part.recorder, &query, NULL, 0, NULL,
                         NULL, &deleted)
 
@@ -292,25 +292,15 @@ cdef int _empty(Run *run) noexcept nogil:
     cdef Slice everything = Slice(<const uint8_t *>b"\0", 1)
     cdef Query query
     cdef uint64_t deleted
-    _guard(run.part, everything, everything)
-    if not _clip(run.part, everything, everything, &query):
-        return 0
+    cdef int code = _announce(run.part, everything, everything)
+    if code != 0 or not _clip(run.part, everything, everything, &query):
+        return code
     query.with_leases = True
     return pairs_delete(run.txn, run.data, &run.part.table, run.part.recorder, &query, NULL, 0, NULL, NULL, &deleted)
 
 
-cdef inline void _guard(Part *part, Slice key, Slice range_end) noexcept nogil:
-    """Note a conflict if a written key or range overlaps the guarded one."""
-    if (part.guarded_key.size and (range_end.size or not lease_of(key)) and reaches(key, range_end, part.guarded_key)
-            and reaches(part.guarded_key, part.guarded_end, key)):
-        part.has_conflict = True
-
-
-cdef inline bint reaches(Slice key, Slice range_end, Slice other) noexcept nogil:
-    """Return whether a key or range has a key at or after *other*."""
-    if range_end.size == 0:
-        return not is_less(key, other)
-    return is_end(range_end) or is_less(other, range_end)
+cdef inline int _announce(Part *part, Slice key, Slice range_end) noexcept nogil:
+    return 0 if part.on_write == NULL else part.on_write(part, key, range_end)
 
 
 cdef bint _clip(const Part *part, Slice key, Slice range_end, Query *query) noexcept nogil:
@@ -326,8 +316,9 @@ cdef bint _clip(const Part *part, Slice key, Slice range_end, Query *query) noex
     return is_end(query.range_end) or is_less(query.key, query.range_end)
 
 
-cdef int _drop_listed(Run *run, bint expires) noexcept nogil:
+cdef int _drop_listed(Run *run, const Command *command) noexcept nogil:
     """Delete the keys of an expiry or a revoked lease, which are always listed in the entry's notes."""
+    cdef bint expires = command.type == COMMAND_EXPIRE
     cdef Slice none = Slice(NULL, 0)
     cdef Sink *sink = run.part.sink
     cdef Slice keys, key
@@ -338,7 +329,9 @@ cdef int _drop_listed(Run *run, bint expires) noexcept nogil:
     _set_expires(run.part, expires)
     for _ in range(count):
         deleted_key_next(&keys, &key)
-        if code == 0 and sink == NULL:
+        if code == 0 and expires and run.part.on_expiry != NULL:
+            code = run.part.on_expiry(run.part, key, command.time_ms) or _release_rest(run, lease_of(key))
+        elif code == 0 and sink == NULL:
             code = _drop(run, key, none) or _release_rest(run, lease_of(key))
         elif code == 0 and has_key(run.part, key):
             code = sink.delete(sink, key, none, run.revision)
@@ -350,7 +343,7 @@ cdef int _release_rest(Run *run, uint64_t lease) noexcept nogil:
     """Delete the keys of an ended lease that only this part has, because a rollback has staged them."""
     cdef MDB_cursor *cursor = NULL
     cdef uint64_t count = 0
-    if lease == 0 or run.part.guarded_key.size == 0:
+    if lease == 0 or run.part.on_write == NULL:
         return 0
     cdef int code = cursor_open(run.txn, run.data, &cursor)
     if code == 0:
@@ -387,8 +380,11 @@ cdef int _touch(Run *run, const Pair *pair, Slice range_end, bint adds_ttl) noex
         if sink.touch == NULL or range_end.size == 0 and not has_key(run.part, pair.key):
             return 0
         return sink.touch(sink, pair, range_end, adds_ttl, run.revision)
-    if not _clip(run.part, pair.key, range_end, &query):
-        return 0
+    cdef int code = 0
+    if adds_ttl and run.part.on_added_ttl != NULL:
+        code = run.part.on_added_ttl(run.part, pair.key, range_end)
+    if code != 0 or not _clip(run.part, pair.key, range_end, &query):
+        return code
     return pairs_touch(run.txn, run.data, &run.part.table, run.part.recorder, &query, pair, adds_ttl, NULL,
                        &touched)
 
@@ -455,12 +451,3 @@ cdef int _load_pair(MDB_txn *txn, MDB_dbi data, Table *table, const Pair *pair) 
 cdef bint has_key(const Part *part, Slice key) noexcept nogil:
     return (1 <= key.size <= USER_KEY_MAX and not is_less(key, part.low)
             and (is_end(part.high) or is_less(key, part.high)))
-
-
-cdef inline bint is_less(Slice a, Slice b) noexcept nogil:
-    return compare_bytes(a.data, a.size, b.data, b.size) < 0
-
-
-cdef inline bint is_end(Slice key) noexcept nogil:
-    """Return whether a range bound means "unbounded"."""
-    return key.size == 1 and key.data[0] == 0

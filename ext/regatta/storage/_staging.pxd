@@ -1,8 +1,11 @@
-"""Copies a table into its staged replacement, and keeps the copy current, for a large rollback or update.
+"""Keeps a staged table in step with the table that it will replace, while that table accepts writes.
 
-The proposer then changes some keys of the copy, and finishes as a restore does. Writes to other
-keys continue meanwhile, and are applied to both tables. The record ``m`` + group id in ``meta`` holds
-the progress. Functions return 0, an LMDB code or CATALOGUE_DAMAGED.
+A rollback or a sync stages a *copy*: all records are copied in steps, and later entries are applied
+to both tables. A write to the guarded range cancels it. A *replacement* begins empty: only the leases
+are copied, and a write to a key gives the staged key new revisions (`storage._rebase`).
+
+The record ``m`` + group id in ``meta`` holds the progress. Functions return 0, an LMDB code or
+CATALOGUE_DAMAGED.
 """
 from libc.stdint cimport uint64_t
 
@@ -10,16 +13,27 @@ from regatta.base.wire._command cimport Command
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._catalogue cimport Group
 from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
-from regatta.storage._pairs cimport Table
+from regatta.storage._restoring cimport Restoring
 
-# Execute a STAGE_KEYS command. *more* is set if keys remain to be copied.
-cdef int staging_copy(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Group *group, Table *staged,
-                      const Command *command, bint *more) noexcept nogil
-# Apply an entry, which has just changed the table, to the copy. Cancels the restore if the entry
-# writes to the keys that are being rolled back. Clears the group's flag once the restore has ended.
+# Prepare for a new restore with a purpose. A copy begins with its first STAGE_KEYS command.
+cdef int staging_begin(MDB_txn *txn, MDB_dbi meta, Group *group, const Restoring *restoring) noexcept nogil
+# Execute a STAGE_KEYS command. *more* is set if another one is needed.
+cdef int staging_copy(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Group *group, Restoring *restoring,
+                      const Command *command, uint64_t revision, bint *more) noexcept nogil
+# Set *more* in the same way, without a change.
+cdef int staging_check(MDB_txn *txn, MDB_dbi meta, const Group *group, const Restoring *restoring,
+                       bint *more) noexcept nogil
+# Apply an entry, which has just changed the table, to the staged table. Clears the group's flag once
+# the restore has ended.
 cdef int staging_follow(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Group *group, Slice message,
                         uint64_t revision, Slice marks, Slice deletions) noexcept nogil
 cdef int staging_end(MDB_txn *txn, MDB_dbi meta, Group *group) noexcept nogil
-# Apply the puts and single deletes of a replacement's transaction to the *staged* table.
-cdef int staging_write(MDB_txn *txn, MDB_dbi data, Table *staged, const Command *command,
-                       uint64_t revision) noexcept nogil
+# Stage the puts and single deletes of a client's transaction.
+cdef int staging_write(MDB_txn *txn, MDB_dbi data, const Group *group, Restoring *restoring,
+                       const Command *command, uint64_t revision) noexcept nogil
+# Stage the records in the batch of the command *message* as they are.
+cdef int staging_load(MDB_txn *txn, MDB_dbi data, const Group *group, Restoring *restoring, Slice message,
+                      uint64_t revision) noexcept nogil
+# Delete the keys that a rollback has just staged with *message*, if they have expired since it read them.
+cdef int staging_drop_expired(MDB_txn *txn, MDB_dbi data, const Group *group, Restoring *restoring,
+                              Slice message) noexcept nogil

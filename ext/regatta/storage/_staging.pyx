@@ -1,39 +1,55 @@
 from libc.errno cimport ENOMEM
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint16_t, uint32_t
-from libc.string cimport memcmp, memcpy, memset
+from libc.string cimport memcmp, memcpy, memmove, memset
 
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
 from regatta.base.wire._command cimport (
-    OP_DELETE, OP_PUT, TXN_SUCCESS_FIELD, Operation, Pair, next_message, operation_decode, pair_of,
+    COMMAND_BATCH_FIELD, OP_DELETE, OP_PUT, PURPOSE_REPLACEMENT, PURPOSE_UNSTATED, TXN_SUCCESS_FIELD, Operation,
+    Pair, next_message, operation_decode, pair_decode, pair_of,
 )
 from regatta.storage._catalogue cimport CATALOGUE_DAMAGED
-from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, cursor_put, delete, get, put
+from regatta.storage._env cimport cursor_get, cursor_put, delete, get, put
+from regatta.storage._leases cimport lease_find, lease_of, lease_release
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_val
-from regatta.storage._pairs cimport pair_index, pair_put_at, pairs_delete
+from regatta.storage._pairs cimport Step, Table, pair_index, pair_put_at
+from regatta.storage._rebase cimport (
+    Rebase, rebase_close, rebase_delete, rebase_find, rebase_load, rebase_open, rebase_put, rebase_range,
+    step_weight,
+)
 from regatta.storage._record cimport (
-    CHECKSUM_SIZE, STORED_KEY_MAX, TABLE_ID_SIZE, USER_KEY_MAX, Record, checksum_matches,
-    number_read, number_write, record_parse, stored_checksum, stored_key,
+    CHECKSUM_SIZE, LEASE_PREFIX_SIZE, STORED_KEY_MAX, TABLE_ID_SIZE, USER_KEY_MAX, Record, checksum_matches,
+    is_lease_key, is_lease_record, lease_prefix, number_read, number_write, record_parse, stored_checksum,
+    stored_key,
 )
-from regatta.storage._replay cimport MARKS_DAMAGED, Part, replay
-from regatta.storage._restoring cimport (
-    RESTORE_ID_SIZE, Restoring, restoring_drop, restoring_load, restoring_store,
-)
-from regatta.storage._scan cimport Query
+from regatta.storage._replay cimport MARKS_DAMAGED, Part, is_end, is_less, replay
+from regatta.storage._restoring cimport RESTORE_ID_SIZE, restoring_drop, restoring_load, restoring_store
 from regatta.storage._undo cimport user_key
 
 cdef enum:
     KEY_SIZE = 9
     HEAD_SIZE = 26              # of a Staging, before the keys
-    PAGE_BYTES = 4096           # a record counts once more for each page that it fills
+    REBASED_KEYS_MAX = 10_000   # in the ranges of one entry; the rest is left to STAGE_KEYS
 
 cdef struct Staging:            # stored up to the end of its keys, little-endian
     uint32_t checksum
     uint8_t[RESTORE_ID_SIZE] id
-    uint16_t key_size           # the range that is rolled back
+    uint16_t key_size           # a copy's guarded range; a replacement's first key with outdated revisions
     uint16_t range_end_size
     uint16_t rest_size          # the first key that is not copied yet; 0 once all are
     uint8_t[3 * USER_KEY_MAX] keys
+
+cdef struct StagedPart:         # a staged table to which an entry is applied
+    Part part
+    Rebase rebase
+    Staging *staging
+    Step step
+    bint is_guarded
+    bint has_conflict
+
+cdef Slice UNBOUNDED = Slice(<const uint8_t *>b"\0", 1)
+cdef Slice LEASES = Slice(<const uint8_t *>lease_prefix(), LEASE_PREFIX_SIZE)
+cdef Slice LEASES_END = Slice(<const uint8_t *>b"\377\377\377\377\377\377\377\377\0lease\0\1", LEASE_PREFIX_SIZE)
 
 
 cdef inline void _key(uint8_t *room, uint64_t group, MDB_val *key) noexcept nogil:
@@ -49,6 +65,21 @@ cdef inline Slice _rest(const Staging *staging) noexcept nogil:
 cdef inline void _set_rest(Staging *staging, Slice rest) noexcept nogil:
     memcpy(<uint8_t *>_rest(staging).data, rest.data, rest.size)
     staging.rest_size = <uint16_t>rest.size
+
+
+cdef inline Slice _first(const Staging *staging) noexcept nogil:
+    return Slice(&staging.keys[0], staging.key_size)
+
+
+cdef void _set_outdated(Staging *staging, const Step *step) noexcept nogil:
+    """Note the key from which on a replacement has outdated revisions."""
+    memmove(&staging.keys[step.rest_size], _rest(staging).data, staging.rest_size)
+    memcpy(staging.keys, step.rest, step.rest_size)
+    staging.key_size = <uint16_t>step.rest_size
+
+
+cdef inline bint _is_behind(const Staging *staging, const Restoring *restoring) noexcept nogil:
+    return staging.rest_size > 0 or restoring.purpose == PURPOSE_REPLACEMENT and staging.key_size > 0
 
 
 cdef int _load(MDB_txn *txn, MDB_dbi meta, uint64_t group, const uint8_t *id,
@@ -75,6 +106,25 @@ cdef int _store(MDB_txn *txn, MDB_dbi meta, uint64_t group, Staging *staging) no
     return put(txn, meta, &key, &value, 0)
 
 
+cdef int staging_begin(MDB_txn *txn, MDB_dbi meta, Group *group, const Restoring *restoring) noexcept nogil:
+    cdef Staging staging
+    if restoring.purpose != PURPOSE_REPLACEMENT:
+        return staging_end(txn, meta, group)
+    memcpy(staging.id, restoring.id, RESTORE_ID_SIZE)
+    staging.key_size = staging.range_end_size = 0
+    _set_rest(&staging, LEASES)
+    group.local.is_staging = True
+    return _store(txn, meta, group.id, &staging)
+
+
+cdef int staging_check(MDB_txn *txn, MDB_dbi meta, const Group *group, const Restoring *restoring,
+                       bint *more) noexcept nogil:
+    cdef Staging staging
+    cdef int code = _load(txn, meta, group.id, restoring.id, &staging)
+    more[0] = code == 0 and _is_behind(&staging, restoring)
+    return 0 if code == MDB_NOTFOUND else code
+
+
 cdef int staging_end(MDB_txn *txn, MDB_dbi meta, Group *group) noexcept nogil:
     cdef uint8_t[KEY_SIZE] room
     cdef MDB_val key
@@ -86,50 +136,93 @@ cdef int staging_end(MDB_txn *txn, MDB_dbi meta, Group *group) noexcept nogil:
     return 0 if code == MDB_NOTFOUND else code
 
 
-cdef int staging_write(MDB_txn *txn, MDB_dbi data, Table *staged, const Command *command,
-                       uint64_t revision) noexcept nogil:
-    cdef MDB_cursor *cursor = NULL
+# Writing.
+
+cdef int staging_write(MDB_txn *txn, MDB_dbi data, const Group *group, Restoring *restoring,
+                       const Command *command, uint64_t revision) noexcept nogil:
     cdef Slice rest = command.txn, message
     cdef Operation operation
-    cdef uint64_t deleted
-    cdef Query query
+    cdef Rebase rebase
     cdef Pair pair
-    cdef int code = cursor_open(txn, data, &cursor)
-    if code != 0:
-        return code
-    memset(&query, 0, sizeof(query))
+    cdef int code = rebase_open(&rebase, txn, data, group, &restoring.table, revision)
     while code == 0 and next_message(&rest, TXN_SUCCESS_FIELD, &message) > 0:
         if operation_decode(message, &operation) < 0 or not 1 <= operation.key.size <= USER_KEY_MAX:
             continue            # rejected before it was proposed
-        if operation.type == OP_PUT:
+        if operation.type == OP_DELETE:
+            code = rebase_delete(&rebase, operation.key)
+        elif operation.type == OP_PUT:
             pair = pair_of(&operation, command)
-            code = pair_put_at(cursor, staged, NULL, &pair, revision, NULL, 0, NULL)
-        elif operation.type == OP_DELETE:
-            query.key = operation.key
-            code = pairs_delete(txn, data, staged, NULL, &query, NULL, 0, NULL, NULL, &deleted)
-    cursor_close(cursor)
+            if restoring.purpose == PURPOSE_UNSTATED:
+                code = pair_put_at(rebase.target, &restoring.table, NULL, &pair, revision, NULL, 0, NULL)
+            elif not is_lease_key(pair.key):    # the leases are those of the table
+                code = rebase_put(&rebase, &pair)
+    rebase_close(&rebase)
     return code
+
+
+cdef int staging_load(MDB_txn *txn, MDB_dbi data, const Group *group, Restoring *restoring, Slice message,
+                      uint64_t revision) noexcept nogil:
+    cdef Rebase rebase
+    cdef Slice encoded
+    cdef Pair pair
+    cdef int code = rebase_open(&rebase, txn, data, group, &restoring.table, revision)
+    while code == 0 and next_message(&message, COMMAND_BATCH_FIELD, &encoded) > 0:
+        if pair_decode(encoded, &pair) == 0 and 1 <= pair.key.size <= USER_KEY_MAX:
+            code = rebase_load(&rebase, &pair)
+    rebase_close(&rebase)
+    return code
+
+
+cdef int staging_drop_expired(MDB_txn *txn, MDB_dbi data, const Group *group, Restoring *restoring,
+                              Slice message) noexcept nogil:
+    cdef uint64_t count = 0
+    cdef Rebase rebase
+    cdef Slice encoded
+    cdef Pair pair
+    cdef int code = rebase_open(&rebase, txn, data, group, &restoring.table, 0)
+    while code == 0 and next_message(&message, COMMAND_BATCH_FIELD, &encoded) > 0:
+        if pair_decode(encoded, &pair) < 0:
+            continue
+        if pair.lease:
+            code = lease_find(txn, data, group.table.id, pair.lease)
+            if code == MDB_NOTFOUND:
+                code = lease_release(rebase.target, &restoring.table, NULL, pair.lease, NULL, &count)
+        elif pair.keeps_deadline and restoring.purpose != PURPOSE_UNSTATED and 1 <= pair.key.size <= USER_KEY_MAX:
+            code = _drop_without_ttl(&rebase, pair.key)
+    rebase_close(&rebase)
+    return code
+
+
+cdef int _drop_without_ttl(Rebase *rebase, Slice key) noexcept nogil:
+    cdef Record record
+    cdef int code = rebase_find(rebase, key, &record)
+    if code == 0 and record.deadline_ms == 0:
+        return rebase_delete(rebase, key)
+    return 0 if code == MDB_NOTFOUND else code
 
 
 # Copying.
 
-cdef int staging_copy(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Group *group, Table *staged,
-                      const Command *command, bint *more) noexcept nogil:
-    cdef MDB_cursor *source = NULL
-    cdef MDB_cursor *target = NULL
+cdef int staging_copy(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Group *group, Restoring *restoring,
+                      const Command *command, uint64_t revision, bint *more) noexcept nogil:
+    cdef bint is_replacement = restoring.purpose == PURPOSE_REPLACEMENT
     cdef Staging staging
-    cdef int code = _load(txn, meta, group.id, command.restore.id.data, &staging)
+    cdef Rebase rebase
+    cdef Step step
+    cdef int code = (rebase_open(&rebase, txn, data, group, &restoring.table, revision)
+                     or _load(txn, meta, group.id, restoring.id, &staging))
     if code == MDB_NOTFOUND:
         _begin(&staging, command)
         group.local.is_staging, code = True, 0
     if code == 0 and staging.rest_size:
-        code = (cursor_open(txn, data, &source) or cursor_open(txn, data, &target)
-                or _copy(source, target, group.table.id, staged, &staging, command.pairs_max))
-    if source != NULL:
-        cursor_close(source)
-    if target != NULL:
-        cursor_close(target)
-    more[0] = code == 0 and staging.rest_size > 0
+        code = _copy(rebase.source, rebase.target, group.table.id, &restoring.table, &staging, command.pairs_max,
+                     is_replacement)
+    if code == 0 and is_replacement and staging.key_size:
+        step.left = command.pairs_max
+        code = rebase_range(&rebase, _first(&staging), UNBOUNDED, &step)
+        _set_outdated(&staging, &step)
+    rebase_close(&rebase)
+    more[0] = code == 0 and _is_behind(&staging, restoring)
     return code or _store(txn, meta, group.id, &staging)
 
 
@@ -140,11 +233,11 @@ cdef void _begin(Staging *staging, const Command *command) noexcept nogil:
     memcpy(staging.keys, command.kv.key.data, staging.key_size)
     if staging.range_end_size:
         memcpy(&staging.keys[staging.key_size], command.range_end.data, staging.range_end_size)
-    _set_rest(staging, Slice(<const uint8_t *>b"\0", 1))
+    _set_rest(staging, UNBOUNDED)
 
 
 cdef int _copy(MDB_cursor *source, MDB_cursor *target, uint64_t table, Table *staged,
-               Staging *staging, size_t left) noexcept nogil:
+               Staging *staging, size_t left, bint leases_only) noexcept nogil:
     cdef uint8_t[STORED_KEY_MAX] room
     cdef Buffer record = [NULL, 0, 0]
     cdef MDB_val key, value
@@ -152,11 +245,11 @@ cdef int _copy(MDB_cursor *source, MDB_cursor *target, uint64_t table, Table *st
     staging.rest_size = 0
     cdef int code = cursor_get(source, &key, &value, MDB_SET_RANGE)
     while (code == 0 and TABLE_ID_SIZE < key.mv_size <= STORED_KEY_MAX
-           and number_read(<uint8_t *>key.mv_data) == table):
+           and number_read(<uint8_t *>key.mv_data) == table and (not leases_only or is_lease_record(&key))):
         if left == 0:
             _set_rest(staging, user_key(&key))
             break
-        left -= min(left, 1 + (key.mv_size + value.mv_size) // PAGE_BYTES)
+        left -= min(left, step_weight(key.mv_size + value.mv_size))
         code = _copy_record(target, staged, &key, &value, &record)
         if code == 0:
             code = cursor_get(source, &key, &value, MDB_NEXT)
@@ -186,25 +279,89 @@ cdef int _copy_record(MDB_cursor *target, Table *staged, const MDB_val *key, con
     return cursor_put(target, &stored, &copy, 0) or pair_index(target, staged.id, user_key(&stored), &record)
 
 
-# Keeping the copy current.
+# Following the table.
 
 cdef int staging_follow(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Group *group, Slice message,
                         uint64_t revision, Slice marks, Slice deletions) noexcept nogil:
     cdef Restoring restoring
     cdef Staging staging
-    cdef Part part
+    cdef StagedPart staged
     cdef int code = (restoring_load(txn, meta, group.id, &restoring)
                      or _load(txn, meta, group.id, restoring.id, &staging))
     if code != 0:
         return staging_end(txn, meta, group) if code == MDB_NOTFOUND else code
-    memset(&part, 0, sizeof(part))
-    part.table = restoring.table
-    part.low = Slice(<const uint8_t *>b"\0", 1)
-    part.high = _rest(&staging) if staging.rest_size else part.low
-    part.guarded_key = Slice(&staging.keys[0], staging.key_size)
-    part.guarded_end = Slice(&staging.keys[staging.key_size], staging.range_end_size)
-    code = replay(txn, data, &part, message, revision, marks, deletions)
-    if code == MARKS_DAMAGED or code == 0 and part.has_conflict:
+    _select(&staged, &staging, &restoring)
+    # The table's keys have the entry's revision. The swap comes later, so the next one is valid too.
+    code = (rebase_open(&staged.rebase, txn, data, group, &staged.part.table, revision + 1)
+            or replay(txn, data, &staged.part, message, revision, marks, deletions))
+    rebase_close(&staged.rebase)
+    if code == MARKS_DAMAGED or code == 0 and staged.has_conflict:
         return restoring_drop(txn, meta, group.id) or staging_end(txn, meta, group)
-    restoring.table = part.table
+    if code == 0 and staged.step.left == 0:
+        code = _store(txn, meta, group.id, &staging)
+    restoring.table = staged.part.table
     return code or restoring_store(txn, meta, group.id, &restoring)
+
+
+cdef void _select(StagedPart *staged, Staging *staging, const Restoring *restoring) noexcept nogil:
+    """Choose the keys to which an entry is applied, and what else its writes cause."""
+    cdef Part *part = &staged.part
+    memset(part, 0, sizeof(Part))
+    part.table = restoring.table
+    staged.staging, staged.step.left = staging, REBASED_KEYS_MAX
+    staged.is_guarded, staged.has_conflict = not restoring.ignores_conflicts, False
+    if restoring.purpose == PURPOSE_REPLACEMENT:
+        part.low, part.high, part.on_write = LEASES, LEASES_END, _rebase_written
+    else:
+        part.low, part.high, part.on_write = UNBOUNDED, UNBOUNDED, _guard
+    if restoring.purpose != PURPOSE_UNSTATED:
+        part.on_added_ttl = part.on_write
+        if restoring.purpose != PURPOSE_REPLACEMENT:
+            part.on_expiry = _expire
+    if staging.rest_size:
+        part.high = _rest(staging)
+
+
+cdef int _guard(Part *part, Slice key, Slice range_end) noexcept nogil:
+    """Note a conflict if a written key or range overlaps the guarded one."""
+    cdef StagedPart *staged = <StagedPart *>part
+    cdef Slice first = _first(staged.staging), end = Slice(first.data + first.size, staged.staging.range_end_size)
+    if (staged.is_guarded and (range_end.size or not lease_of(key)) and _reaches(key, range_end, first)
+            and _reaches(first, end, key)):
+        staged.has_conflict = True
+    return 0
+
+
+cdef inline bint _reaches(Slice key, Slice range_end, Slice other) noexcept nogil:
+    """Return whether a key or range has a key at or after *other*."""
+    if range_end.size == 0:
+        return not is_less(key, other)
+    return is_end(range_end) or is_less(other, range_end)
+
+
+cdef int _expire(Part *part, Slice key, uint64_t time_ms) noexcept nogil:
+    """Delete an expired key from a copy. If it was staged with a longer life, it becomes a new key."""
+    cdef StagedPart *staged = <StagedPart *>part
+    cdef Rebase *rebase = &staged.rebase
+    cdef Record record
+    cdef int code = rebase_find(rebase, key, &record)
+    if code == 0 and record.lease:
+        code = lease_find(rebase.txn, rebase.data, rebase.group.table.id, record.lease)
+    if code == MDB_NOTFOUND or code == 0 and 0 < record.deadline_ms <= time_ms:
+        return rebase_delete(rebase, key)
+    return code or rebase_range(rebase, key, Slice(NULL, 0), &staged.step)
+
+
+cdef int _rebase_written(Part *part, Slice key, Slice range_end) noexcept nogil:
+    """Update the revisions of a replacement's keys after a write to the table's."""
+    cdef StagedPart *staged = <StagedPart *>part
+    cdef Staging *staging = staged.staging
+    cdef Step *step = &staged.step
+    if not 1 <= key.size <= USER_KEY_MAX or range_end.size == 0 and is_lease_key(key):
+        return 0
+    cdef int code = rebase_range(&staged.rebase, key, range_end, step)
+    if step.rest_size and (staging.key_size == 0 or is_less(Slice(&step.rest[0], step.rest_size), _first(staging))):
+        _set_outdated(staging, step)
+        if staging.rest_size:
+            part.high = _rest(staging)      # it has moved
+    return code

@@ -135,7 +135,7 @@ def ascending_records(commands: Iterator[Command]) -> Iterator[Record]:
 
 def commands_in(folder: Folder, file: File, on_read: OnRead) -> Iterator[Command]:
     """Yield the commands that a node would make of a file, and verify its checksum."""
-    reader, digest, damage = RecordReader(b"", 0, 0), md5(), None
+    reader, digest, damage = RecordReader(0, 0), md5(), None
     for piece in pieces(folder / file.file_name):
         digest.update(piece)
         on_read(len(piece))

@@ -245,7 +245,7 @@ def replace(options: argparse.Namespace, wanted: ImportOptions, file: BinaryIO) 
 
             table = client.table(os.fsencode(options.table))
             try:
-                with table.stage(must_exist=options.dry_run) as staging:
+                with table.stage(dry_run=options.dry_run) as staging:
                     sender = staging_writer(staging)
                     with closing(with_progress(pairs, "loading", file)) as read, sender:
                         for puts in read:

@@ -49,6 +49,7 @@ from regatta.tables.engine import (
     names_with_ended_eras,
 )
 from regatta.tables.rollback.rolling_back import Requester, roll_back
+from regatta.tables.rollback.staging import rollback_progress
 
 if TYPE_CHECKING:
     from regatta.replication.follower_node import Follower
@@ -169,6 +170,8 @@ class HistoryService:
         to = Moment(request.to_revision, request.to_time_ms).checked("to_")
         if not any(to):
             raise InvalidArgument("to_revision or to_time_ms must be set")
+        if request.force and request.unchanged_since:
+            raise InvalidArgument("force and unchanged_since must not be set at the same time")
         if request.table in self._read_only:
             raise table_read_only()
         may_replace = context.may_read(request.table) and context.may_write(request.table)
@@ -192,6 +195,7 @@ class HistoryService:
             unchanged_since=request.unchanged_since,
             dry_run=request.dry_run,
             may_stage=not request.refuse_staging,
+            force=request.force,
         )
         replica = self._engine.tables.intact.get(request.table)
         header = header_of(self._engine, replica.id if replica else 0, response.header.revision)
@@ -249,6 +253,7 @@ class HistoryService:
                 revision=revision,
                 bytes=timeline.byte_count if context.may_measure(name) else 0,
                 deleted_time_ms=timeline.deleted.end_ms if timeline.deleted else 0,
+                rollback_progress=timeline.table and rollback_progress(snapshot, timeline.table),
             )
 
 

@@ -29,8 +29,11 @@ from regatta.server.api.call_context import Context
 from regatta.server.api.kv import header_of
 from regatta.server.api.service import Policy
 from regatta.tables.engine import Engine, KeySelection, TxnBytes
+from regatta.tables.replacement import writing
 from regatta.tables.replacement.commit import commit
-from regatta.tables.replacement.hidden_table import HiddenTable
+from regatta.tables.staging.policy import Purpose
+from regatta.tables.staging.records import id_bytes, stored_id
+from regatta.tables.staging.staged_table import StagedTable
 
 if TYPE_CHECKING:
     from regatta.replication.follower_node import Follower
@@ -39,7 +42,6 @@ log = logging.getLogger("regatta.engine")
 
 Request = StagingWriteRequest | StagingCommitRequest | StagingCancelRequest
 Response = TypeVar("Response", StagingWriteResponse, StagingCommitResponse, StagingCancelResponse)
-id_bytes = 16
 max_deleted_default = 0.5
 
 
@@ -88,9 +90,9 @@ class StagingService:
         self._engine, self._read_only = engine, read_only
         self._upstream = None if follower is None else UpstreamWriter(engine, follower)
 
-    async def write(self, staged: StagedWrites, context: Context) -> StagingWriteResponse:
-        """Write to the hidden table."""
-        _, request, writes = staged
+    async def write(self, decoded: StagedWrites, context: Context) -> StagingWriteResponse:
+        """Write to the staged table."""
+        _, request, writes = decoded
         self._check(request)
         check_writes(request, writes)
         return await route_write(
@@ -103,21 +105,22 @@ class StagingService:
     async def _write(
         self, request: StagingWriteRequest, writes: TxnBytes, context: Context
     ) -> StagingWriteResponse:
-        creates = not (request.position or request.must_exist)
-        hidden = await self._hidden(request, request.position, context, creates=creates)
+        creates = not (request.position or request.must_exist or request.dry_run)
+        staged = await self._staged(request, request.position, context, creates=creates)
         if request.HasField("copy"):
             copy = request.copy
             keys = KeySelection(copy.key or b"\0", copy.range_end if copy.key else b"\0")
-            await hidden.copy(context.client, keys, copy.unchanged_since)
+            await writing.copy(staged, context.client, keys, copy.unchanged_since)
         else:
-            await hidden.write(writes.command(self._engine.time_ms() if writes.is_new else 0))
-        header = header_of(self._engine, hidden.group)
-        return StagingWriteResponse(header=header, position=hidden.position)
+            time_ms = self._engine.time_ms() if writes.is_new else 0
+            await writing.write(staged, writes.command(time_ms))
+        header = header_of(self._engine, staged.replica.id)
+        return StagingWriteResponse(header=header, position=staged.position)
 
     async def commit(
         self, request: StagingCommitRequest, context: Context
     ) -> StagingCommitResponse:
-        """Make the table equal to the hidden table, or report what that would change."""
+        """Make the table equal to the staged table, or report what that would change."""
         self._check(request)
         if not request.position:
             raise InvalidArgument("position must be set: a replacement needs at least one Write")
@@ -135,21 +138,21 @@ class StagingService:
     async def _commit(
         self, request: StagingCommitRequest, share: float, context: Context
     ) -> StagingCommitResponse:
-        hidden = await self._hidden(request, request.position, context)
-        response = await commit(hidden, context.client, share, dry_run=request.dry_run)
+        staged = await self._staged(request, request.position, context)
+        response = await commit(staged, context.client, share, dry_run=request.dry_run)
         if revision := response.header.revision:
             log.info(
                 "replaced table %s in revision %d for %s: %d keys created, %d changed, %d deleted",
                 *(table_name(request.table), revision, context.caller_name),
                 *(response.created, response.changed, response.deleted),
             )
-        response.header.CopyFrom(header_of(self._engine, hidden.group, revision))
+        response.header.CopyFrom(header_of(self._engine, staged.replica.id, revision))
         return response
 
     async def cancel(
         self, request: StagingCancelRequest, context: Context
     ) -> StagingCancelResponse:
-        """Discard the hidden table, if it still exists."""
+        """Discard the staged table, if it still exists."""
         self._check(request)
         return await route_write(
             self._upstream,
@@ -161,9 +164,10 @@ class StagingService:
     async def _cancel(
         self, request: StagingCancelRequest, context: Context
     ) -> StagingCancelResponse:
-        hidden = await self._hidden(request, 0, context)
-        await hidden.cancel()
-        return StagingCancelResponse(header=header_of(self._engine, hidden.group))
+        staged = await self._staged(request, 0, context)
+        await staged.resume()
+        await staged.cancel()
+        return StagingCancelResponse(header=header_of(self._engine, staged.replica.id))
 
     def _check(self, request: Request) -> None:
         if not request.table:
@@ -173,9 +177,9 @@ class StagingService:
         if request.table in self._read_only:
             raise table_read_only()
 
-    async def _hidden(
+    async def _staged(
         self, request: Request, position: int, context: Context, *, creates: bool = False
-    ) -> HiddenTable:
+    ) -> StagedTable:
         engine = self._engine
         if position > limits.raised_revision_max:
             raise InvalidArgument("position must be that of the previous response")
@@ -184,7 +188,10 @@ class StagingService:
         replica = await engine.tables.for_write(
             request.table, adds_data=creates, client=context.peer
         )
-        return HiddenTable(engine, replica, request.id, position, context.author(request))
+        purpose, author = requested_purpose(request), context.author(request)
+        staged = StagedTable(engine, replica, purpose, stored_id(request.id), author=author)
+        staged.position = position
+        return staged
 
     async def _forward(
         self,
@@ -212,10 +219,22 @@ class StagingService:
             ) from None
 
 
+def requested_purpose(request: Request) -> Purpose:
+    """Return the purpose of a first request. Later ones take it from the staged table."""
+    if isinstance(request, StagingWriteRequest):
+        if request.dry_run:
+            return Purpose.DRY_RUN
+        if request.HasField("copy"):
+            return Purpose.SYNC
+    return Purpose.REPLACEMENT
+
+
 def check_writes(request: StagingWriteRequest, writes: TxnBytes) -> None:
     """Raise InvalidArgument or FailedPrecondition for an invalid operation or copy."""
     writes.check()
     if request.HasField("copy") and (request.position or not writes.reads_only):
         raise InvalidArgument("copy may only be set in the first request, without operations")
+    if request.HasField("copy") and request.dry_run:
+        raise InvalidArgument("copy and dry_run must not be set at the same time")
     if max(len(request.copy.key), len(request.copy.range_end)) > limits.key_bytes_max:
         raise InvalidArgument(f"copy: a key must be at most {limits.key_bytes_max} bytes")

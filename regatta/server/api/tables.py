@@ -50,7 +50,8 @@ from regatta.server.api import response_sizes
 from regatta.server.api.call_context import Context
 from regatta.server.api.service import Policy
 from regatta.tables.engine import HISTORY_OFF, Engine, Moment, TableState, Timeline
-from regatta.tables.rollback.rolling_back import Requester, undelete
+from regatta.tables.rollback.rolling_back import Requester
+from regatta.tables.rollback.undeleting import undelete
 
 if TYPE_CHECKING:
     from regatta.replication.follower_node import Follower
@@ -251,9 +252,7 @@ class TablesService:
         self._engine.require_history()
         context.proposed = True
         requester = Requester(context.client, context.peer, context.author())
-        done = await undelete(self._engine, requester, name)
-        revision = done.header.revision or done.revision
-        return UndeleteTableResponse(revision=revision, key_count=done.created)
+        return await undelete(self._engine, requester, name)
 
     async def refill(self, request: RefillTableRequest, context: Context) -> RefillTableResponse:
         """Read a table's Kafka topic again alongside the table, and then replace the table."""

@@ -75,7 +75,7 @@ from regatta.storage.opening import Stores, open_stores
 from regatta.storage.recovery_mark import check_ended
 from regatta.tables.engine import Engine, HistoryBounds
 from regatta.tables.kv.table_limit import TableLimit
-from regatta.tables.replacement.abandoned import cancel_abandoned
+from regatta.tables.staging.abandoned import cancel_abandoned
 
 if TYPE_CHECKING:
     from regatta.server.auth.acl_file import AccessFile

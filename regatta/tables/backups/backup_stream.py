@@ -11,6 +11,7 @@ from regatta.pb.mvcc_pb2 import Command
 from regatta.storage.revision_floors import restored_floor
 from regatta.tables.backups.restored_revisions import lead_in
 from regatta.tables.backups.snappy_frames import Unpacker
+from regatta.tables.staging.steps import StagingStep
 
 NO_ADDED_TTLS = (
     "the backup adds a TTL to a key, which some members do not support: upgrade all nodes and retry"
@@ -29,20 +30,11 @@ class Support(NamedTuple):
 EVERYTHING = Support()
 
 
-class RestoreStep(NamedTuple):
-    """A command that advances a restore from one byte position in the records to the next."""
-
-    previous: int
-    next: int
-    command: bytes
-
-
 class RecordReader:
     """Reads the records of a backup. Its methods may block for a few milliseconds."""
 
     def __init__(
         self,
-        restore_id: bytes,
         begin: int,
         position: int,
         support: Support = EVERYTHING,
@@ -58,7 +50,6 @@ class RecordReader:
         self._support, self._taken_ms = support, taken_ms
         self._lead = lead  # how far the backup's revision was ahead of the clock
         self.position = position  # position after the commands that `take` has returned
-        self._id = restore_id
         self._stream = Unpacker()
         self._skipped = position - begin  # bytes left to skip
         self._records, self._at = b"", 0
@@ -72,13 +63,13 @@ class RecordReader:
         """Add the next bytes of the stream."""
         self._stream.add(data)
 
-    def take(self) -> list[RestoreStep]:
+    def take(self) -> list[StagingStep]:
         """Return the next commands, or an empty list if more data is needed.
 
         Raises InvalidArgument if the backup is damaged, and FailedPrecondition if it has TTLs that
         the cluster does not support.
         """
-        parts: list[RestoreStep] = []
+        parts: list[StagingStep] = []
         try:
             while len(parts) < limits.restore_commands_max:
                 part = self._next()
@@ -100,7 +91,7 @@ class RecordReader:
                 "the table was not changed"
             )
 
-    def _next(self) -> RestoreStep | None:
+    def _next(self) -> StagingStep | None:
         kind, fields = int(Command.DUMMY), b""
         while kind == Command.DUMMY:
             size_max, support = limits.restore_command_bytes, self._support
@@ -116,10 +107,11 @@ class RecordReader:
         if kind == Command.ADD_TTL and not self._support.added_ttls:
             raise FailedPrecondition(NO_ADDED_TTLS, reason=Reason.UPGRADE_REQUIRED)
         previous, self.position = self.position, self._seen
-        restore = Command.Restore(id=self._id, previous=previous, next=self.position)
-        command = Command(type=Command.CommandType.Name(kind), restore=restore)
+        command = Command(type=Command.CommandType.Name(kind))
         command.revision_floor = self.revision_floor()
-        return RestoreStep(previous, self.position, command.SerializeToString() + fields)
+        return StagingStep(
+            previous, self.position, command.SerializeToString() + fields, is_shared=True
+        )
 
     def _unpack(self) -> bool:
         found = self._stream.take()

@@ -8,19 +8,14 @@ another pass follows. If it finishes early, the swap waits.
 
 import secrets
 from asyncio import sleep, to_thread
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator
 
 from regatta.base import limits
-from regatta.base.errors import FailedPrecondition, Reason
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage._expiry_reader import shifted_batch
-from regatta.storage._read_snapshot import RestoreState
-from regatta.tables.backups.backup_stream import RestoreStep
-from regatta.tables.engine import Engine, ReadSnapshot, Replica
-
-SUPERSEDED = (
-    "this restore was cancelled, or superseded by another restore of the table or by a switchover"
-)
+from regatta.tables.engine import ReadSnapshot
+from regatta.tables.staging.staged_table import StagedTable
+from regatta.tables.staging.steps import StagingStep
 
 first_position = 1 << 62  # lowest position of a shift step: above any byte offset in a backup
 batch_keys_max = 250  # keys per log entry; each may be on a different page
@@ -41,40 +36,32 @@ def is_shift_position(position: int) -> bool:
 class ExpiryShift:
     """Shifts expiry times in the last phase of one Restore RPC."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        group: Replica,
-        staged: RestoreState,
-        taken_ms: int,
-        apply: Callable[[list[RestoreStep]], Awaitable[None]],
-    ) -> None:
-        """Prepare to shift the fully *staged* restore; *apply* commits the steps."""
-        self._engine, self._group, self._apply = engine, group, apply
-        self._id, self._position = staged.id, staged.position
-        self._is_needed = bool(taken_ms and staged.key_count)
+    def __init__(self, staged: StagedTable, key_count: int, taken_ms: int) -> None:
+        """Prepare to shift a restore whose *key_count* keys are all staged."""
+        self._staged, self._engine = staged, staged.engine
+        self._is_needed = bool(taken_ms and key_count)
         # Each RPC uses its own positions, so that it cannot mistake another's steps for its own.
         self._next_position = first_position + secrets.randbits(61)
         self._exact_ms = taken_ms  # a swap at this time leaves every key exactly its TTL
         self._swap_ms = swap_ms_min
         self._began_ms = self._allowance_ms = 0  # start and allowance of the last pass
 
-    async def run(self) -> int:
-        """Return the position of the restore as soon as it is time to propose the swap.
+    async def run(self) -> None:
+        """Return as soon as it is time to propose the swap.
 
         Call it again before retrying the swap. Raises FailedPrecondition if another RPC has taken
         over or cancelled the restore.
         """
         if not self._is_needed or not await self._read(0, None, 1):
-            return self._position
+            return
         while True:
             spare_ms = self._exact_ms - self._swap_ms - self._engine.time_ms()
             if spare_ms < 0:
                 await self._run_pass()
-            elif spare_ms > slack_ms and is_shift_position(self._position):
+            elif spare_ms > slack_ms and is_shift_position(self._staged.position):
                 await self._wait(spare_ms - slack_ms)
             else:  # includes a backup with a future timestamp: expiry times never move back
-                return self._position
+                return
 
     async def _run_pass(self) -> None:
         self._allowance_ms = await self._next_allowance_ms()
@@ -100,16 +87,14 @@ class ExpiryShift:
             await self._commit([b""])
 
     async def _commit(self, batches: list[bytes]) -> None:
-        parts, previous = [], self._position
+        steps, previous = [], self._staged.position
+        command = Command(type=Command.TOUCH_BATCH).SerializeToString()
         for batch in batches:
             self._next_position += 1
-            restore = Command.Restore(id=self._id, previous=previous, next=self._next_position)
-            command = Command(type=Command.TOUCH_BATCH, restore=restore).SerializeToString()
-            parts.append(RestoreStep(previous, self._next_position, command + batch))
+            steps.append(StagingStep(previous, self._next_position, command + batch))
             previous = self._next_position
         began_ms = self._engine.time_ms()
-        await self._apply(parts)
-        self._position = previous
+        await self._staged.append(steps)
         # If commits are slow, committing the swap will be slow, too.
         self._swap_ms = max(swap_ms_min, 2 * (self._engine.time_ms() - began_ms))
 
@@ -126,13 +111,11 @@ class ExpiryShift:
         """Return up to *count_max* batches, each with its last expiry index entry."""
 
         def read(snapshot: ReadSnapshot) -> list[tuple[bytes, IndexEntry]]:
-            state = snapshot.restoring(self._group.id)
-            if state is None or (state.id, state.position) != (self._id, self._position):
-                raise FailedPrecondition(SUPERSEDED, reason=Reason.STAGING_DISCARDED)
+            self._staged.record(snapshot)  # raises if it has been superseded
             found: list[tuple[bytes, IndexEntry]] = []
             last, bounds = before, (batch_keys_max, limits.restore_command_bytes)
             while len(found) < count_max and (
-                batch := shifted_batch(snapshot, self._group.id, shift_ms, *bounds, last)
+                batch := shifted_batch(snapshot, self._staged.replica.id, shift_ms, *bounds, last)
             ):
                 found.append(batch)
                 _, last = batch

@@ -25,13 +25,14 @@ from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.storage import TableState
 from regatta.storage._backup import records_of
-from regatta.storage.replacement_ids import is_restore
 from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.positions import Unverifiable, end_of, position_in
 from regatta.tables.backups.restored_revisions import revision_record
 from regatta.tables.engine import Engine, ReadSnapshot, Replica, newest_revision, readable
 from regatta.tables.history.continuation import Diverged, TableReplaced, open_log
 from regatta.tables.snapshots.chunks import HEAD
+from regatta.tables.staging.policy import Purpose
+from regatta.tables.staging.records import running_purpose
 
 retry_s = 0.1
 every_key = b"\xff" * limits.key_bytes_max  # no key is greater
@@ -79,7 +80,7 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
 def awaits_restore(engine: Engine, table: TableState) -> bool:
     """Return whether a backup is being staged for a table, rather than a copy or a change."""
     with engine.snapshot() as snapshot:
-        return table.meta.upstream is None and is_restore(table, snapshot.restoring(table.group))
+        return table.meta.upstream is None and running_purpose(snapshot, table) == Purpose.RESTORE
 
 
 def chunk_of(data: bytes) -> SnapshotChunk:

@@ -1,21 +1,20 @@
-"""Makes a table equal to its hidden table, in one log entry.
+"""Makes a table equal to its staged table, in one log entry.
 
 If the differences fit into that entry, it contains them, so that watchers and follower clusters
 receive nothing else. Otherwise it swaps the two tables, and they read the table again.
 """
 
-import secrets
 from collections.abc import Hashable
 from dataclasses import dataclass, field
 
 from regatta.base import limits
-from regatta.base.errors import Aborted, FailedPrecondition, Reason
+from regatta.base.errors import Aborted, FailedPrecondition, InvalidArgument, Reason
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.regatta_pb2 import StagingCommitResponse
 from regatta.storage import ReadSnapshot, TableState
-from regatta.storage.replacement_ids import id_bytes
 from regatta.tables.engine import DiffScan
-from regatta.tables.replacement.hidden_table import HiddenTable
+from regatta.tables.staging.policy import Purpose
+from regatta.tables.staging.staged_table import ALL_KEYS, StagedTable, limited_to
 
 COUNTS = ("created", "changed", "deleted", "unchanged")
 comparisons_max = 3  # then the table is written too often to send its differences
@@ -24,13 +23,15 @@ proposals_max = 10  # for one comparison, while entries that change no keys come
 
 @dataclass(slots=True)
 class Differences:
-    """The differences between a table and its hidden table."""
+    """The differences between a table and its staged table."""
 
     table: TableState  # as of the start of the comparison
     response: StagingCommitResponse = field(default_factory=StagingCommitResponse)
     # The field `batch` of two commands; incomplete if the response says is_swapped.
     puts: bytes = b""
     deletes: bytes = b""
+    changed: tuple[bytes, bytes] | None = None  # the first and the last key that differ
+    added_bytes: int = 0
 
     @property
     def change_count(self) -> int:
@@ -43,23 +44,26 @@ class Differences:
 
 
 async def commit(
-    hidden: HiddenTable, client: Hashable, max_deleted: float, *, dry_run: bool
+    staged: StagedTable, client: Hashable, max_deleted: float, *, dry_run: bool
 ) -> StagingCommitResponse:
     """Replace the table. The header of the response has only the revision."""
-    await hidden.engine.catch_up(hidden.name)
+    await staged.engine.catch_up(staged.name)
+    staged.attach()
+    if staged.purpose == Purpose.DRY_RUN and not dry_run:
+        raise InvalidArgument("dry_run must be set, since the keys were staged for a dry run")
     for left in reversed(range(comparisons_max)):
-        found = await compare(hidden, client)
+        found = await compare(staged, client)
         response = found.response
         check_deleted(response, max_deleted)
-        revision = 0 if dry_run else await write_differences(hidden, found)
+        revision = 0 if dry_run else await write_differences(staged, found)
         if revision is None and (response.is_swapped or not left):
             response.is_swapped = True
-            revision = (await hidden.swap(secrets.token_bytes(id_bytes))).revision
+            revision = await swap(staged, found)
         if revision is not None:
             break
     response.header.revision = revision or 0
     response.previous_revision = revision - 1 if revision else found.table.local_revision
-    history = hidden.engine.history
+    history = staged.engine.history
     response.drops_history = bool(found.change_count) and (
         history.is_off(found.table)
         or (response.is_swapped and found.table.byte_count > history.budget)
@@ -67,17 +71,17 @@ async def commit(
     return response
 
 
-async def compare(hidden: HiddenTable, client: Hashable) -> Differences:
+async def compare(staged: StagedTable, client: Hashable) -> Differences:
     """Count the differences, and collect them for as long as they fit into one entry."""
-    with hidden.engine.snapshot() as snapshot:
-        found = Differences(hidden.find(snapshot)[0])
+    with staged.engine.snapshot() as snapshot:
+        found = Differences(staged.find(snapshot)[0])
     response = found.response
     key: bytes | None = b"\0"
 
     def start(snapshot: ReadSnapshot) -> tuple[None, DiffScan]:
-        table, staged = hidden.find(snapshot)
+        table, record = staged.find(snapshot)
         return None, DiffScan(
-            *(snapshot, (table.table_id, 0), (staged.table_id, 0), key or b"\0", b"\0"),
+            *(snapshot, (table.table_id, 0), (record.table_id, 0), key or b"\0", b"\0"),
             number=0,
             listed_max=0,
             changes_max=limits.scan_visits_max,
@@ -86,9 +90,12 @@ async def compare(hidden: HiddenTable, client: Hashable) -> Differences:
         )
 
     while key is not None:
-        async with hidden.engine.reading(client) as reading:
+        async with staged.engine.reading(client) as reading:
             _, scan = await reading.begin(start)
             _, puts, deletes, key = scan.take()
+            if changed := scan.changed_range():
+                found.changed = (found.changed or changed)[0], changed[1]
+        found.added_bytes += scan.added_bytes
         for name in COUNTS:
             setattr(response, name, getattr(response, name) + getattr(scan, name))
         found.puts += puts
@@ -116,7 +123,7 @@ def check_deleted(counts: StagingCommitResponse, max_deleted: float) -> None:
         )
 
 
-async def write_differences(hidden: HiddenTable, found: Differences) -> int | None:
+async def write_differences(staged: StagedTable, found: Differences) -> int | None:
     """Return the revision of the write, or 0 if there is nothing to write.
 
     Returns None if the differences are too large, or the table has changed since they were found.
@@ -124,18 +131,42 @@ async def write_differences(hidden: HiddenTable, found: Differences) -> int | No
     if found.response.is_swapped:
         return None
     for _ in range(proposals_max):
-        with hidden.engine.snapshot() as snapshot:
-            table, _ = hidden.find(snapshot)
+        with staged.engine.snapshot() as snapshot:
+            table, _ = staged.find(snapshot)
         if not found.is_current(table):
             break
         if not found.change_count:
-            await hidden.cancel()
+            await staged.cancel()
             return 0
         try:
-            return (await hidden.propose(sequence_of(found, table.local_revision))).revision
+            return await staged.write_instead(sequence_of(found, table.local_revision))
         except Aborted:
             continue
     return None
+
+
+async def swap(staged: StagedTable, found: Differences) -> int:
+    """Swap the tables, and return the revision of that."""
+    if staged.purpose == Purpose.SYNC or not staged.is_stated:  # other writes reach a copy, too
+        return await staged.finish(limited_to(found.changed if staged.is_stated else None))
+    for attempt in range(2 * proposals_max):
+        while await staged.copy(ALL_KEYS, advance=0):
+            pass
+        with staged.engine.snapshot() as snapshot:
+            table, _ = staged.find(snapshot)
+        fields = Command()
+        if attempt < proposals_max and found.is_current(table):
+            fields = limited_to(found.changed)
+            fields.previous_revision = table.local_revision
+        try:
+            return await staged.finish(fields)
+        except Aborted as error:
+            if error.reason != Reason.CONFLICT:
+                raise
+    raise Aborted(
+        "large ranges of the table are being deleted, and nothing was written: stop that first",
+        reason=Reason.CONFLICT,
+    )
 
 
 def sequence_of(found: Differences, revision: int) -> bytes:

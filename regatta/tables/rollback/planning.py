@@ -1,6 +1,5 @@
 """Computes the writes of a rollback from this node's history."""
 
-import asyncio
 from collections.abc import AsyncIterator, Hashable
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -27,6 +26,13 @@ class Writes(NamedTuple):
     puts: bytes
     deletes: bytes  # they come first: a key may be deleted and created again
     summary: RollbackResponse  # their counts, and the differences that were listed
+    changed: tuple[bytes, bytes] | None  # the first and the last key
+    added_bytes: int
+
+    @property
+    def key_count(self) -> int:
+        """The number of keys."""
+        return change_count(self.summary)
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +46,6 @@ class RollbackPlan:
     revision: int
     to_revision: int
     now_ms: int
-    step_keys: int  # compared or written at once
 
     async def writes(self, listed_max: int = 0) -> AsyncIterator[Writes]:
         """Yield all writes in key order. Up to *listed_max* are also listed as differences."""
@@ -49,63 +54,75 @@ class RollbackPlan:
             writes, key = await self._page(key, listed_max)
             listed_max -= len(writes.summary.differences)
             yield writes
-            if key is not None:
-                await asyncio.sleep(limits.rollback_pause_s)
+
+    def _scan(self, snapshot: ReadSnapshot, key: bytes, listed_max: int) -> DiffScan:
+        timeline = Timeline(snapshot, self.name)
+        now, earlier = (timeline.view(Moment(one)) for one in (self.revision, self.to_revision))
+        return DiffScan(
+            *(snapshot, now[1:], earlier[1:], key, self.keys.range_end),
+            number=DIFFERENCES_FIELD,
+            listed_max=listed_max,
+            changes_max=limits.staging_step_keys,
+            now_ms=self.now_ms,
+        )
 
     async def _page(self, key: bytes, listed_max: int) -> tuple[Writes, bytes | None]:
-        def start(snapshot: ReadSnapshot) -> tuple[None, DiffScan]:
-            timeline = Timeline(snapshot, self.name)
-            now, earlier = (timeline.view(Moment(one)) for one in (self.revision, self.to_revision))
-            return None, DiffScan(
-                *(snapshot, now[1:], earlier[1:], key, self.keys.range_end),
-                number=DIFFERENCES_FIELD,
-                listed_max=listed_max,
-                changes_max=self.step_keys,
-                now_ms=self.now_ms,
-            )
-
         async with self.engine.reading(self.client) as reading:
-            _, scan = await reading.begin(start)
+            _, scan = await reading.begin(lambda view: (None, self._scan(view, key, listed_max)))
             listed, puts, deletes, rest = scan.take()
+            changed = scan.changed_range()
         summary = RollbackResponse.FromString(listed)
         for one in summary.differences:
             if 0 < one.after.deadline_ms <= self.now_ms:
                 one.after.deadline_ms = one.before.deadline_ms
         summary.created, summary.changed = scan.created, scan.changed
-        summary.deleted, summary.expired = scan.deleted, scan.expired
-        return Writes(puts, deletes, summary), rest
+        summary.deleted, summary.expired, summary.locks = scan.deleted, scan.expired, scan.locks
+        return Writes(puts, deletes, summary, changed, scan.added_bytes), rest
 
     async def check_unchanged(self, since: int) -> None:
-        """Raise Aborted if a selected key has changed after the revision *since*."""
+        """Raise Aborted if a client has changed a selected key after the revision *since*."""
         if changed := await newest_change(self.engine, self.client, self.name, self.keys, since):
             raise keys_changed(f"in revision {changed}, after {since}")
+
+
+def change_count(response: RollbackResponse) -> int:
+    """Return the number of keys that a rollback writes or deletes."""
+    return response.created + response.changed + response.deleted
 
 
 def keys_changed(when: str = "during the rollback") -> Aborted:
     """Return the error for a rollback that other writes have overtaken."""
     return Aborted(
         f"the selected keys have changed {when}, and nothing was rolled back: review the rollback "
-        "again, or stop the writers first",
+        "again, or stop the writers first. If they cannot be stopped, force it",
         reason=Reason.CONFLICT,
     )
 
 
-def transaction(name: bytes, all_writes: list[Writes], now_ms: int) -> Command:
-    """Return the command that makes all writes, unless one of their keys has changed."""
-    command = Command(table=name, type=Command.TXN, time_ms=now_ms)
+def transaction(plan: RollbackPlan, all_writes: list[Writes], *, force: bool) -> Command:
+    """Return the command that makes all writes, unless one of their keys has changed.
+
+    Expiry, and with *force* any change, only fails it if a key could lose its TTL or its lease.
+    """
+    command = Command(table=plan.name, type=Command.TXN, time_ms=plan.now_ms)
     txn, leases = command.txn, set()
     for writes in all_writes:
         puts, deletes = (Command.FromString(one).batch for one in (writes.puts, writes.deletes))
         for pair in (*puts, *deletes):
+            if force and pair.deadline_ms != KEEP_TTL:
+                continue
             txn.compare.add(
-                key=pair.key, target=Compare.MOD_REVISION, mod_revision=pair.mod_revision
+                key=pair.key,
+                target=Compare.MOD_REVISION,
+                result=Compare.EQUAL if pair.mod_revision else Compare.LESS,
+                mod_revision=pair.mod_revision or plan.revision + 1,
             )
         for pair in deletes:
             txn.success.add().request_delete_range.key = pair.key
         for pair in puts:
             put = txn.success.add().request_put
             put.key, put.value, put.keep_ttl = pair.key, pair.value, pair.deadline_ms == KEEP_TTL
-            put.ttl_ms = max(pair.deadline_ms - now_ms, 0)
+            put.ttl_ms = max(pair.deadline_ms - plan.now_ms, 0)
             if lease := StoredKeyValue.FromString(pair.SerializeToString()).lease:
                 put.MergeFromString(StoredKeyValue(lease=lease).SerializeToString())  # same number
                 leases.add(lease)

@@ -1,4 +1,4 @@
-"""Rolls keys back through the table's log, and undeletes tables.
+"""Rolls keys back through the table's log.
 
 One node reads its history, and proposes the result as ordinary writes, so the replicas need none.
 """
@@ -7,33 +7,38 @@ import asyncio
 import logging
 from collections.abc import Hashable
 from dataclasses import dataclass
+from itertools import count
+from typing import NamedTuple
 
 from regatta.base import effects, limits
 from regatta.base.errors import (
-    Aborted,
+    NO_FEATURE,
     FailedPrecondition,
-    NotFound,
-    Outcome,
     PermissionDenied,
     Reason,
-    RegattaError,
     table_read_only,
 )
 from regatta.base.printable import client_name, table_name
-from regatta.pb.regatta_pb2 import HistoryChange, RollbackResponse
-from regatta.storage._history_reads import era_before
-from regatta.storage.eras import EndedEra
+from regatta.pb.members_pb2 import STAGING_PURPOSES
+from regatta.pb.regatta_pb2 import RollbackResponse
+from regatta.storage import TableState
 from regatta.storage.table_meta import TableRole
 from regatta.tables.engine import Engine, readable
-from regatta.tables.engine.write_policy import Creation
 from regatta.tables.history.change_pages import KeySelection
 from regatta.tables.history.timeline import Moment, Timeline
-from regatta.tables.rollback.planning import RollbackPlan, Writes, keys_changed, transaction
+from regatta.tables.rollback.planning import (
+    RollbackPlan,
+    Writes,
+    change_count,
+    keys_changed,
+    transaction,
+)
 from regatta.tables.rollback.staging import StagedRollback
+from regatta.tables.staging.policy import Purpose
+from regatta.tables.staging.records import check_precedence, running_purpose
+from regatta.tables.staging.staged_table import StagedTable
 
 log = logging.getLogger("regatta.history")
-
-ALL_KEYS = KeySelection(b"\0", b"\0")
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +48,15 @@ class Requester:
     client: Hashable  # for the limits of long reads
     peer: str  # for the log
     author: bytes
+
+
+class RollbackSurvey(NamedTuple):
+    """What a rollback would change."""
+
+    response: RollbackResponse
+    table: TableState
+    added_bytes: int
+    command: bytes  # its transaction, unless the response says that it is staged
 
 
 async def roll_back(
@@ -55,29 +69,36 @@ async def roll_back(
     unchanged_since: int = 0,
     dry_run: bool = False,
     may_stage: bool = True,
+    force: bool = False,
 ) -> RollbackResponse:
-    """Return the selected keys to their state at *to*. The header has only the revision."""
+    """Return the selected keys to their state at *to*. The header has only the revision.
+
+    With *force*, writes to these keys during the rollback are no conflict.
+    """
     await engine.catch_up(name)
     async with engine.history.holds.hold(name) as hold:
-        plan = plan_of(engine, requester, name, keys, to)
-        hold.revision = min(plan.to_revision, unchanged_since or plan.to_revision)
-        if unchanged_since:
-            await plan.check_unchanged(unchanged_since)
-        response, command = await survey(plan)
-        if response.is_staged and not may_stage:
-            raise PermissionDenied(
-                "a rollback of this size replaces the table, which needs read and write "
-                "permission on all its keys: select fewer keys, or ask an administrator"
-            )
-        response.drops_history = response.is_staged and exceeds_budget(engine, name)
-        if not dry_run and change_count(response):
-            with effects.single_step():
-                response.header.revision = await apply(plan, command, requester.author)
-            log.info(
-                "rolled back %d keys of table %s to revision %d for %s",
-                *(change_count(response), table_name(name), plan.to_revision),
-                client_name(requester.peer),
-            )
+        for attempt in count():
+            plan = plan_of(engine, requester, name, keys, to)
+            hold.revision = min(plan.to_revision, unchanged_since or plan.to_revision)
+            if unchanged_since:
+                await plan.check_unchanged(unchanged_since)
+            must_stage = attempt == limits.rollback_attempts_max
+            if must_stage and not may_stage:
+                raise keys_changed()
+            found = await survey(plan, force=force, must_stage=must_stage)
+            response = found.response
+            check(plan, found, may_stage=may_stage, force=force)
+            if dry_run or not change_count(response):
+                return response
+            if revision := await apply(plan, found, requester.author, force=force):
+                break
+            to = Moment(plan.to_revision) if plan.to_revision else to
+            unchanged_since = 0 if force else plan.revision
+    response.header.revision = revision
+    log.info(
+        "rolled back %d keys of table %s to revision %d for %s",
+        *(change_count(response), table_name(name), plan.to_revision, client_name(requester.peer)),
+    )
     return response
 
 
@@ -91,123 +112,68 @@ def plan_of(
         if readable(timeline.table).meta.role == TableRole.KAFKA:
             raise table_read_only()
         revisions = timeline.newest, timeline.view(to).revision
-        ended = era_before(snapshot, name)
-    # A swap is undone in larger steps: its load has delayed other requests more than they do.
-    is_swap = ended and ended.cause == HistoryChange.TABLE_REPLACED and revisions[1] < ended.end
-    step_keys = limits.replacement_step_keys if is_swap else limits.rollback_step_keys
-    return RollbackPlan(
-        engine, requester.client, name, keys, *revisions, engine.time_ms(), step_keys
-    )
+    return RollbackPlan(engine, requester.client, name, keys, *revisions, engine.time_ms())
 
 
-def exceeds_budget(engine: Engine, name: bytes) -> bool:
-    """Return whether a table is too large to be kept as history."""
-    with engine.snapshot() as snapshot:
-        return readable(snapshot.find(name)).byte_count > engine.history.budget
-
-
-def change_count(response: RollbackResponse) -> int:
-    """Return the number of keys that a rollback writes or deletes."""
-    return response.created + response.changed + response.deleted
-
-
-async def survey(plan: RollbackPlan) -> tuple[RollbackResponse, bytes]:
-    """Return what a rollback changes, and its transaction unless it must be staged."""
+async def survey(plan: RollbackPlan, *, force: bool, must_stage: bool) -> RollbackSurvey:
+    """Find out what a rollback changes, and how."""
     response = RollbackResponse(revision=plan.revision, to_revision=plan.to_revision)
+    response.is_staged = must_stage
     count_max = min(plan.engine.txn_operations_max, limits.txn_compare_pairs_max)
     kept: list[Writes] = []
-    size = 0
+    size = added_bytes = 0
     async for writes in plan.writes(limits.rollback_listed_max):
         if response.ByteSize() < limits.history_page_bytes:
             response.differences.extend(writes.summary.differences)
-        for field in ("created", "changed", "deleted", "expired"):
+        for field in ("created", "changed", "deleted", "expired", "locks"):
             setattr(response, field, getattr(response, field) + getattr(writes.summary, field))
         size += len(writes.puts) + len(writes.deletes)
-        response.is_staged = size > limits.request_bytes_max or change_count(response) > count_max
+        added_bytes += writes.added_bytes
+        response.is_staged |= size > limits.request_bytes_max or change_count(response) > count_max
         if not response.is_staged:
             kept.append(writes)
-    if response.is_staged:
-        return response, b""
-    built = await asyncio.to_thread(transaction, plan.name, kept, plan.now_ms)
-    command = built.SerializeToString()
-    response.is_staged = (
-        len(command) > limits.request_bytes_max
-        or max(len(built.txn.success), len(built.txn.compare)) > count_max
-    )
-    return response, b"" if response.is_staged else command
-
-
-async def apply(plan: RollbackPlan, command: bytes, author: bytes) -> int:
-    """Propose a rollback's transaction, or else stage it. Returns its revision."""
-    replica = await plan.engine.tables.for_write(plan.name, adds_data=False)
-    if not command:
-        return await StagedRollback(plan, replica, author).run()
-    await plan.check_unchanged(plan.revision)
-    applied = await plan.engine.propose(replica, command, adds_data=True, author=author)
-    if applied.failure_branch:
-        raise keys_changed()
-    return applied.revision
-
-
-async def undelete(engine: Engine, requester: Requester, name: bytes) -> RollbackResponse:
-    """Create a deleted table again, and roll it back to its last revision.
-
-    A table that exists but was never written counts as deleted, so a retry finishes the work.
-    """
-    await engine.tables.refresh()
-    await engine.catch_up(name)
-    async with engine.history.holds.hold(name):
-        deleted = last_deletion(engine, name)
-        advice = f"run `regatta rollback` on it with --to {deleted.last}"
-        if was_written(engine, name):
-            raise FailedPrecondition(
-                f"the table exists again: to replace its keys with the deleted ones, {advice}",
-                reason=Reason.TABLE_EXISTS,
-            )
-        if not engine.tables.has(name):
-            await engine.tables.for_write(
-                name, is_explicit=True, client=requester.peer, kind=Creation.UNDELETED
-            )
-        try:
-            if deleted.retention_ms:
-                await engine.tables.set_retention(name, deleted.retention_ms)
-            with engine.snapshot() as snapshot:
-                created = readable(snapshot.find(name)).first_index - 1
-            return await roll_back(
-                engine, requester, name, ALL_KEYS, Moment(deleted.last), unchanged_since=created
-            )
-        except RegattaError as error:
-            if engine.tables.is_followed(name):  # only this cluster has the deleted keys
-                reason = "the writes have moved to another cluster"
-                advice = "switch back, and run `regatta tables undelete` again"
-            elif isinstance(error, Aborted):
-                reason = "it was written meanwhile"
-            else:
-                reason, advice = str(error), "run `regatta tables undelete` again"
-            raise error.replace(
-                f"the table was created, but its keys were not restored ({reason}): {advice}",
-                outcome=Outcome.UNKNOWN,
-            ) from None
-
-
-def was_written(engine: Engine, name: bytes) -> bool:
-    """Return whether a table exists, and has had a key since it was created."""
-    with engine.snapshot() as snapshot:
-        table = snapshot.find(name)
-    return table is not None and bool(table.key_count or table.era.changed_ms)
-
-
-def last_deletion(engine: Engine, name: bytes) -> EndedEra:
-    """Return the era that the last deletion of a table has ended. Raises NotFound."""
-    with engine.snapshot() as snapshot:
-        ended = era_before(snapshot, name)
-    if ended is not None and ended.cause == HistoryChange.TABLE_DELETED:
-        return ended
-    if engine.tables.has(name):
-        raise FailedPrecondition(
-            "the table exists: there is nothing to undelete", reason=Reason.TABLE_EXISTS
+    command = b""
+    if not response.is_staged:
+        built = await asyncio.to_thread(transaction, plan, kept, force=force)
+        command = built.SerializeToString()
+        response.is_staged = (
+            len(command) > limits.request_bytes_max
+            or max(len(built.txn.success), len(built.txn.compare)) > count_max
         )
-    raise NotFound(
-        "table not found in the history of this node: try another node, or restore a backup",
-        reason=Reason.TABLE_NOT_IN_HISTORY,
-    )
+    with plan.engine.snapshot() as snapshot:
+        table = readable(snapshot.find(plan.name))
+    response.drops_history = response.is_staged and table.byte_count > plan.engine.history.budget
+    return RollbackSurvey(response, table, added_bytes, command)
+
+
+def check(plan: RollbackPlan, found: RollbackSurvey, *, may_stage: bool, force: bool) -> None:
+    """Raise the errors that a dry run and the rollback itself can foresee."""
+    if not found.response.is_staged:
+        return
+    if not may_stage:
+        raise PermissionDenied(
+            "a rollback of this size replaces the table, which needs read and write "
+            "permission on all its keys: select fewer keys, or ask an administrator"
+        )
+    if force and not plan.engine.peers.all_have(STAGING_PURPOSES):
+        raise FailedPrecondition(f"force: {NO_FEATURE}", reason=Reason.UPGRADE_REQUIRED)
+    with plan.engine.snapshot() as snapshot:
+        check_precedence(running_purpose(snapshot, found.table), Purpose.ROLLBACK)
+
+
+async def apply(plan: RollbackPlan, found: RollbackSurvey, author: bytes, *, force: bool) -> int:
+    """Write a rollback, and return its revision; 0 if a comparison of its transaction was false."""
+    replica = await plan.engine.tables.for_write(plan.name, adds_data=False)
+    if found.response.is_staged:
+        staged = StagedTable(plan.engine, replica, Purpose.ROLLBACK, author=author)
+        staged.ignores_conflicts = force
+        work = found.table.key_count + change_count(found.response)
+        with effects.single_step():
+            return await StagedRollback(plan, staged, work).run()
+    if not force:
+        await plan.check_unchanged(plan.revision)
+    applied = await plan.engine.propose(replica, found.command, adds_data=True, author=author)
+    if applied.failure_branch:
+        effects.current().drop_step()
+        return 0
+    return applied.revision

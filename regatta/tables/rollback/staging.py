@@ -1,123 +1,104 @@
-"""Applies a rollback that is too large for one transaction.
+"""Applies an undelete, or a rollback that is too large for one transaction.
 
-Every replica copies the table, the writes change the copy, and the last entry swaps it in, as in a
-restore. Meanwhile other writes change both tables; one to the selected keys cancels the rollback.
+Every replica copies the table, the writes change the copy, and the last entry swaps it in.
+Meanwhile other writes change both tables; a client's write to the selected keys is a conflict.
 """
 
-import asyncio
-import secrets
-from contextlib import suppress
-
-from regatta.base import clock, limits
-from regatta.base.errors import (
-    Aborted,
-    FailedPrecondition,
-    Outcome,
-    Reason,
-    RegattaError,
-    Unavailable,
-    handed_over,
-)
-from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue
-from regatta.storage.replacement_ids import is_restore
-from regatta.tables.engine import Applied, Replica
+from regatta.base import limits
+from regatta.base.errors import Aborted, Outcome, Reason, RegattaError, Unavailable, handed_over
+from regatta.pb.mvcc_pb2 import Command
+from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.rollback.planning import RollbackPlan, keys_changed
+from regatta.tables.staging.policy import POLICIES, Purpose
+from regatta.tables.staging.records import running_purpose
+from regatta.tables.staging.staged_table import StagedTable, limited_to
 
-id_bytes = 16
+PUTS, DELETES = (
+    Command(type=kind).SerializeToString() for kind in (Command.PUT_BATCH, Command.DELETE_BATCH)
+)
+# The position counts the work that is done, so that every replica can report the progress.
+complete_position = 10**9
 
 
-def first_clause(error: RegattaError) -> str:
-    """Return the cause in a message, without what it says about the outcome of its step."""
-    return str(error).partition(":")[0]
+def rollback_progress(snapshot: ReadSnapshot, table: TableState) -> float | None:
+    """Return the share of a table's rollback that is staged; None if it has none."""
+    record = snapshot.restoring(table.group)
+    if record is None or running_purpose(snapshot, table) != Purpose.ROLLBACK:
+        return None
+    return min(record.position / complete_position, 1.0)
 
 
 class StagedRollback:
-    """Proposes the commands of one rollback, one at a time so that other writes interleave."""
+    """Stages the writes of one plan."""
 
-    def __init__(self, plan: RollbackPlan, replica: Replica, author: bytes) -> None:
-        self._plan, self._engine, self._replica, self._author = plan, plan.engine, replica, author
-        self._id, self._position = secrets.token_bytes(id_bytes), 0
-        self._proposed_s = clock.monotonic()
+    def __init__(self, plan: RollbackPlan, staged: StagedTable, work: int = 0) -> None:
+        """*work* is the number of keys to copy and to write."""
+        self._plan, self._staged = plan, staged
+        self._key_advance = complete_position / work if work else 0.0
+        self._changed: tuple[bytes, bytes] | None = None
+        self.created = 0
 
     async def run(self) -> int:
         """Return the revision of the swap. After an error, the copy is deleted."""
-        self._check_no_restore()
         try:
             await self._stage()
-            finish = Command(type=Command.FINISH_RESTORE)
-            finish.restore.incarnation = secrets.token_bytes(id_bytes)
-            return (await self._propose(finish)).revision
-        except BaseException:
-            self._cancel()
+            is_partial = self._staged.purpose == Purpose.ROLLBACK
+            return await self._staged.finish(limited_to(self._changed if is_partial else None))
+        except BaseException as error:
+            if self._staged.position:
+                self._staged.abandon()
+            if isinstance(error, Aborted) and error.reason == Reason.STAGING_DISCARDED:
+                raise self._why_discarded().replace(outcome=Outcome.NOT_APPLIED) from None
             raise
-
-    def _check_no_restore(self) -> None:
-        with self._engine.snapshot() as snapshot:
-            table = snapshot.find(self._plan.name)
-            if table and is_restore(table, snapshot.restoring(table.group)):
-                raise FailedPrecondition(
-                    "a restore of the table is unfinished, and nothing was rolled back: finish "
-                    "or cancel the restore first",
-                    reason=Reason.OPERATION_IN_PROGRESS,
-                )
 
     async def _stage(self) -> None:
         try:
-            has_more = await self._copy_keys()
-            # From the first entry on, the replicas detect writes to the keys.
-            await self._plan.check_unchanged(self._plan.revision)
-            while has_more:
-                await asyncio.sleep(limits.rollback_pause_s)
-                has_more = await self._copy_keys()
-            async for writes in self._plan.writes():
-                if writes.deletes:
-                    await self._propose(Command(type=Command.DELETE_BATCH), writes.deletes)
-                if writes.puts:
-                    await self._propose(Command(type=Command.PUT_BATCH), writes.puts)
-                if clock.monotonic() > self._proposed_s + limits.rollback_idle_s_max / 4:
-                    await self._copy_keys()  # copies none, but shows that the rollback is running
+            await self._staged.begin()
+            await self._copy()
+            await self._write()
         except RegattaError as error:  # only the swap changes the table
-            text = str(error)
-            if isinstance(error, Unavailable):
-                text = f"{first_clause(error)}: nothing was written, so retry the rollback"
+            text, noun = str(error), POLICIES[self._staged.purpose].noun
+            if isinstance(error, Unavailable):  # the rest is about the outcome of one step
+                text = f"{text.partition(':')[0]}: nothing was written, so retry the {noun}"
             raise error.replace(text, outcome=Outcome.NOT_APPLIED) from None
 
-    async def _copy_keys(self) -> bool:
-        """Make the replicas copy some more keys, and return whether any remain."""
-        keys = self._plan.keys
-        command = Command(
-            type=Command.STAGE_KEYS,
-            kv=KeyValue(key=keys.key),
-            range_end=keys.range_end,
-            pairs_max=max(self._plan.step_keys, limits.rollback_copy_keys),
+    async def _copy(self) -> None:
+        staged, keys = self._staged, self._plan.keys
+        advance = self._advance(limits.staging_step_keys)
+        step_count = limits.staging_steps_pending_max
+        has_more = await staged.copy(keys, advance=advance)
+        if not staged.ignores_conflicts:  # from the first entry on, the replicas detect them
+            await self._plan.check_unchanged(self._plan.revision)
+        while has_more:
+            has_more = await staged.copy(keys, step_count=step_count, advance=advance)
+
+    async def _write(self) -> None:
+        staged = self._staged
+        async for writes in self._plan.writes():
+            steps = [staged.step(writes.deletes + DELETES)] if writes.deletes else []
+            # Even an empty step shows that the rollback is running.
+            steps.append(staged.step(writes.puts + PUTS, self._advance(writes.key_count)))
+            await staged.append(steps, limits.staging_steps_pending_max)
+            self.created += writes.summary.created
+            if writes.changed:
+                self._changed = (self._changed or writes.changed)[0], writes.changed[1]
+        await staged.append([])
+
+    def _advance(self, key_count: int) -> int:
+        return max(round(key_count * self._key_advance), 1)
+
+    def _why_discarded(self) -> RegattaError:
+        staged, tables = self._staged, self._staged.engine.tables
+        tables.note_origin(staged.name)
+        if staged.name in tables.followed:
+            return handed_over()
+        with staged.engine.snapshot() as snapshot:
+            running = running_purpose(snapshot, staged.table(snapshot))
+        if running is None and not staged.ignores_conflicts:
+            return keys_changed()
+        noun = POLICIES[running].noun if running else "operation"
+        return Aborted(
+            f"a later {noun} of the table has taken precedence, and nothing was rolled back: "
+            "check the table once that has ended",
+            reason=Reason.STAGING_DISCARDED,
         )
-        return CommandResult.FromString((await self._propose(command)).result).more
-
-    async def _propose(self, head: Command, batch: bytes = b"") -> Applied:
-        head.restore.id, head.restore.previous = self._id, self._position
-        self._position, self._proposed_s = self._position + 1, clock.monotonic()
-        head.restore.next = self._position
-        command = batch + head.SerializeToString()
-        try:
-            async with asyncio.timeout(limits.restore_timeout_s):
-                return await self._engine.propose(
-                    self._replica, command, adds_data=True, author=self._author
-                )
-        except TimeoutError:
-            raise Unavailable(
-                "the table has no leader: a write may still take effect", reason=Reason.NO_LEADER
-            ) from None
-        except Aborted:
-            self._engine.tables.note_origin(self._plan.name)
-            has_moved = self._plan.name in self._engine.tables.followed
-            raise (handed_over() if has_moved else keys_changed()) from None
-
-    def _cancel(self) -> None:
-        """Delete the copy, unless another restore has taken its place. Does not wait."""
-        with suppress(RegattaError):
-            with self._engine.snapshot() as snapshot:
-                found = snapshot.restoring(self._replica.id)
-            if found.id != self._id if found else self._position > 1:
-                return
-            cancelled = self._engine.change(self._replica, Command(type=Command.CANCEL_RESTORE))
-            cancelled.add_done_callback(lambda done: done.cancelled() or done.exception())

@@ -48,8 +48,8 @@ def make_piece(
             return PieceAnswer(problem="the table does not exist on this node")
         if not request.reads_table_meta:
             table = format6.marked(table)
-        if snapshot.restoring(table.group) and not (
-            request.for_backup or is_restore_cancelled(log, table)
+        if (staged := snapshot.restoring(table.group)) and not (
+            request.for_backup or is_restore_cancelled(log, table, staged.id)
         ):
             return PieceAnswer(problem=IS_RESTORED, is_restoring=True)
         if request.index > table.applied_index and not request.for_backup:
@@ -150,7 +150,7 @@ def is_command(entry: Entry) -> bool:
     return bool(entry.data) and not entry.kind
 
 
-def is_restore_cancelled(log: RaftLog, table: TableState) -> bool:
+def is_restore_cancelled(log: RaftLog, table: TableState, restore_id: bytes) -> bool:
     """Return whether an entry that is not applied yet cancels the restore.
 
     The table can then be copied, even while there is no quorum to commit that entry.
@@ -159,7 +159,8 @@ def is_restore_cancelled(log: RaftLog, table: TableState) -> bool:
     for entry in log.read(table.group, first, end, limits.commit_batch_bytes_max):
         command = Command.FromString(entry.data) if is_command(entry) else Command()
         is_format6_cancel = command.HasField("restore") and not command.restore.id
-        if command.type == Command.CANCEL_RESTORE or is_format6_cancel:
+        is_cancel = command.type == Command.CANCEL_RESTORE or is_format6_cancel
+        if is_cancel and command.restore.id in (b"", restore_id):
             return True
         if command.restore.incarnation:
             return False

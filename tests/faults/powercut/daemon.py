@@ -32,7 +32,7 @@ short_logs = (
 )
 short_history = "--history.max-bytes=512KiB"
 limits.history_bytes_min = 512 * limits.KIB
-limits.rollback_step_keys = limits.rollback_copy_keys = 5
+limits.staging_step_keys = 5
 limits.checkpoint_interval_s = 0.02
 limits.journal_bytes = journal.bytes_min = 512 * limits.KIB
 

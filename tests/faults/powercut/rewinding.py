@@ -20,6 +20,8 @@ from regatta.tables.history.change_pages import KeySelection
 from regatta.tables.history.timeline import Moment, Timeline
 from regatta.tables.rollback.rolling_back import Requester, plan_of
 from regatta.tables.rollback.staging import StagedRollback
+from regatta.tables.staging.policy import Purpose
+from regatta.tables.staging.staged_table import StagedTable
 from tests.unit.cluster.replica.nodes import write
 from tests.unit.storage.past import pairs_at
 from tests.unit.storage.storage import delete, put
@@ -86,7 +88,10 @@ class Writer:
         plan = plan_of(self._engine, Requester(0, "", b""), TABLE, keys, Moment(revision))
         replica = await self._engine.tables.for_write(TABLE)
         self._note("staging", pairs)
-        self._reach(await StagedRollback(plan, replica, b"").run(), pairs)
+        self._reach(
+            await StagedRollback(plan, StagedTable(self._engine, replica, Purpose.ROLLBACK)).run(),
+            pairs,
+        )
 
     def _reach(self, revision: int, pairs: Pairs) -> None:
         self._states.append((revision, pairs))

@@ -49,7 +49,6 @@ from regatta.tables.expiry.outages import Outage
 from regatta.tables.history._entry_batches import encode_batches
 from regatta.tables.kv._txn_request import TxnBytes
 from regatta.tables.kv._write_request import SingleWrite
-from regatta.tables.replacement.hidden_table import cancel_command
 from regatta.tables.snapshots.chunks import encode_head
 from tests.integration.kafka.batch_model import cursors_of, record
 from tests.unit.storage import key_spaces
@@ -115,12 +114,13 @@ def decoded_batch() -> bytes:
 
 def restore_part() -> bytes:
     pair = Command(kv=KeyValue(key=b"saved", value=b"1", deadline_ms=NOW_MS)).SerializeToString()
-    records = RecordReader(ID, 0, 0, Support(revision_floors=False))  # floors depend on the clock
+    records = RecordReader(0, 0, Support(revision_floors=False))  # floors depend on the clock
     records.add(snappy_frames.stream_identifier)
     for packed in snappy_frames.pack(len(pair).to_bytes(8, "little") + pair, 1 << 20):
         records.add(packed)
     (part,) = records.take()
-    return part.command + Command(revision_floor=NOW_MS * 1000).SerializeToString()
+    head = Command(restore={"id": ID, "next": part.next}, revision_floor=NOW_MS * 1000)
+    return part.command + head.SerializeToString()
 
 
 def catalogue_log() -> Log:
@@ -260,6 +260,11 @@ def staged_log() -> Log:
     }
 
 
+def with_purpose(command: Command, **fields: object) -> bytes:
+    stated = Command(restore={"displaces": 0b1100_0001, **fields})
+    return command.SerializeToString() + stated.SerializeToString()
+
+
 def replacement_log() -> Log:
     staged = Command(type=Command.TXN, restore={"id": ID, "next": 1}, is_replacement=True)
     staged.txn.success.add(request_put={"key": b"b", "value": b"staged"})
@@ -273,10 +278,14 @@ def replacement_log() -> Log:
             previous_revision=FLOOR,
         ),
         "stage a replacement": staged,
-        "cancel another replacement": cancel_command(CLUSTER),
+        "cancel another replacement": Command(
+            type=Command.CANCEL_RESTORE, restore={"id": CLUSTER}, is_replacement=True
+        ),
         "finish a replacement": Command(
             type=Command.FINISH_RESTORE, restore=finish, is_replacement=True
         ),
+        "stage an unchanged key with a purpose": with_purpose(staged, purpose="REPLACEMENT"),
+        "stage a dry run": with_purpose(staged, purpose="DRY_RUN", slot=1),
     }
 
 

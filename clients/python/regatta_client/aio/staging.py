@@ -27,20 +27,20 @@ cancel_timeout_s = 5.0
 
 
 class AsyncStaging:
-    """A hidden table that is about to replace a table. Use it from one thread or task at a time.
+    """A staged table that is about to replace a table. Use it from one thread or task at a time.
 
-    Leaving the `with` block discards the hidden table, unless it was committed.
+    Leaving the `with` block discards the staged table, unless it was committed.
     """
 
     def __init__(self, table: AsyncReplaceable, first: pb.StagingWriteRequest) -> None:
         self._table, self._nodes, self._first = table, table._nodes, first
         first.table, first.id = table.name, os.urandom(16)
         self._position, self._process_id = 0, os.getpid()
-        self._is_open = False  # a hidden table may exist
+        self._is_open = False  # a staged table may exist
         self._is_ended = False  # committed, cancelled, or incomplete after an error
 
     async def write(self, operations: Put | Delete | Iterable[Put | Delete]) -> None:
-        """Store and delete single keys of the hidden table, in order."""
+        """Store and delete single keys of the staged table, in order."""
         request, size = pb.TxnRequest(), 0
         for one in [operations] if isinstance(operations, Put | Delete) else operations:
             message = listed([one], (Put, Delete), "operations", "Put and Delete")[0].to_message()
@@ -79,17 +79,19 @@ class AsyncStaging:
             id=self._first.id,
             position=self._position,
             must_exist=self._first.must_exist,
+            dry_run=self._first.dry_run,
         )
         await self._send(operations, head, is_repeatable=True)
 
     async def commit(
         self, *, max_deleted: float = 0.5, force: bool = False, dry_run: bool = False
     ) -> Replacement:
-        """Make the table equal to the hidden table, in one step.
+        """Make the table equal to the staged table, in one step.
 
         Raises FailedPrecondition if that would delete more than the share *max_deleted* of the
         table's keys, unless *force* is set. A *dry_run* only reports what would change.
         """
+        dry_run = dry_run or self._first.dry_run
         share = 1.0 if force else checked_share(max_deleted)
         if self._is_ended or not self._position:
             await self.write_encoded(b"")
@@ -116,7 +118,7 @@ class AsyncStaging:
         return to_replacement(answer)
 
     async def cancel(self) -> None:
-        """Discard the hidden table. If no node responds, the cluster does so after ten minutes."""
+        """Discard the staged table. If no node responds, the cluster does so after ten minutes."""
         was_open, self._is_open, self._is_ended = self._is_open, False, True
         if was_open:
             request = pb.StagingCancelRequest(table=self._first.table, id=self._first.id)
@@ -174,7 +176,7 @@ class AsyncReplaceable:
         After an error in *pairs*, nothing has changed. The last three arguments are as in commit().
         """
         checked_share(max_deleted)
-        async with self.stage(must_exist=dry_run) as staging:
+        async with self.stage(dry_run=dry_run) as staging:
             await staging.put_many(pairs, ttl_s=ttl_s)
             return await staging.commit(max_deleted=max_deleted, force=force, dry_run=dry_run)
 
@@ -185,16 +187,20 @@ class AsyncReplaceable:
         prefix: Text | None = None,
         unchanged_since: int = 0,
         must_exist: bool = False,
+        dry_run: bool = False,
     ) -> AsyncStaging:
-        """Return a hidden table, which is empty, or with *copy* a copy of this table.
+        """Return a staged table, which is empty, or with *copy* a copy of this table.
 
         A copy raises Aborted if someone else changes a key with the *prefix*, from the revision
         *unchanged_since* on or else from its first write. Other changes reach the copy too.
+        With *dry_run* it disturbs no other replacement, and commit() only reports.
         """
         check_count("unchanged_since", unchanged_since)
         if not copy and (prefix is not None or unchanged_since):
             raise ValueError("prefix and unchanged_since: only with copy=True")
-        first = pb.StagingWriteRequest(must_exist=must_exist)
+        if copy and dry_run:
+            raise ValueError("dry_run: only with copy=False")
+        first = pb.StagingWriteRequest(must_exist=must_exist or dry_run, dry_run=dry_run)
         if copy:
             first.copy.key, first.copy.range_end = key_range(prefix, None, None)
             first.copy.unchanged_since = unchanged_since

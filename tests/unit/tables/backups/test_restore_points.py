@@ -57,7 +57,7 @@ class Chain:
     def restored(self, to: int | datetime, position: int = 0) -> list[tuple[int, int]]:
         """Return the keys that a node reads from *position* on, each with the position after it."""
         first, *chunks = messages(self._directory, "", self.point(to), position, BackupListener())
-        reader, found = RecordReader(bytes(16), first.info.position, position), []
+        reader, found = RecordReader(first.info.position, position), []
         for message in chunks:
             reader.add(message.chunk.data)
             while steps := reader.take():
@@ -160,7 +160,7 @@ def test_cut_stream_resumes_at_every_position(tmp_path: Path, value_bytes: int) 
 
 def test_stream_that_ends_at_another_record_is_rejected() -> None:
     records = record(kv=KeyValue(key=b"key"))
-    reader = RecordReader(bytes(16), 0, 0)
+    reader = RecordReader(0, 0)
     reader.add(b"".join(snappy_frames.pack(records, 1000)))
     reader.take()
     reader.check_end(len(records))

@@ -13,10 +13,11 @@ from regatta.pb.maintenance_pb2 import RestoreInfo, RestoreMessage
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.storage._expiry_reader import due_keys
-from regatta.tables.backups import restoring, shifting
+from regatta.tables.backups import shifting
 from regatta.tables.backups.restoring import restore
 from regatta.tables.engine import Applied, Engine, Replica
 from regatta.tables.expiry.expirer import Expirer
+from regatta.tables.staging import staged_table
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, pairs, put, write
 from tests.unit.cluster.replica.ttls import FUTURE_MS, content_of
 from tests.unit.tables.backups.streams import backup, messages, put_back, with_end
@@ -45,21 +46,21 @@ class Rig:
         monkeypatch.setattr(engine, "propose", self.propose)
         monkeypatch.setattr(shifting, "sleep", self.sleep)
         monkeypatch.setattr(shifting, "batch_keys_max", 5)
-        monkeypatch.setattr(restoring, "retry_s", 0)
+        monkeypatch.setattr(staged_table, "retry_s", 0)
         monkeypatch.setattr(limits, "restore_command_bytes", 200)
 
     async def sleep(self, seconds: float) -> None:
         self.now_ms += round(seconds * 1000)
 
-    def propose(self, group: Replica, encoded: bytes, *, adds_data: bool) -> Awaitable[Applied]:
+    def propose(self, group: Replica, encoded: bytes, **options) -> Awaitable[Applied]:
         command = Command.FromString(encoded)
         if not command.restore.id:
-            return self._propose(group, encoded, adds_data=adds_data)
+            return self._propose(group, encoded, **options)
         if is_shift(command):
             self.shifts.append(command)
 
         async def commit() -> Applied:
-            applied = await self._propose(group, encoded, adds_data=adds_data)
+            applied = await self._propose(group, encoded, **options)
             if is_swap(command):
                 self.swapped_ms = self.now_ms
             return applied

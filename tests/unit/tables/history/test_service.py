@@ -15,8 +15,9 @@ from regatta.storage._history_reads import restoring_groups
 from regatta.storage.eras import HISTORY_OFF
 from regatta.tables.engine import Engine
 from regatta.tables.history.trimmer import HistoryBounds
-from regatta.tables.replacement.abandoned import cancel_abandoned
-from regatta.tables.rollback.rolling_back import Requester, undelete
+from regatta.tables.rollback.rolling_back import Requester
+from regatta.tables.rollback.undeleting import undelete
+from regatta.tables.staging.abandoned import cancel_abandoned
 from testing import virtual_time
 from testing.waiting import wait_until_async
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, write
@@ -84,27 +85,6 @@ def test_preview_says_whether_rollback_drops_history(tmp_path: Path, key_count: 
             request.dry_run = True
             response = await HistoryService(engine).rollback(request, caller())
             assert (response.is_staged, response.drops_history) == (True, key_count == 200)
-
-    virtual_time.run(run())
-
-
-def test_large_rollback_pauses_between_steps(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(limits, "rollback_step_keys", 4)
-    monkeypatch.setattr(limits, "rollback_copy_keys", 4)
-    monkeypatch.setattr(limits, "rollback_pause_s", 1.0)
-
-    async def run() -> None:
-        async with engine_in(tmp_path) as engine:
-            engine.txn_operations_max = 1
-            request = RollbackRequest(table=TABLE, to_revision=await fill(engine, b"a"))
-            await fill(engine, b"b")
-            begun_s = clock.monotonic()
-            assert (await HistoryService(engine).rollback(request, caller())).is_staged
-            # Ten keys take at least three steps each to survey, to copy and to write.
-            assert clock.monotonic() - begun_s >= 3 * 2
-            assert marks(await read(engine)) == b"a" * 10
 
     virtual_time.run(run())
 

@@ -52,7 +52,7 @@ def rows(count: int, value: bytes = b"old") -> dict[bytes, bytes]:
     return {b"%03d" % number: value for number in range(count)}
 
 
-def has_hidden_table(engine: Engine) -> bool:
+def has_staged_table(engine: Engine) -> bool:
     with engine.snapshot() as snapshot:
         return snapshot.restoring(snapshot.find(TABLE).group) is not None
 

@@ -108,7 +108,7 @@ async def test_rejected_kafka_batch_keeps_its_position(engine):
 
 
 @on_engine
-async def test_hidden_table_has_the_same_quota(engine, swaps):
+async def test_staged_table_has_the_same_quota(engine, swaps):
     await replace(engine, rows(3))
     await set_quota(engine, max_keys=4)
     with pytest.raises(ResourceExhausted):

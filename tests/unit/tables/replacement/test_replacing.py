@@ -19,13 +19,13 @@ from regatta.server.api.history import HistoryService
 from regatta.server.api.staging import decode_write
 from regatta.storage.eras import HISTORY_OFF
 from regatta.tables.replacement import commit
-from regatta.tables.replacement.abandoned import cancel_abandoned
+from regatta.tables.staging.abandoned import cancel_abandoned
 from testing.waiting import wait_until_async
 from tests.unit.cluster.replica.nodes import TABLE, pairs, put, write
 from tests.unit.storage import key_spaces
 from tests.unit.tables.history.scenes import caller, newest, read
 from tests.unit.tables.replacement.running import on_engine
-from tests.unit.tables.replacement.staged import Staged, counts, has_hidden_table, replace, rows
+from tests.unit.tables.replacement.staged import Staged, counts, has_staged_table, replace, rows
 
 
 async def roll_back(engine, revision):
@@ -49,7 +49,7 @@ async def test_random_replacements_match_a_model_and_roll_back(engine, swaps):
         same = len(old.items() & new.items())
         shared = len(old.keys() & new.keys())
         assert counts(done) == (len(new) - shared, shared - same, len(old) - shared, same)
-        assert (pairs(engine), has_hidden_table(engine)) == (new, False)
+        assert (pairs(engine), has_staged_table(engine)) == (new, False)
         assert done.is_swapped == (swaps and new != old)
         if draw.random() < 0.3:
             await roll_back(engine, done.previous_revision)
@@ -220,7 +220,7 @@ async def test_unfinished_restore_is_not_discarded(engine):
         await replace(engine, rows(1))
     await Staged(engine).cancel()
     await asyncio.sleep(2 * limits.replacement_idle_s_max)
-    assert has_hidden_table(engine)
+    assert has_staged_table(engine)
     cancelling.cancel()
 
 
@@ -237,16 +237,16 @@ async def test_large_rollback_discards_an_unfinished_replacement(engine):
 
 
 @on_engine
-async def test_idle_hidden_table_is_deleted(engine):
+async def test_idle_staged_table_is_deleted(engine):
     await replace(engine, rows(3))
     cancelling = asyncio.create_task(cancel_abandoned(engine))
     staged = Staged(engine)
     for _ in range(3):
         await staged.write(rows(9))
         await asyncio.sleep(limits.replacement_idle_s_max - 1)
-    assert has_hidden_table(engine)
+    assert has_staged_table(engine)
     await asyncio.sleep(2 * limits.rollback_idle_s_max + 2)
-    assert not has_hidden_table(engine)
+    assert not has_staged_table(engine)
     await wait_until_async(lambda: engine.data.entry_count == 3)
     cancelling.cancel()
 

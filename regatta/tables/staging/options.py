@@ -1,26 +1,27 @@
-"""Gives a table that a restore creates the retention and the quotas in its backup."""
+"""Gives a table that a restore or an undelete creates the retention and the quotas that it had."""
 
 from regatta.cluster.replica.table_commands import quota_command, retention_command
-from regatta.pb.maintenance_pb2 import RestoreInfo
 from regatta.pb.members_pb2 import QUOTAS
 from regatta.storage import TableState
-from regatta.tables.engine import Engine, Replica
+from regatta.storage.table_meta import TableOptions
+from regatta.tables.staging.staged_table import StagedTable
 
 
-async def restore_options(engine: Engine, replica: Replica, info: RestoreInfo) -> bool:
+async def restore_options(staged: StagedTable, saved: TableOptions) -> bool:
     """Set the options that a new table lacks, and return whether all members support them.
 
     This precedes the swap, so no restored value enters a history that was switched off. Whether the
     table is new follows from its state, since an interrupted restore may have created it.
     """
+    engine, replica = staged.engine, staged.replica
     if not engine.peers.all_have(QUOTAS):  # the later of the two features
         return False
-    if info.table in engine.tables.damaged:  # it is not new, and cannot be read
+    if staged.name in engine.tables.damaged:  # it is not new, and cannot be read
         return True
     with engine.snapshot() as snapshot:
-        table = snapshot.find(info.table)
+        table = staged.table(snapshot)
     if table is not None and is_new(table):
-        own, saved = table.meta.options, info.options
+        own = table.meta.options
         if saved.history_retention_ms and not own.history_retention_ms:
             await engine.change(replica, retention_command(saved.history_retention_ms))
         if (saved.quota_bytes or saved.quota_keys) and not any(own.quotas):

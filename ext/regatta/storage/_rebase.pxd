@@ -1,0 +1,42 @@
+"""Gives the keys of a staged table the revisions and versions that writes to the table would give them.
+
+A key that equals the table's gets the table's record. Any other key continues that record, or is new.
+So a swap leaves the same keys as a write of the differences. Functions return 0 or an LMDB code.
+"""
+from libc.stddef cimport size_t
+from libc.stdint cimport uint64_t
+
+from regatta.base.wire._command cimport Pair
+from regatta.base.wire._reader cimport Slice
+from regatta.storage._catalogue cimport Group
+from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn
+from regatta.storage._pairs cimport Step, Table
+from regatta.storage._record cimport Record
+
+cdef struct Rebase:
+    MDB_txn *txn
+    MDB_dbi data
+    const Group *group
+    Table *staged
+    uint64_t revision           # of the keys that differ; no record of the table has it
+    MDB_cursor *source          # for the table
+    MDB_cursor *target          # for the staged table
+
+# Call rebase_close afterwards, also after an error.
+cdef int rebase_open(Rebase *rebase, MDB_txn *txn, MDB_dbi data, const Group *group, Table *staged,
+                     uint64_t revision) noexcept nogil
+cdef void rebase_close(Rebase *rebase) noexcept nogil
+# Stage a put.
+cdef int rebase_put(Rebase *rebase, const Pair *pair) noexcept nogil
+# Stage a key with the revisions and the version in *pair*, whatever the table has.
+cdef int rebase_load(Rebase *rebase, const Pair *pair) noexcept nogil
+cdef int rebase_delete(Rebase *rebase, Slice key) noexcept nogil
+# Load a staged record. Returns MDB_NOTFOUND if it is missing or damaged.
+cdef int rebase_find(Rebase *rebase, Slice key, Record *record) noexcept nogil
+# Stage a key or the keys of a range again, because the table's have changed. *step* limits their number.
+cdef int rebase_range(Rebase *rebase, Slice key, Slice range_end, Step *step) noexcept nogil
+
+
+# Return how many keys of a step a record counts as: one more for each page that it fills.
+cdef inline size_t step_weight(size_t record_bytes) noexcept nogil:
+    return 1 + record_bytes // 4096

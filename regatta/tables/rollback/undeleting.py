@@ -1,0 +1,111 @@
+"""Brings a deleted table back from this node's history, with its revisions, leases and options."""
+
+import logging
+
+from regatta.base import limits
+from regatta.base.errors import Aborted, FailedPrecondition, NotFound, Reason, RegattaError
+from regatta.base.printable import client_name, table_name
+from regatta.pb.regatta_pb2 import HistoryChange, UndeleteTableResponse
+from regatta.storage import ReadSnapshot
+from regatta.storage._diff import DiffScan
+from regatta.storage._history_reads import era_before
+from regatta.storage.eras import EndedEra
+from regatta.storage.table_meta import TableOptions
+from regatta.tables.engine import Engine
+from regatta.tables.engine.write_policy import Creation
+from regatta.tables.history.timeline import Moment, Timeline
+from regatta.tables.rollback.planning import RollbackPlan
+from regatta.tables.rollback.rolling_back import Requester
+from regatta.tables.rollback.staging import StagedRollback
+from regatta.tables.staging.options import restore_options
+from regatta.tables.staging.policy import Purpose
+from regatta.tables.staging.staged_table import ALL_KEYS, StagedTable
+
+log = logging.getLogger("regatta.history")
+
+NO_TABLE = 0, 0  # no key has this table id
+
+
+class UndeletePlan(RollbackPlan):
+    """Leads from an empty table to the records of the deleted one."""
+
+    def _scan(self, snapshot: ReadSnapshot, key: bytes, listed_max: int) -> DiffScan:
+        deleted = Timeline(snapshot, self.name).view(Moment(self.to_revision))
+        return DiffScan(
+            *(snapshot, NO_TABLE, deleted[1:], key, self.keys.range_end),
+            number=0,
+            listed_max=0,
+            changes_max=limits.staging_step_keys,
+            now_ms=self.now_ms,
+            is_undelete=True,
+        )
+
+    async def check_unchanged(self, since: int) -> None:
+        """Raise FailedPrecondition if the table has been written since its deletion."""
+        with self.engine.snapshot() as snapshot:
+            table, ended = snapshot.find(self.name), era_before(snapshot, self.name)
+        is_replaced = ended is not None and ended.last != self.to_revision
+        if table is not None and (table.key_count or table.era.changed_ms or is_replaced):
+            raise exists_again(self.to_revision)
+
+
+async def undelete(engine: Engine, requester: Requester, name: bytes) -> UndeleteTableResponse:
+    """Create a deleted table again. One that exists but was never written counts as deleted."""
+    await engine.tables.refresh()
+    await engine.catch_up(name)
+    async with engine.history.holds.hold(name):
+        deleted = last_deletion(engine, name)
+        plan = UndeletePlan(
+            engine, requester.client, name, ALL_KEYS, deleted.end, deleted.last, engine.time_ms()
+        )
+        await plan.check_unchanged(plan.revision)
+        replica = await engine.tables.for_write(
+            name, is_explicit=True, client=requester.peer, kind=Creation.UNDELETED
+        )
+        staged = StagedTable(engine, replica, Purpose.UNDELETE, author=requester.author)
+        writes = StagedRollback(plan, staged)
+        try:
+            await staged.begin()
+            await restore_options(staged, TableOptions(deleted.retention_ms))
+            revision = await writes.run()
+        except RegattaError as error:
+            raise explained(engine, plan, error) from None
+    log.info("undeleted table %s for %s", table_name(name), client_name(requester.peer))
+    return UndeleteTableResponse(revision=revision, key_count=writes.created)
+
+
+def explained(engine: Engine, plan: UndeletePlan, error: RegattaError) -> RegattaError:
+    """Return the error of an undelete that has begun."""
+    if engine.tables.is_followed(plan.name):  # only this cluster has the deleted keys
+        return error.replace(
+            "the table was not undeleted, since the writes have moved to another cluster: switch "
+            "back, and run `regatta tables undelete` again"
+        )
+    if isinstance(error, Aborted) and error.reason == Reason.CONFLICT:
+        return error.replace(str(exists_again(plan.to_revision)))
+    return error
+
+
+def exists_again(revision: int) -> FailedPrecondition:
+    """Return the error for a table that was deleted after *revision*, and has new keys."""
+    return FailedPrecondition(
+        "the table exists again: to replace its keys with the deleted ones, run `regatta rollback` "
+        f"on it with --to {revision}",
+        reason=Reason.TABLE_EXISTS,
+    )
+
+
+def last_deletion(engine: Engine, name: bytes) -> EndedEra:
+    """Return the era that the last deletion of a table has ended. Raises NotFound."""
+    with engine.snapshot() as snapshot:
+        ended = era_before(snapshot, name)
+    if ended is not None and ended.cause == HistoryChange.TABLE_DELETED:
+        return ended
+    if engine.tables.has(name):
+        raise FailedPrecondition(
+            "the table exists: there is nothing to undelete", reason=Reason.TABLE_EXISTS
+        )
+    raise NotFound(
+        "table not found in the history of this node: try another node, or restore a backup",
+        reason=Reason.TABLE_NOT_IN_HISTORY,
+    )

@@ -1,0 +1,87 @@
+"""What each purpose of a staged table means: its precedence, its limits, and the state it carries.
+
+The replicas enforce quotas and carry state by the purpose in the log, so changing either needs a
+new purpose. `tests/unit/tables/staging` compares their results with these tables.
+"""
+
+from enum import Enum, IntEnum
+from typing import NamedTuple
+
+from regatta.base import limits
+from regatta.pb.mvcc_pb2 import Command
+
+
+class Purpose(IntEnum):
+    """Why a table is staged."""
+
+    RESTORE = Command.Restore.RESTORE  # also a migration from etcd
+    REFILL = Command.Restore.REFILL
+    FOLLOWER_COPY = Command.Restore.FOLLOWER_COPY  # also a rewind
+    UNDELETE = Command.Restore.UNDELETE
+    ROLLBACK = Command.Restore.ROLLBACK
+    SYNC = Command.Restore.SYNC
+    REPLACEMENT = Command.Restore.REPLACEMENT
+    DRY_RUN = Command.Restore.DRY_RUN
+
+
+class StagingPolicy(NamedTuple):
+    """The rules of one purpose."""
+
+    noun: str
+    rank: int  # it discards a staged table of the same or a lower rank, and others reject it
+    idle_s_max: float | None  # then it is discarded; None if it is kept, to be resumed
+    has_quota: bool = False
+    retries: bool = False  # the node repeats a step that has failed; otherwise its source does
+    is_from_client: bool = False  # each request of a client is one step
+
+
+_node_s, _client_s = limits.rollback_idle_s_max, limits.replacement_idle_s_max
+POLICIES = {
+    Purpose.FOLLOWER_COPY: StagingPolicy("full copy", 3, None),
+    Purpose.RESTORE: StagingPolicy("restore", 3, None, retries=True),
+    Purpose.REFILL: StagingPolicy("refill", 3, limits.refill_idle_s_max, retries=True),
+    Purpose.UNDELETE: StagingPolicy("undelete", 2, _node_s, retries=True),
+    Purpose.ROLLBACK: StagingPolicy("rollback", 2, _node_s, has_quota=True, retries=True),
+    Purpose.SYNC: StagingPolicy("sync", 1, _client_s, has_quota=True, is_from_client=True),
+    Purpose.REPLACEMENT: StagingPolicy(
+        "replacement", 1, _client_s, has_quota=True, is_from_client=True
+    ),
+    # It is rejected whenever a replacement is, but has its own slot, and so discards nothing.
+    Purpose.DRY_RUN: StagingPolicy("dry run", 1, _client_s, has_quota=True, is_from_client=True),
+}
+
+
+def outranks(running: Purpose, starting: Purpose) -> bool:
+    """Return whether a staged table rejects another one."""
+    return POLICIES[running].rank > POLICIES[starting].rank
+
+
+class Fate(Enum):
+    """What the swap does with a kind of table state."""
+
+    KEPT = "the table keeps its own"
+    SOURCE = "it is taken from the backup, the topic, the leader or the deleted table"
+    IF_NEW = "the same, but only for a table that is created"
+    RESET = "it starts anew"
+
+
+KEPT, SOURCE, IF_NEW, RESET = Fate
+# fmt: off
+_FATES = {
+    #                     restore refill  copy    undelete rollback sync  replacement dry run
+    "leases":            (SOURCE, RESET,  SOURCE, SOURCE,  KEPT,    KEPT,  KEPT,      KEPT),
+    "key_revisions":     (SOURCE, RESET,  SOURCE, SOURCE,  KEPT,    KEPT,  KEPT,      KEPT),
+    "kafka_positions":   (RESET,  SOURCE, RESET,  RESET,   RESET,   RESET, RESET,     KEPT),
+    "history":           (KEPT,   KEPT,   KEPT,   KEPT,    KEPT,    KEPT,  KEPT,      KEPT),
+    "incarnation":       (RESET,  RESET,  SOURCE, RESET,   RESET,   RESET, RESET,     KEPT),
+    "role":              (RESET,  SOURCE, KEPT,   RESET,   RESET,   RESET, RESET,     KEPT),
+    "upstream":          (RESET,  RESET,  SOURCE, RESET,   RESET,   RESET, RESET,     KEPT),
+    "promotion":         (RESET,  RESET,  RESET,  RESET,   RESET,   RESET, RESET,     KEPT),
+    "revision_offset":   (RESET,  KEPT,   KEPT,   RESET,   KEPT,    KEPT,  KEPT,      KEPT),
+    "key_space":         (RESET,  RESET,  SOURCE, RESET,   KEPT,    KEPT,  KEPT,      KEPT),
+    "options":           (IF_NEW, KEPT,   KEPT,   IF_NEW,  KEPT,    KEPT,  KEPT,      KEPT),
+    "has_logical_quota": (KEPT,   KEPT,   KEPT,   KEPT,    KEPT,    KEPT,  KEPT,      KEPT),
+    "is_hidden":         (RESET,  RESET,  RESET,  RESET,   RESET,   RESET, RESET,     KEPT),
+}
+# fmt: on
+FATES = {state: dict(zip(Purpose, row, strict=True)) for state, row in _FATES.items()}
