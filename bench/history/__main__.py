@@ -13,7 +13,7 @@ from pathlib import Path
 
 import grpc
 
-from bench.history import past, present, rollback, soak
+from bench.history import past, present, publishing, rollback, soak
 from bench.history.options import Options
 from bench.load.drive import client_module
 from bench.load.table import LOAD_CPU, SERVER_CPU, machine
@@ -27,6 +27,7 @@ ROWS: dict[str, Callable[[Options], None]] = {
     "versions": past.versions,
     "scan": past.scan,
     "rollback": rollback.rollback,
+    "publish": publishing.publish,
     "soak": soak.soak,
 }
 
