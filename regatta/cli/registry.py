@@ -49,6 +49,17 @@ GROUPS = {
     },
 }
 COMMANDS = {name: text for group in GROUPS.values() for name, text in group.items()}
+# These connect to no cluster's API.
+OFFLINE_COMMANDS = (
+    "replicas",
+    "check",
+    "recover",
+    "cert",
+    "demo",
+    "cheat",
+    "context",
+    "completion",
+)
 # All other modules are named after their commands.
 MODULES = {"del": "delete", "migrate-etcd": "migrate_etcd"}
 

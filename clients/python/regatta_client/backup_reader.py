@@ -11,14 +11,8 @@ from regatta_client.backup_manifest import MANIFEST, StoredBackup, in_folder
 from regatta_client.backup_storage import Storage, location_of, read_backup
 from regatta_client.backup_top import TopFolder
 from regatta_client.listener import BackupListener
-from regatta_client.restore_points import (
-    EPOCH,
-    MILLISECOND,
-    RestorePoint,
-    points_for,
-    time_text,
-    unix_ms,
-)
+from regatta_client.restore_points import RestorePoint, points_for
+from regatta_client.times import EPOCH, MILLISECOND, time_text, unix_ms
 
 Choice = tuple[StoredBackup, SavedTable]
 

@@ -8,7 +8,7 @@ chain into spans.
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 
 from regatta_client.backup_files import (
     NO_OPTIONS,
@@ -20,9 +20,7 @@ from regatta_client.backup_files import (
     check_restorable,
 )
 from regatta_client.records import Marker, markers_in
-
-EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-MILLISECOND = timedelta(milliseconds=1)
+from regatta_client.times import time_text, unix_ms
 
 # The ends of consecutive files by file number. A restore can stop anywhere from the first end to
 # the last.
@@ -89,7 +87,6 @@ class Chain:
 
     def at_time(self, time: datetime) -> RestorePoint:
         """Return the point before the first change after *time*. Raises ValueError or OSError."""
-        time = time if time.tzinfo else time.astimezone()
         time_ms, ranges = unix_ms(time), []
         for span in self._spans():
             first_ms, last_ms = span[min(span)].taken_ms, span[max(span)].taken_ms
@@ -98,7 +95,7 @@ class Chain:
             if first_ms <= time_ms <= last_ms:
                 return self._find_time(span, time_ms)
             ranges.append(" to ".join(map(time_text, sorted({first_ms, last_ms}))))
-        raise self._missing(time.isoformat(" ", "milliseconds"), ", ".join(ranges))
+        raise self._missing(time_text(time_ms), ", ".join(ranges))
 
     def _spans(self) -> list[Span]:
         """Return the spans, oldest first. Raises ValueError if there are none."""
@@ -168,13 +165,3 @@ class Chain:
         files = self._files[: number + 1]
         point = RestorePoint(self._table.name, files, revision, time_ms, key_count, cut, lead)
         return replace(point, options=self._table.options)
-
-
-def unix_ms(time: datetime) -> int:
-    """Return a time in Unix milliseconds. Without a zone, it is a local time."""
-    return ((time if time.tzinfo else time.astimezone()) - EPOCH) // MILLISECOND
-
-
-def time_text(time_ms: int) -> str:
-    """Format Unix milliseconds as a local time with its zone."""
-    return (EPOCH + time_ms * MILLISECOND).astimezone().isoformat(" ", "milliseconds")

@@ -44,10 +44,11 @@ def describe(storage: Storage, backup: StoredBackup) -> ListedBackup:
     chains, size = backup.chains, sum(backup.sizes.values())
     if unsized := backup.file_names - backup.sizes.keys():  # in a directory of an earlier version
         size += sum(file.size for file in storage.stat(backup.folder, unsized).values())
+    first_ms = min((table.first_ms for table in chains), default=0)
     return ListedBackup(
         location=location_of(storage, backup.folder),
-        from_ms=rounded_up(min((table.first_ms for table in chains), default=0)),
-        to_ms=rounded_up(end_ms(backup)),
+        from_ms=min(rounded_up(first_ms), end_ms(backup)),
+        to_ms=end_ms(backup),
         tables=len({table.name for table in chains}),
         bytes=size,
         clusters=sorted({short_form(table.cluster) for table in chains if table.cluster}),

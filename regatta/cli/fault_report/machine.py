@@ -4,7 +4,6 @@ import glob
 import os
 import platform
 import subprocess
-import time
 from collections.abc import Iterator
 from contextlib import suppress
 from importlib import metadata
@@ -12,6 +11,7 @@ from pathlib import Path
 
 from regatta.cli.installation import version
 from regatta.cli.output.columns import aligned
+from regatta.cli.output.text import time_text
 from regatta.storage.crash import previous_name, report_name
 
 PROC = Path("/proc")
@@ -116,7 +116,7 @@ def files_in(path: Path) -> Iterator[tuple[str, str, str, str]]:
     """Yield a row for each file, recursively."""
     for one in sorted(path.rglob("*")):
         found = one.lstat()
-        changed = time.strftime("%Y-%m-%dT%H:%M:%S%z", time.localtime(found.st_mtime))
+        changed = time_text(found.st_mtime_ns // 1_000_000)
         size, used = f"{found.st_size:,}", f"{512 * found.st_blocks:,}"
         yield size, used, changed, str(one.relative_to(path))
 

@@ -2,11 +2,12 @@
 
 import os
 import sys
-import time
 from collections.abc import Iterable
 from contextlib import suppress
 
+from regatta.base.printable import printable
 from regatta.cli.exits import CommandError
+from regatta.cli.output.commands import with_connection
 
 
 def is_terminal() -> bool:
@@ -56,14 +57,22 @@ def duration_text(duration_s: float) -> str:
 
 
 def time_text(time_ms: int) -> str:
-    """Format Unix milliseconds as a local time to the second, in a form that flags accept."""
-    return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(time_ms // 1000))
+    """Format Unix milliseconds as a local time that means the same moment in any flag."""
+    from regatta_client import times  # most commands print no time
+
+    return times.time_text(time_ms)
 
 
 def print_notice(text: str, end: str = "\n") -> None:
     """Print on standard error, ignoring write errors."""
     with suppress(OSError):
         print(text, end=end, file=sys.stderr, flush=True)
+
+
+def print_dry_run_warning(problem: str) -> None:
+    """Print a problem that would stop the real run, but does not fail a dry run."""
+    text = printable(with_connection(problem))
+    print_notice(f"regatta: warning: without --dry-run, this would fail: {text}")
 
 
 def replace_notice(text: str = "") -> None:

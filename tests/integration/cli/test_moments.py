@@ -10,11 +10,12 @@ import pytest
 from hypothesis import given, strategies as some
 
 from regatta.base.errors import StartError
-from regatta.cli.arguments.moments import check_order, moment_at, unix_ms
+from regatta.cli.arguments.moments import check_order, moment_at
 from regatta.cli.arguments.times import span_s
 from regatta.cli.formats.txn_language import comparison
 from regatta.cli.output.text import duration_text, time_text
 from regatta.cli.registry import module_of
+from regatta_client.times import unix_ms
 
 NOW = datetime.fromisoformat("2026-12-27T15:00:00+01:00")
 
@@ -75,6 +76,12 @@ def test_transaction_accepts_printed_revision() -> None:
         ("15:00", "2026-12-27T14:00Z"),
         ("15:00:01", "2026-12-26T14:00:01Z"),
         ("10m ago", "2026-12-27T13:50Z"),
+        ("10 minutes ago", "2026-12-27T13:50Z"),
+        ("1 Hour 30 mins ago", "2026-12-27T12:30Z"),
+        ("yesterday", "2026-12-26T14:00Z"),
+        ("yesterday 9:00", "2026-12-26T08:00Z"),
+        ("14:02 UTC", "2026-12-26T14:02Z"),
+        ("2026-10-25 02:30 UTC", "2026-10-25T02:30Z"),
         ("1d1h30m ago", "2026-12-26T12:30Z"),
         ("2026-12-27 14:02", "2026-12-27T13:02Z"),
         ("2026-07-01 14:02", "2026-07-01T12:02Z"),
@@ -107,6 +114,9 @@ def test_end_of_summer_time_is_respected(text: str, now: str, meant: str) -> Non
         *((text, "write '10m ago'") for text in ("10m", "-10m")),
         *((text, "like 1234") for text in ("", "-1", "25:00", "ago", "10 ago", "-5m ago", "noon")),
         *((text, "like 1234") for text in ("2026-13-01", "9999999999d ago", "\u0661")),
+        ("2026-10-25 02:30", r"ambiguous.*02:30:00.000\+02:00' or .*02:30:00.000\+01:00'"),
+        ("2026-03-29 02:30", "does not exist"),
+        ("2026-12-27 14:02+01:00 UTC", "like 1234"),
         ("1969-12-31", "after 1970"),
     ],
     ids=lambda text: text[:20],
@@ -122,8 +132,10 @@ def test_no_text_causes_another_error(text: str) -> None:
         moment_at(text, NOW)
 
 
-def test_printed_time_can_be_parsed() -> None:
-    assert moment_at(time_text(unix_ms(NOW)), NOW) == NOW
+@pytest.mark.parametrize("text", ["2026-10-25T00:30:00.001Z", "2026-10-25T01:30:00.999Z"])
+def test_printed_time_means_the_same_moment(text: str) -> None:
+    moment = datetime.fromisoformat(text)
+    assert moment_at(time_text(unix_ms(moment)), NOW) == moment
 
 
 def test_reversed_range_is_rejected() -> None:

@@ -12,7 +12,7 @@ import pytest
 from regatta_client import BackupListener, Client, InvalidArgument, Table
 from regatta_client.blocking import restore
 from regatta_client.records import Marker, markers_in
-from regatta_client.restore_points import EPOCH, MILLISECOND
+from regatta_client.times import EPOCH, MILLISECOND
 from testing.waiting import wait_until
 from tests.integration.replication.clusters import write_anything
 

@@ -7,7 +7,7 @@ import pytest
 
 from regatta_client import BackupListener
 from regatta_client.records import markers_in
-from regatta_client.restore_points import EPOCH, MILLISECOND
+from regatta_client.times import EPOCH, MILLISECOND
 from tests.integration.daemon.backup_commands import LAST_BACKUP
 from tests.integration.daemon.node_calls import metrics
 from tests.integration.replication.clusters import Site, wait_until_equal, write_anything

@@ -12,8 +12,9 @@ from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.backup_stream import RecordReader
 from regatta_client import BackupListener
 from regatta_client.backup_files import File, FileEnd, SavedTable, md5_of
-from regatta_client.restore_points import EPOCH, MILLISECOND, RestorePoint, points_for
+from regatta_client.restore_points import RestorePoint, points_for
 from regatta_client.restore_stream import id_of, messages
+from regatta_client.times import EPOCH, MILLISECOND
 
 START_MS = 1_800_000_000_000
 Write = tuple[int, int | None]  # revision and time; None if an older node accepted it

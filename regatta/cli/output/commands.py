@@ -1,0 +1,114 @@
+"""Builds every command line that is suggested to the user, so that it can be pasted into a shell.
+
+command_line() builds one from its parts. with_connection() completes those that a message has in
+backticks, and main applies it to every error. Both add the flags that reach the cluster of the
+running command, which `regatta.cli.client.target` records here.
+"""
+
+import os
+import re
+from collections.abc import Callable, Sequence
+from contextvars import ContextVar
+from typing import NamedTuple
+
+from regatta.base.printable import UNSAFE
+from regatta.cli.formats.encoding import escape, readable
+from regatta.cli.registry import COMMANDS, OFFLINE_COMMANDS
+
+WORD = r"""(?:[^\s`'"\\]|'[^']*'|"(?:[^"\\]|\\.)*")+"""  # with its quotes
+IN_MESSAGE = rf"`(?P<pipe>[^`|]*\| )?regatta(?P<words>(?: {WORD})+)`(?P<elsewhere> (?:at|there)\b)?"
+# Commands that a message suggests without naming the table that it is about.
+NEED_TABLE = ("history", "tables undelete", "tables set-quota", "tables set-retention")
+
+
+class Invocation(NamedTuple):
+    """What a suggested command takes over from the running one."""
+
+    connection_flags: Sequence[str] = ()
+    table: str = ""  # empty unless there is exactly one
+
+
+running: ContextVar[Invocation] = ContextVar("running")
+
+
+def command_line(
+    command: str,
+    *operands: str,
+    flags: Sequence[str] = (),
+    key: bytes | None = None,
+    prefix: bytes | None = None,
+) -> str:
+    """Return the shell command line for *command*, such as "tables undelete", at this cluster.
+
+    Each of *flags* has the form --name or --name=value. *key* is the last operand, and *prefix* the
+    value of --prefix; they may contain any bytes.
+    """
+    from unicodedata import category  # most commands suggest nothing
+
+    is_text = all(readable(one).encode() == one for one in (key, prefix) if one)
+    text_of: Callable[[bytes], str] = readable if is_text else escape
+    all_flags = [
+        *(() if is_text else ["--in=escaped"]),
+        *([f"--prefix={text_of(prefix)}"] if prefix else ()),
+        *flags,
+        *running.get(Invocation()).connection_flags,
+    ]
+    operands += (text_of(key),) if key else ()
+    # The parser also takes typographic dashes for the start of a flag.
+    if any(one and category(one[0]) in ("Pd", "Sm") for one in operands):
+        return shell_line([*command.split(), *all_flags, "--", *operands])
+    return shell_line([*command.split(), *operands, *all_flags])
+
+
+def with_connection(message: str) -> str:
+    """Return a message, also that of a node, whose commands in backticks reach this cluster.
+
+    A command that is followed by "at" or "there" is meant for another cluster, and gets a
+    placeholder for its address.
+    """
+    return re.sub(IN_MESSAGE, completed, message) if "`" in message else message
+
+
+def completed(match: re.Match[str]) -> str:
+    """Return the replacement for a command in a message."""
+    words: list[str] = re.findall(WORD, match["words"])
+    flags, table = running.get(Invocation())
+    if words[0] not in COMMANDS or words[0] in OFFLINE_COMMANDS or "--help" in words:
+        return match[0]
+    if match["elsewhere"]:
+        flags = ["--address=URL"]
+    elif table and (command := " ".join(words)) in NEED_TABLE:
+        return f"`{command_line(command, table)}`"
+    end = words.index("--") if "--" in words else len(words)
+    words[end:end] = map(quoted, missing_in([word.lstrip("'") for word in words[:end]], flags))
+    return f"`{match['pipe'] or ''}regatta {' '.join(words)}`{match['elsewhere'] or ''}"
+
+
+def arguments_in(message: str) -> list[str]:
+    """Return the arguments of the first command in a message."""
+    import shlex
+
+    match = re.search(IN_MESSAGE, message)
+    return shlex.split(match["words"]) if match else []
+
+
+def missing_in(given: Sequence[str], flags: Sequence[str]) -> list[str]:
+    """Return those *flags* that are not *given* with any value."""
+    names = {word.partition("=")[0] for word in given}
+    return [flag for flag in flags if flag.partition("=")[0] not in names]
+
+
+def shell_line(arguments: Sequence[str]) -> str:
+    """Return the command line that runs this program with exactly these arguments."""
+    return " ".join(["regatta", *map(quoted, arguments)])
+
+
+def quoted(word: str) -> str:
+    """Return a word quoted for a POSIX shell, in characters that are safe on a terminal."""
+    import shlex  # most commands suggest nothing
+
+    if UNSAFE.search(word):
+        octal = re.sub(rb"[^\w./=]", lambda byte: b"\\%03o" % byte[0][0], os.fsencode(word))
+        return f"\"$(printf '{octal.decode()}')\""
+    found = shlex.quote(word)
+    return f"'{word}'" if found.startswith("=") else found  # zsh expands a leading equals sign
