@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from regatta.base import clock
 from regatta.base.printable import printable
 from regatta.cli.arguments import past_reads
+from regatta.cli.arguments.moments import Moment
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected
@@ -15,6 +16,7 @@ from regatta.cli.formats._dumped_pages import BinaryRecord, as_csv, as_json_line
 from regatta.cli.formats.encoding import readable
 from regatta.cli.output import progress_bar
 from regatta.cli.output.text import is_terminal, write
+from regatta_client.times import unix_ms
 
 if TYPE_CHECKING:
     from regatta_client import Snapshot, Table
@@ -25,7 +27,8 @@ Print one revision of a table as JSON lines or CSV, in key order. `regatta load`
 output. To back up all tables of a node, use `regatta backup`.
 
 Keys with a TTL have the field "ttl_ms", their remaining time in milliseconds. That time starts
-again when the key is loaded."""
+again when the key is loaded. With --at, a key that has expired since has the time that remained
+then."""
 FORMATS = {"json": (b"", as_json_lines), "csv": (b"key,value,ttl_ms\n", as_csv)}  # with the header
 
 
@@ -33,8 +36,9 @@ def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     with connected(options) as client, past_reads.snapshot_of(options) as at:
+        table = client.table(os.fsencode(options.table))
         try:
-            write(chunks(client.table(os.fsencode(options.table)), at, options.format))
+            write(chunks(table, at, options.at, options.format))
         except BinaryRecord as error:
             raise CommandError(
                 f"the key {readable(error.args[0]):.100} or its value is binary data, which CSV "
@@ -44,16 +48,34 @@ def run(arguments: Sequence[str]) -> int:
     return SUCCESS
 
 
-def chunks(table: "Table", at: "Snapshot | None", form: str) -> Iterator[bytes]:
+def time_of(table: "Table", moment: Moment | None) -> int | None:
+    """Return the Unix milliseconds of a readable moment; None for the present, or if unknown."""
+    from regatta_client import FailedPrecondition, OutOfRange
+
+    if not isinstance(moment, int):
+        return None if moment is None else unix_ms(moment)
+    try:
+        for change in table.history(until=moment, limit=1, keys_only=True):
+            return change.time_ms or None
+        return table.history_status().oldest_time_ms or None
+    except (FailedPrecondition, OutOfRange):  # the newest revision is readable without a history
+        return None
+
+
+def chunks(
+    table: "Table", at: "Snapshot | None", moment: Moment | None, form: str
+) -> Iterator[bytes]:
     """Yield the lines of all keys in chunks, showing progress. Raises BinaryRecord."""
     from regatta_client.blocking.bulk import encoded_pages
 
     head, formatted = FORMATS[form]
     count, is_escaped = 0, form == "csv" and is_terminal()
     with progress_bar.shown("dumping", table.count(at=at), prints=True) as advance:
+        read_ms = time_of(table, moment)
         yield head
         for page in encoded_pages(table, at):
-            for lines, key_count in formatted(page, int(clock.unix_time() * 1000)):
+            now_ms = int(clock.unix_time() * 1000)
+            for lines, key_count in formatted(page, now_ms, read_ms or now_ms):
                 yield printable(lines.decode(), lines=True).encode() if is_escaped else lines
                 count += key_count
                 advance(count, count)

@@ -35,7 +35,7 @@ def dumped(formatted, pairs, now_ms=1000):
     page = RangeResponse(count=7)
     for key, value, deadline_ms in pairs:
         page.kvs.add(key=key, value=value, deadline_ms=deadline_ms, mod_revision=3)
-    chunks = list(formatted(page.SerializeToString(), now_ms))
+    chunks = list(formatted(page.SerializeToString(), now_ms, now_ms))
     assert sum(count for _, count in chunks) == len(pairs)
     return b"".join(lines for lines, _ in chunks)
 

@@ -7,6 +7,8 @@ import pytest
 
 from regatta.base import limits
 from regatta.cli.exits import SUCCESS, WRONG_USAGE
+from regatta.cli.output.text import time_text
+from regatta_client import Table
 from testing.waiting import wait_until
 from tests.integration.cli.reading import times_left
 from tests.integration.cli.user import User
@@ -104,3 +106,15 @@ def test_file_with_invalid_ttl_stores_nothing(user: User, table: str) -> None:
         "Nothing was stored.\n"
     )
     assert user.run("scan", table, "--count").out == b"3\n"
+
+
+def test_dump_of_the_past_has_the_ttl_that_an_expired_key_had(user: User, users: Table) -> None:
+    users.put("long", "1", ttl_s=600)
+    users.put("short", "1", ttl_s=0.5)
+    wait_until(lambda: len(list(users.history("short"))) == 2, "the expiry")
+    _, put = users.history("short")
+    for at in put.revision, time_text(put.time_ms):
+        lines = user.run("dump", users.name.decode(), f"--at={at}").out.splitlines()
+        long_ms, short_ms = (json.loads(line)["ttl_ms"] for line in lines)
+        assert long_ms <= 599_500
+        assert short_ms == put.after.deadline_ms - put.time_ms

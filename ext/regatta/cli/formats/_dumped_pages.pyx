@@ -39,15 +39,15 @@ class BinaryRecord(ValueError):
     """CSV cannot represent a key or its value. The argument is the key."""
 
 
-def as_json_lines(bytes page not None, int64_t now_ms):
-    return _formatted(page, now_ms, False)
+def as_json_lines(bytes page not None, int64_t now_ms, int64_t read_ms):
+    return _formatted(page, now_ms, read_ms, False)
 
 
-def as_csv(bytes page not None, int64_t now_ms):
-    return _formatted(page, now_ms, True)
+def as_csv(bytes page not None, int64_t now_ms, int64_t read_ms):
+    return _formatted(page, now_ms, read_ms, True)
 
 
-def _formatted(bytes page not None, int64_t now_ms, bint is_csv):
+def _formatted(bytes page not None, int64_t now_ms, int64_t read_ms, bint is_csv):
     cdef Slice rest = Slice(page, len(page))
     cdef Buffer buffer = Buffer(NULL, 0, 0)
     cdef Append append = row_append if is_csv else line_append
@@ -58,7 +58,7 @@ def _formatted(bytes page not None, int64_t now_ms, bint is_csv):
         while field_next(&rest, &field) == 1:
             if field.number == KVS and field.kind == KIND_BYTES:
                 pair_read(field.bytes, &pair)
-                append(&buffer, &pair, max(pair.deadline_ms - now_ms, 1) if pair.deadline_ms else 0)
+                append(&buffer, &pair, ttl_of(pair.deadline_ms, now_ms, read_ms))
                 count += 1
             if buffer.size >= CHUNK_BYTES:
                 yield buffer.data[:buffer.size], count
@@ -67,6 +67,12 @@ def _formatted(bytes page not None, int64_t now_ms, bint is_csv):
             yield buffer.data[:buffer.size], count
     finally:
         buffer_free(&buffer)
+
+
+cdef inline int64_t ttl_of(int64_t deadline_ms, int64_t now_ms, int64_t read_ms) noexcept:
+    if not deadline_ms:
+        return 0
+    return deadline_ms - now_ms if deadline_ms > now_ms else max(deadline_ms - read_ms, 1)
 
 
 cdef inline int allocated(int result) except -1:
