@@ -18,7 +18,7 @@ from regatta.cli.exits import FAILED, SUCCESS, WRONG_USAGE, CommandError
 from regatta.cli.formats.encoding import as_utf8
 from regatta.cli.output import progress_bar
 from regatta.cli.output.confirmation import is_confirmed
-from regatta.cli.output.text import counted, print_notice, print_text
+from regatta.cli.output.text import counted, print_dry_run_warning, print_notice, print_text
 
 if TYPE_CHECKING:  # these load gRPC and the storage engine, which the help does not need
     from regatta.etcd.migration.records import EtcdCopy
@@ -55,7 +55,7 @@ def run(arguments: Sequence[str]) -> int:
         with closing(EtcdSource(settings, login)) as source:
             source.log_in()
             if options.dry_run:
-                check(source)
+                check(source, options, found)
                 return SUCCESS
             source.revision()  # report a problem with etcd before asking for confirmation
             with connected(options, found) as client:
@@ -137,15 +137,35 @@ def may_replace(client: "Client", table: str) -> bool:
     return is_confirmed(f"Replace all keys of {table} with those of etcd?")
 
 
-def check(source: "EtcdSource") -> None:
-    """Read and check everything in etcd, and print what would be copied."""
+def check_cluster(options: argparse.Namespace, found: target.Target) -> None:
+    """Raise an error if the cluster would reject the table.
+
+    It is only a warning if the cluster cannot be asked: a dry run may precede its installation.
+    """
+    from regatta.etcd.migration.upload import check_target
+
+    try:
+        with connected(options, found) as client:
+            check_target(client, options.table.encode())
+    except CommandError as error:
+        if error.exit_code == FAILED:
+            raise
+        print_dry_run_warning(str(error))
+
+
+def check(source: "EtcdSource", options: argparse.Namespace, found: target.Target) -> None:
+    """Check everything in etcd and the cluster, and print what would be copied."""
     from regatta.etcd.migration.records import EtcdCopy
 
     begun_s, copy = clock.monotonic(), EtcdCopy(source)
     with progress_bar.shown("checking", copy.key_count) as progress:
         for _ in copy.blocks(lambda count: progress(count, count)):
             pass
-    print_text(f"can copy {summary(copy)}, read in {clock.monotonic() - begun_s:.1f} s")
+    took_s = clock.monotonic() - begun_s
+    if not options.allow_writes and copy.later_revision():
+        print_dry_run_warning("etcd is being written to: stop its clients first")
+    check_cluster(options, found)
+    print_text(f"can copy {summary(copy)}, read in {took_s:.1f} s")
 
 
 def migrate(source: "EtcdSource", client: "Client", table: str, *, allows_writes: bool) -> None:
@@ -210,7 +230,7 @@ def parser() -> Parser:
     found.add_argument(
         "--dry-run",
         action="store_true",
-        help="only read etcd, and check that a table can store all its keys",
+        help="only read etcd, and check that the table can store all its keys",
     )
     found.add_argument(
         "--allow-writes",

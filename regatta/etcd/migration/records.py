@@ -38,6 +38,11 @@ class EtcdCopy:
         """The number of leases in the copy."""
         return sum(map(bool, self._ttls_s.values()))
 
+    @property
+    def record_count(self) -> int:
+        """The number of keys and leases in the copy. It is final after the last block."""
+        return self.key_count - self.omitted_count + self.lease_count
+
     def blocks(self, progress: Callable[[int], None]) -> Iterator[bytes]:
         """Yield all records, several at a time, and report the number of keys read so far."""
         listed = [lease for lease, ttl_s in self._ttls_s.items() if ttl_s]

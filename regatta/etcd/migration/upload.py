@@ -8,6 +8,7 @@ from regatta.etcd.migration.errors import MigrationError
 from regatta.etcd.migration.records import EtcdCopy
 from regatta.tables.backups import snappy_frames
 from regatta_client import Client, RegattaError
+from regatta_client.blocking.nodes import Nodes
 from regatta_client.blocking.restore import METHOD
 from regatta_client.pb.maintenance_pb2 import RestoreInfo, RestoreMessage, RestoreResponse
 from regatta_client.pb.regatta_pb2 import StatusRequest, StatusResponse
@@ -15,11 +16,18 @@ from regatta_client.pb.replication_pb2 import SnapshotChunk
 from regatta_client.settings import endless_s
 
 STATUS = "/regatta.v1.Cluster/Status"
-cleanup_timeout_s = 5.0
+short_timeout_s = 5.0  # for a call without records
+
+
+class CountChanged(MigrationError):
+    """The copy has another number of keys and leases than was announced to the node."""
 
 
 class EtcdUpload:
-    """One Restore call, which reads etcd as it goes."""
+    """A Restore call that reads etcd as it goes.
+
+    It announces the number of keys and leases, and the node swaps only if it has stored that many.
+    """
 
     def __init__(
         self, client: Client, table: bytes, copy: EtcdCopy, blocks: Callable[[], Iterator[bytes]]
@@ -34,7 +42,14 @@ class EtcdUpload:
 
         Raises RegattaError, MigrationError, or the error of *blocks*.
         """
-        self._check_support()
+        check_support(self._nodes)
+        try:
+            return self._upload()
+        except CountChanged:  # only reading the keys reveals those of leases that have ended
+            return self._upload()
+
+    def _upload(self) -> int:
+        self._failure = None
         try:
             response = self._nodes.upload(
                 METHOD, self._messages, RestoreResponse, timeout_s=endless_s
@@ -49,24 +64,19 @@ class EtcdUpload:
             raise self._failure from None
         return response.index
 
-    def _check_support(self) -> None:
-        """Reject a node that predates etcd's API: it would silently drop versions and leases."""
-        request = StatusRequest(config=True)
-        status = self._nodes.call(STATUS, request, StatusResponse, is_read=True)
-        if status.config.fields and "etcd.table" not in status.config.fields:
-            problem = f"node {status.id} does not support etcd's API"
-            raise MigrationError(problem, "Upgrade all nodes of the cluster.")
-
     def _messages(self) -> Iterator[RestoreMessage]:
         """Yield the requests, in a thread of gRPC. An exception cancels the call."""
         copy = self._copy
         lead = max(copy.revision - 1000 * copy.taken_ms, 0)
         info = RestoreInfo(table=self._table, taken_ms=copy.taken_ms, revision_lead=lead)
+        info.key_count = copy.record_count
         yield RestoreMessage(info=info)
         yield chunk_message(snappy_frames.stream_identifier)
         try:
             for block in joined(self._blocks(), limits.backup_chunk_bytes):
                 yield from map(chunk_message, snappy_frames.pack(block, limits.backup_chunk_bytes))
+            if copy.record_count != info.key_count:
+                raise CountChanged("etcd's leases changed during the copy", "Try again.")
         except Exception as error:
             self._failure = error
             raise
@@ -77,8 +87,25 @@ class EtcdUpload:
         message = RestoreMessage(info=RestoreInfo(table=self._table, gives_up=True))
         with suppress(RegattaError):
             self._nodes.upload(
-                METHOD, lambda: iter([message]), RestoreResponse, timeout_s=cleanup_timeout_s
+                METHOD, lambda: iter([message]), RestoreResponse, timeout_s=short_timeout_s
             )
+
+
+def check_support(nodes: Nodes) -> None:
+    """Reject a node that predates etcd's API: it would silently drop versions and leases."""
+    status = nodes.call(STATUS, StatusRequest(config=True), StatusResponse, is_read=True)
+    if status.config.fields and "etcd.table" not in status.config.fields:
+        problem = f"node {status.id} does not support etcd's API"
+        raise MigrationError(problem, "Upgrade all nodes of the cluster.")
+
+
+def check_target(client: Client, table: bytes) -> None:
+    """Raise the error with which the cluster would reject an upload, without starting one."""
+    check_support(client._nodes)
+    message = RestoreMessage(info=RestoreInfo(table=table, asks=True))
+    client._nodes.upload(
+        METHOD, lambda: iter([message]), RestoreResponse, timeout_s=short_timeout_s
+    )
 
 
 def joined(blocks: Iterator[bytes], bytes_min: int) -> Iterator[bytes]:

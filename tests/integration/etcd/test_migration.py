@@ -232,6 +232,36 @@ def test_all_nodes_of_cluster_have_the_copy(etcd: Etcd, source: Client, tmp_path
                 assert_equal(source, target)
 
 
+@pytest.mark.parametrize("lost", [b"key-1", leases.lease_key(7)], ids=["key", "lease"])
+def test_incomplete_copy_does_not_replace_the_table(
+    source: Client,
+    target: Client,
+    migrate_during: Callable[..., Done],
+    monkeypatch: pytest.MonkeyPatch,
+    lost: bytes,
+) -> None:
+    source.lease_grant(ID=7, TTL=600)
+    fill(source, 3)
+    put = records.put_record
+    monkeypatch.setattr(records, "put_record", lambda **one: put(**one) * (one["key"] != lost))
+    code, problem = failure(migrate_during(lambda: None))
+    assert (code, "should have 4 keys, but has 3" in problem) == (FAILED, True)
+    assert keys_of(target) == OLD
+
+
+def test_dry_run_checks_the_cluster(etcd: Etcd, tmp_path: Path) -> None:
+    kafka = f"--kafka.brokers=127.0.0.1:{free_port()}", "--kafka.topics=fed"
+    with etcd_daemon(tmp_path, *kafka, "--maintenance.token=sesame") as node:
+        user = User(tmp_path, variables_of(node))
+        command = "migrate-etcd", url_of(etcd), "--dry-run"
+        done = user.run(*command)
+        assert (done.code, "this would fail" in done.err) == (SUCCESS, True)
+        assert user.run(*command, "--token=sesame", "--table=fed").code == FAILED
+        done = user.run(*command, "--token=sesame", "--table=new")
+        assert (done.code, notices(done)) == (SUCCESS, [])
+        assert b"new" not in user.run("tables").out
+
+
 def test_dry_run_needs_no_node(etcd: Etcd, source: Client, tmp_path: Path) -> None:
     fill(source, 10)
     nowhere = {"REGATTA_CLIENT_ADDRESS": f"unix://{tmp_path}/missing"}
