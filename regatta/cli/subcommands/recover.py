@@ -13,7 +13,7 @@ from regatta.base.printable import listed, table_name
 from regatta.cli.arguments.node_settings import raft_settings_of
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.output.columns import print_rows
-from regatta.cli.output.text import print_notice, print_text
+from regatta.cli.output.text import print_dry_run_warning, print_notice, print_text
 from regatta.cluster.members import recovery
 from regatta.cluster.members.recovery import NodeData
 from regatta.cluster.peer import known
@@ -42,7 +42,7 @@ def run(arguments: Sequence[str]) -> int:
             "Use --dry-run to see what data this node has.",
             usage=True,
         )
-    if "raft.cluster-id" not in given and not options.dry_run:
+    if "raft.cluster-id" not in given and options.force_new_cluster:
         raise StartError(
             "--raft.cluster-id must be given",
             "Choose an ID that none of your clusters has used, so that nodes of the old cluster "
@@ -50,16 +50,20 @@ def run(arguments: Sequence[str]) -> int:
             usage=True,
         )
     settings = raft_settings_of(given)
-    source = source_of(settings, is_dry_run=options.dry_run)
+    source = source_of(settings, only_inspects=not options.force_new_cluster)
     is_begun = marked(settings.log_dir) is not None
     survivor = inspect_stores(settings.log_dir, source)
     if options.dry_run or not is_begun:  # otherwise an earlier run has printed it
         print_survivor(survivor, settings.node_id)
-    if options.dry_run:
-        return 0
     if not is_begun:
-        check_lost(survivor, settings, options)
-    recover(settings, source)
+        try:
+            check_lost(survivor, settings, options)
+        except StartError as error:
+            if options.force_new_cluster:
+                raise
+            print_dry_run_warning(str(error))  # every survivor is inspected, to choose one
+    if not options.dry_run:
+        recover(settings, source)
     return 0
 
 
@@ -84,7 +88,7 @@ def parser() -> Parser:
 # Locating the data.
 
 
-def source_of(settings: RaftSettings, *, is_dry_run: bool) -> Path:
+def source_of(settings: RaftSettings, *, only_inspects: bool) -> Path:
     """Return the node's data directory. Raises StartError if it is missing or ambiguous."""
     target = settings.data_dir
     if not (settings.log_dir / "data.mdb").exists():
@@ -94,7 +98,7 @@ def source_of(settings: RaftSettings, *, is_dry_run: bool) -> Path:
             usage=True,
         )
     is_begun = marked(settings.log_dir) == settings.cluster_id
-    if target.exists() and (is_begun or is_dry_run):
+    if target.exists() and (is_begun or only_inspects):
         return target  # already moved by an earlier run, or only being inspected
     if target.exists():
         raise StartError(

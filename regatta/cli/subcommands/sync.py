@@ -45,6 +45,7 @@ def run(arguments: Sequence[str]) -> int:
     with connected(options) as client:
         # These import the client library, which the help does not need.
         from regatta.cli.syncing.attempts import Sync
+        from regatta.cli.syncing.dry_run import check_write
         from regatta.cli.syncing.planning import Scope
         from regatta.cli.syncing.reporting import report
 
@@ -54,6 +55,8 @@ def run(arguments: Sequence[str]) -> int:
         with closing(Sync(table, directory, scope, keys_only=options.keys)) as sync:
             try:
                 sync.run(partial(check_deleted_share, options), dry_run=options.dry_run)
+                if options.dry_run:
+                    check_write(client, table, sync.plans[0])
             finally:
                 if sync.plans:
                     report(table, sync, options)

@@ -15,6 +15,7 @@ from regatta_client import Difference, NotFound, Pair, Snapshot, Table, Unavaila
 from regatta_client.values import ZERO, behind, key_range
 
 memory_bytes_max = 16 * limits.MIB  # of a difference; a larger one goes to a temporary file
+quota_overhead_bytes = 16  # what a node counts for each key, besides the key and its value
 
 
 class Scope(NamedTuple):
@@ -41,6 +42,8 @@ class SyncPlan:
         # The whole is None if a transaction cannot compare that many keys.
         self.revisions: dict[bytes, int | None] | None = {}
         self.written_bytes = 0  # of keys and values
+        # As a quota counts them: all stored keys in the range, and the growth of the table.
+        self.compared_count = self.compared_bytes = self.added_bytes = 0
         self._keeps_old_values = keeps_old_values
         self._spool = SpooledTemporaryFile(memory_bytes_max)  # noqa: SIM115, closed by close()
 
@@ -72,6 +75,8 @@ class SyncPlan:
         prefix, paths = self.scope.prefix, iter(self.directory.paths)
         path = next(paths, None)
         for pair in self._stored(table):
+            self.compared_count += 1
+            self.compared_bytes += quota_bytes(pair)
             while path is not None and prefix + path < pair.key:
                 self._add(prefix + path, None, self.directory.read(path))
                 path = next(paths, None)
@@ -111,10 +116,11 @@ class SyncPlan:
             self.unchanged += 1
             return
         self.written_bytes += len(key) + len(value or b"")
+        after = None if value is None else Pair(key, value, 0, 0)
+        self.added_bytes += quota_bytes(after) - quota_bytes(before)
         if before is not None and not self._keeps_old_values:
             deadline_ms, before = before.deadline_ms, before._replace(value=b"")
             before.deadline_ms = deadline_ms
-        after = None if value is None else Pair(key, value, 0, 0)
         with spool_errors_explained():
             pickle.dump(Difference(key, before, after), self._spool)
 
@@ -123,6 +129,11 @@ class SyncPlan:
             self.revisions[key] = revision
         else:
             self.revisions = None
+
+
+def quota_bytes(pair: Pair | None) -> int:
+    """Return how much a key counts against its table's quota."""
+    return 0 if pair is None else quota_overhead_bytes + len(pair.key) + len(pair.value)
 
 
 def compared_range(scope: Scope, directory: Directory) -> tuple[bytes, bytes]:

@@ -264,6 +264,9 @@ def test_recovery_is_rejected_with_live_majority_or_invalid_flags(nodes: list[Da
     done = recover(node, "--force-new-cluster", NEW)
     assert done.returncode == 1
     assert "nodes 2, 3 are reachable: a majority of nodes 1, 2, 3 is up" in done.stderr
+    for flags, code in ((), 0), (("--force-new-cluster", NEW), 1):
+        done = recover(node, "--dry-run", *flags)
+        assert (done.returncode, "1, 2, 3 is up" in done.stderr) == (code, True)
     for flags, expected in (
         ((NEW,), "recovery requires --force-new-cluster"),
         (("--force-new-cluster",), "--raft.cluster-id must be given"),
