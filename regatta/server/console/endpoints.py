@@ -106,7 +106,8 @@ class Endpoints:
     async def health(self, fields: Fields, context: Context) -> Json:
         """Return this node's identity and role, and any problems with it or with other members."""
         arguments = self._status, self._node, self._settings, context
-        return await asyncio.to_thread(health.describe, *arguments)
+        client = self._client(self._node)
+        return await asyncio.to_thread(health.describe, *arguments) | {"client": client}
 
     async def overview(self, fields: Fields, context: Context) -> Json:
         """Return the node's resource usage and request counts."""

@@ -54,7 +54,7 @@ def test_changes_appear_live(browser: Browser, node: Daemon, kv: KV) -> None:
         expect(rows).to_have_text(["eu/4", "0", "1", "15", "2", "us/1"])
         expect(page.locator(".changed")).to_have_text(["eu/4", "1", "15"])
         description = page.locator(".changed").last.get_attribute("aria-description")
-        assert re.fullmatch(r"changed at \d\d:\d\d:\d\d", description or "")
+        assert re.fullmatch(r"changed at [-\d]+\s[:.\d]{12}[-+]\d\d:\d\d", description or "")
         expect(page.locator("pre").first).to_have_text("new")
         expect(page.locator(".news")).to_contain_text("This key changed at")
         keep_picture(page, "changed")

@@ -449,7 +449,7 @@ def test_new_table_button_is_hidden_without_auto_create(
     stopped_daemon.flags = ("--console.write", "--tables.auto-create=false")
     stopped_daemon.start()
     with opened(browser, stopped_daemon, "browse") as page:
-        expect(page.get_by_text("Use `regatta tables create`")).to_be_visible()
+        expect(page.get_by_text("Use `regatta tables create --address=")).to_be_visible()
         expect(page.get_by_role("button", name="New table")).to_have_count(0)
 
 
@@ -487,7 +487,9 @@ def test_outdated_page_asks_for_reload(browser: Browser, node: Daemon) -> None:
         expect(page.locator("#contact")).to_contain_text("99.0: reload this page")
 
 
-GONE = re.compile(r"^This node is unreachable\. The data shown is from \d\d:\d\d:\d\d\.$")
+GONE = re.compile(
+    r"^This node is unreachable\. The data shown is from [-\d]+\s[:.\d]{12}[-+]\d\d:\d\d\.$"
+)
 
 
 @pytest.mark.long

@@ -114,7 +114,9 @@ def test_key_with_ttl_shows_expiry_time(browser: Browser, node: Daemon, kv: KV) 
     kv.put(PutRequest(table=b"ends", key=b"stays", value=b"old"))
     with opened(browser, node, "browse/ends/k") as page:
         end = page.get_by_text("unless renewed")
-        expect(end).to_have_text(re.compile(r"· expires\sat\s.*\d\d:\d\d:\d\d\sunless\srenewed$"))
+        expect(end).to_have_text(
+            re.compile(r"· expires\sat\s[-\d]+\s[:.\d]{12}[-+]\d\d:\d\d\sunless\srenewed$")
+        )
         before = end.text_content()
         keep_picture(page, "ends")
         page.get_by_role("button", name="Edit").click()

@@ -1,6 +1,7 @@
 // The Browse page: tables, keys and one value side by side; on a phone, one pane at a time.
 
 import { call, contact } from "./api.js";
+import { connection } from "./commands.js";
 import { fill, h, note, renew, repeat } from "./dom.js";
 import { selectedTable } from "./edit.js";
 import { tableStatus } from "./following.js";
@@ -18,6 +19,7 @@ const tables_every = 4; // polls between refreshes of the table list, per 1,000 
 
 export async function show(place, path, signal) {
   const node = await call("overview");
+  connection.client = node.client;
   const panes = {
     tables: h("section", { "aria-label": "Tables", tabindex: "-1" }),
     keys: h("section", { "aria-label": "Keys", tabindex: "-1" }),

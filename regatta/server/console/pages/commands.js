@@ -1,10 +1,23 @@
-// Commands that read a key, to be pasted into a shell.
+// Builds every command that the console suggests, so that it can be pasted into a shell.
 
 import { isText, toBase64, toPath, toText } from "./format.js";
 
 const anywhere = /^(?:0\.0\.0\.0|\[::\]|)$/;
 const dotSegment = /\/\.\.?(?:\/|$)/; // curl would resolve it, and read another key
-const here = "https://localhost:8443"; // the default address of `regatta get`
+// A command that is followed by "at" or "there" is meant for another cluster.
+const inMessage = /`regatta (?!cert|check|recover|replicas)([^`]+)`( (?:at|there)\b)?/g;
+
+// `client` says how to connect to this node's API port, once the node has responded.
+export const connection = { client: null };
+
+// Returns a message whose commands in backticks reach this cluster.
+export function withConnection(message) {
+  if (!connection.client) return message;
+  return message.replace(inMessage, (_, command, elsewhere = "") => {
+    const flags = elsewhere ? "--address=URL" : connectionFlags(connection.client);
+    return `\`${words("regatta", command, flags)}\`${elsewhere}`;
+  });
+}
 
 export function commands(client, table, key) {
   const found = { curl: curl(client, table, key), grpcurl: grpcurl(client, table, key) };
@@ -12,7 +25,7 @@ export function commands(client, table, key) {
   return own ? { ...found, "regatta get": own } : found;
 }
 
-const quoted = (text) => (/^[\w./:=@%+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+const quoted = (text) => (/^(?!=)[\w./:=@%+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 const words = (...found) => found.flat().filter(Boolean).join(" ");
 
 // Returns the address of the API port, as seen from this browser.
@@ -53,9 +66,18 @@ function grpcurl(client, table, key) {
   );
 }
 
-function get(client, table, key) {
+// The address is always given, since the user's variables or context may name another cluster.
+function connectionFlags(client) {
   const { scheme, path, host } = target(client);
-  const address = `${scheme}://${path ?? host}`;
+  return [
+    `--address=${quoted(`${scheme}://${path ?? host}`)}`,
+    scheme.endsWith("s") && client.is_self_signed && "--insecure",
+    client.wants_certificate && "--cert client.crt --key client.key",
+    client.wants_token && '--token "$TOKEN"',
+  ];
+}
+
+function get(client, table, key) {
   if (!isText(toText(table))) return null;
   const isPlain = isText(toText(key));
   const names = [
@@ -64,10 +86,7 @@ function get(client, table, key) {
   ];
   return words(
     "regatta get",
-    address !== here && `--address=${quoted(address)}`,
-    scheme.endsWith("s") && client.is_self_signed && "--insecure",
-    client.wants_certificate && "--cert client.crt --key client.key",
-    client.wants_token && '--token "$TOKEN"',
+    connectionFlags(client),
     !isPlain && "--in hex",
     names.some((one) => one.startsWith("-")) && "--",
     names.map(quoted),

@@ -1,5 +1,6 @@
 // Builds elements from text and other elements. Nothing here ever parses markup.
 
+import { withConnection } from "./commands.js";
 import { time } from "./format.js";
 
 // Creates an element. Properties that start with "on" are listeners, and false properties are omitted.
@@ -70,7 +71,8 @@ export function markChange(row, changed) {
 
 // Returns a message to show instead of a page or a part of one.
 export function note(text, kind = "empty") {
-  return h("p", { class: kind, role: kind === "problem" ? "alert" : null }, text);
+  const content = typeof text === "string" ? withConnection(text) : text;
+  return h("p", { class: kind, role: kind === "problem" ? "alert" : null }, content);
 }
 
 // Like fill(), but patches only what differs, which keeps focus and selection. Does not copy listeners.

@@ -42,13 +42,11 @@ export function lag(lag_ms) {
   return `${count(Math.ceil((lag_ms * 10) / unit_ms) / 10)} ${unit}`;
 }
 
-const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
-const day = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium" });
-
-// Returns the time of day, with the date if that isn't today.
+// Formats a local time as the command line does, so that --at and --to take it as the same moment.
 export function time(date) {
-  const isToday = date.toDateString() === new Date().toDateString();
-  return isToday ? clock.format(date) : `${day.format(date)}, ${clock.format(date)}`;
+  const offset_ms = -date.getTimezoneOffset() * 60_000;
+  const local = new Date(date.getTime() + offset_ms).toISOString().slice(0, -1).replace("T", " ");
+  return `${local}${offset_ms < 0 ? "-" : "+"}${new Date(Math.abs(offset_ms)).toISOString().slice(11, 16)}`;
 }
 
 export function plural(value, one, many = `${one}s`) {

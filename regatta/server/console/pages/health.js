@@ -1,6 +1,7 @@
 // The health of the node that serves the console, and of the other members. Every page shows it.
 
 import { call, contact } from "./api.js";
+import { connection } from "./commands.js";
 import { h, note, renew, repeat } from "./dom.js";
 import { describeRole } from "./following.js";
 import { duration, time } from "./format.js";
@@ -26,6 +27,7 @@ export function watch() {
   const look = async () => {
     try {
       health.now = await call("health", {}, answer_ms_max);
+      connection.client = health.now.client;
       health.refusal = "";
     } catch (error) {
       if (error.status >= 500) health.refusal = error.message; // the node is starting or stopping

@@ -138,9 +138,11 @@ class History {
 }
 
 function describeExtent({ retention_ms, oldest_revision, oldest_time_ms }, following) {
-  const where = following?.is_local === false ? " in the leader cluster" : "";
-  if (retention_ms === 0)
-    return note(`This table's history is off. \`regatta tables\` can switch it on${where}.`);
+  const where = following?.is_local === false ? " at the leader cluster" : "";
+  if (retention_ms === 0) {
+    const command = "`regatta tables set-retention TABLE --to=1d`";
+    return note(`This table's history is off. To switch it on, run ${command}${where}.`);
+  }
   return facts(
     `History since revision ${count(oldest_revision)}`,
     oldest_time_ms > 0 && time(new Date(oldest_time_ms)),

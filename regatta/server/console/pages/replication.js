@@ -2,6 +2,7 @@
 
 import { call } from "./api.js";
 import { drawClusters } from "./cluster-tree.js";
+import { withConnection } from "./commands.js";
 import { h, note, renew, repeat, table } from "./dom.js";
 import { delayMark, mark, stateMark } from "./following.js";
 import { address, count, fromText, lag } from "./format.js";
@@ -24,7 +25,7 @@ export async function show(place, _path, signal) {
 
 function describe({ leader, problem, is_promoted, is_replaced, followers }) {
   if (leader) {
-    const rewind = ["Replaced: run ", h("code", null, "regatta replication rewind"), " in this cluster."];
+    const rewind = "Replaced: run `regatta replication rewind` in this cluster.";
     return [
       is_replaced && note(rewind, "warning"),
       problem !== "" && note(`Not connected: ${problem}`, "warning"),
@@ -72,6 +73,6 @@ function stateOf({ state, waits_for, delay_ms }) {
   return [
     state ? stateMark(state) : mark("followed", "good"),
     delay_ms > 0 && [" ", delayMark(delay_ms)],
-    waits_for !== "" && [" ", h("small", null, waits_for)],
+    waits_for !== "" && [" ", h("small", null, withConnection(waits_for))],
   ];
 }
