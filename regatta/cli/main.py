@@ -5,6 +5,7 @@ import os
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
+from contextvars import Context
 from io import TextIOWrapper
 from typing import NoReturn
 
@@ -39,13 +40,20 @@ def exit_on_sigterm() -> None:
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command and return its exit code. Errors are printed in at most two lines."""
     open_standard_streams()
-    arguments = sys.argv[1:] if arguments is None else arguments
+    # The context limits what `regatta.cli.output.commands` records to this command.
+    return Context().run(run_and_report, sys.argv[1:] if arguments is None else arguments)
+
+
+def run_and_report(arguments: Sequence[str]) -> int:
+    """Run the command, print its error if it fails, and return its exit code."""
     try:
         return run(arguments)
     except Misread as error:
         from regatta.cli.arguments.suggestion import suggested  # slow, and rarely needed
+        from regatta.cli.client.target import choose_for_hint
 
         error.remedy = suggested(arguments) or error.remedy
+        choose_for_hint(arguments, error.remedy)
         print_error(error)
         return exit_code_of(error)
     except StartError as error:
@@ -95,9 +103,11 @@ def command(name: str, arguments: Sequence[str]) -> int:
 
 def print_error(error: StartError) -> None:
     """Print an error and, if it has one, its remedy on standard error."""
+    from regatta.cli.output.commands import with_connection  # a node starts without it
+
     lines = [f"regatta: {error}", error.remedy]
     try:
-        text = (printable(line, lines=True) for line in filter(None, lines))
+        text = (printable(with_connection(line), lines=True) for line in filter(None, lines))
         print("\n".join(text), file=sys.stderr, flush=True)
     except OSError:
         return  # standard error is closed: only the exit code can report the error

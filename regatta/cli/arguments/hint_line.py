@@ -1,7 +1,6 @@
 """Formats a suggested command line so that it is safe to paste into a shell."""
 
 import re
-import shlex
 from argparse import _SubParsersAction
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -9,6 +8,7 @@ from typing import NamedTuple
 from regatta.base.errors import StartError
 from regatta.base.printable import UNSAFE
 from regatta.cli.arguments.parser import Parser
+from regatta.cli.output.commands import shell_line
 from regatta.cli.registry import module_of
 
 length_max = 300
@@ -39,10 +39,10 @@ class HintLine(NamedTuple):
             words = [*action, *flags, "--", *operands]
         if not is_valid(root, words):
             return ""
-        words = ["regatta", self.command, *words, *self.run]
+        words = [self.command, *words, *self.run]
         if any(UNSAFE.search(word) or UNQUOTABLE.search(word) for word in words):
             return ""
-        line = " ".join(map(quoted, words))
+        line = shell_line(words)
         return line if len(line) <= length_max else ""
 
 
@@ -67,9 +67,3 @@ def is_valid(parser: Parser, words: Sequence[str]) -> bool:
 def words_of(flag: str) -> list[str]:
     """Return a flag as it is usually written: a short one has its value as the next word."""
     return [flag] if flag.startswith("--") else flag.split("=", 1)
-
-
-def quoted(word: str) -> str:
-    """Return a word quoted for a shell, also for zsh, which expands a leading equals sign."""
-    found = shlex.quote(word)
-    return f"'{word}'" if found.startswith("=") else found

@@ -140,9 +140,9 @@ class Parser(argparse.ArgumentParser):
         if flag.nargs == argparse.OPTIONAL:
             return [name]
         if waiting and waiting[0] not in self.flags and name != "--token":
-            import shlex
+            from regatta.cli.output.commands import quoted
 
-            remedy = f"If {waiting[0]} is its value, write {shlex.quote(f'{name}={waiting[0]}')}."
+            remedy = f"If {waiting[0]} is its value, write {quoted(f'{name}={waiting[0]}')}."
             raise StartError(f"{name} needs a value", remedy, usage=True)
         raise Misread(f"{name} needs a value", f"Run `{self.prog} --help` for usage.")
 

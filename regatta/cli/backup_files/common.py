@@ -15,6 +15,7 @@ from regatta.base.printable import printable
 from regatta.cli.client import target
 from regatta.cli.exits import NOT_FOUND, CommandError
 from regatta.cli.formats.encoding import as_utf8
+from regatta.cli.output.commands import with_connection
 from regatta.cli.output.text import counted, print_notice, print_text, replace_notice
 from regatta_client import BackupListener, CopiedTable
 from regatta_client.backup_directory import DirectoryStorage, Rewrite
@@ -148,6 +149,7 @@ class ResultPrinter(BackupListener):
 
     def note(self, text: str) -> None:
         """Print a non-fatal problem."""
+        text = with_connection(text)
         self._clear()
         line = json.dumps({"event": "note", "text": text}) if self._as_json else printable(text)
         print_notice(line)

@@ -166,7 +166,7 @@ def explained(error: "RegattaError", table: str = "", found: Target | None = Non
         return CommandError(error.text, exit_code=NOT_FOUND)
     if error.code == "OUT_OF_RANGE":
         if error.reason in (Reason.REVISION_COMPACTED, Reason.FUTURE_REVISION):
-            remedy = "`regatta history TABLE` shows the revisions and times that can be read."
+            remedy = "`regatta history` shows the revisions and times that can be read."
             return CommandError(with_local_time(as_flags(error.text)), remedy)
         problem, _, remedy = as_flags(error.text).rpartition(": ")
         if not problem:

@@ -8,6 +8,7 @@ from regatta.base.printable import listed, printable
 from regatta.cli.client.factory import client_of
 from regatta.cli.client.target import Target
 from regatta.cli.output.columns import aligned
+from regatta.cli.output.commands import with_connection
 
 if TYPE_CHECKING:
     from regatta_client import Client, MemberStatus, Status
@@ -115,7 +116,11 @@ def entries_behind(node: int, answers: dict[int, Answer]) -> int | None:
 def as_text(nodes: list[NodeHealth]) -> str:
     """Format node health as a table, followed by a line for each problem."""
     lines = [*aligned(rows(nodes))]
-    lines += [f"node {one.id}: {printable(text)}" for one in nodes for text in one.problems]
+    lines += [
+        f"node {one.id}: {printable(with_connection(text))}"
+        for one in nodes
+        for text in one.problems
+    ]
     return "\n".join(lines)
 
 

@@ -38,7 +38,7 @@ def check(options: argparse.Namespace) -> None:
     if (options.action == SET) is (options.max_bytes is None and options.max_keys is None):
         raise StartError(
             "set-quota must be used together with --max-bytes or --max-keys",
-            "For example: regatta tables set-quota users --max-bytes=2GiB",
+            "For example: `regatta tables set-quota users --max-bytes=2GiB`",
             usage=True,
         )
 

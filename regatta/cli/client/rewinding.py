@@ -18,6 +18,7 @@ from regatta.base.printable import printable
 from regatta.cli.client.lost_writes import LostWrites, read_lost_writes, table_events
 from regatta.cli.exits import FAILED, SUCCESS
 from regatta.cli.output.columns import clipped, print_rows
+from regatta.cli.output.commands import with_connection
 from regatta.cli.output.confirmation import check_can_confirm, is_confirmed
 from regatta.cli.output.text import counted, print_notice, print_text
 
@@ -188,7 +189,7 @@ def wait_until_rewound(client: "Client", tables: Sequence[str]) -> None:
         elif now_s > connected_s + stuck_s_max:
             problem = f"the rewind waits for the leader cluster: {status.problem}"
             raise StartError(problem, "It continues by itself: see `regatta replication status`.")
-        news = {f"{one.name}: {one.waits_for}" for one in waiting} - told
+        news = {f"{one.name}: {with_connection(one.waits_for)}" for one in waiting} - told
         if now_s > begun_s + 2 and len(told) < 2 * len(names):
             if not told:
                 print_notice("regatta: the rewind continues if you interrupt this command")

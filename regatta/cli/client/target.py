@@ -2,7 +2,9 @@
 
 import argparse
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from itertools import pairwise, takewhile
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -10,7 +12,9 @@ from regatta.base.errors import StartError
 from regatta.cli.arguments.times import seconds
 from regatta.cli.client import context_file
 from regatta.cli.client.addresses import PLAINTEXT, urls_in
+from regatta.cli.client.connection_flags import flags_for
 from regatta.cli.client.context_file import Context
+from regatta.cli.output import commands
 from regatta.cli.output.text import print_notice
 from regatta_client.address import parse_address
 
@@ -128,14 +132,57 @@ def find(options: argparse.Namespace) -> Target:
 
     Raises StartError for invalid or conflicting values.
     """
-    given, variables = given_in(options), from_environment()
+    return target_of(choose(options))
+
+
+def choose(options: argparse.Namespace) -> Context:
+    """Return the unvalidated settings, and make suggested commands use them. Raises StartError."""
+    settings, flags = resolve(options)
+    table = getattr(options, "table", "")
+    commands.running.set(commands.Invocation(flags, table if isinstance(table, str) else ""))
+    return settings
+
+
+def choose_for_hint(typed: Sequence[str], hint: str) -> None:
+    """Call choose() for a command line that cannot be parsed, and that *hint* may correct."""
+    given: dict[str, Any] = {"context": None}
+    for words in typed, commands.arguments_in(hint):
+        for word, following in pairwise([*takewhile("--".__ne__, words), ""]):
+            flag, equals, value = word.partition("=")
+            name = flag.removeprefix("--").replace("-", "_")
+            if flag == "--insecure":
+                given[name] = not equals or value.lower() in TRUE
+            elif flag.startswith("--") and name in (*NAMES, "context"):
+                given[name] = value if equals else following
+    given["token"] = "" if "token" in given else None  # it overrides a token file
+    with suppress(StartError):  # the corrected command reports it
+        choose(argparse.Namespace(**given))
+
+
+def resolve(options: argparse.Namespace) -> tuple[Context, list[str]]:
+    """Return the settings, and the flags that select them in a later command. Raises StartError.
+
+    The flags also stand for variables and for the current context, which may differ by then.
+    """
+    given, variables, contexts = given_in(options), from_environment(), context_file.read()
+    name = options.context or os.environ.get("REGATTA_CLIENT_CONTEXT") or contexts.used
+    saved = contexts.find(name)
     if options.context:  # given as a flag, so it takes precedence over the variables
-        return target_of(merge(given, context_file.read().find(options.context), variables))
-    saved = context_file.read().find(os.environ.get("REGATTA_CLIENT_CONTEXT", ""))
-    address = (variables | given).get("address")
-    if address and not set(urls_in(address)) <= set(urls_in(saved.get("address", ""))):
-        saved = {}  # its token must not be sent to another node
-    return target_of(merge(given, variables, saved))
+        settings = merge(given, saved, variables)
+    else:
+        address = (variables | given).get("address")
+        if address and not set(urls_in(address)) <= set(urls_in(saved.get("address", ""))):
+            name, saved = "", {}  # its token must not be sent to another node
+        settings = merge(given, variables, saved)
+        if "token" in variables and saved.keys() & {"token", "token_file"}:
+            name, saved = "", {}  # --context would override the variable
+    repeated = {
+        one: settings[one]
+        for group in GROUPS
+        if any(settings.get(one) != saved.get(one) for one in group)
+        for one in settings.keys() & group
+    }
+    return settings, flags_for(repeated, name)
 
 
 def has_default_address() -> bool:

@@ -41,11 +41,11 @@ KINDS = {
         AS_CSV,
     ),
     rb"PK\x03\x04.*opendocument": ("a LibreOffice document (ods)", AS_CSV),
-    rb"PK\x03\x04": ("a zip archive", "Extract it: unzip -p FILE | regatta load TABLE"),
+    rb"PK\x03\x04": ("a zip archive", "Extract it: `unzip -p FILE | regatta load TABLE`"),
     rb"\xd0\xcf\x11\xe0": ("an old Excel workbook (xls)", AS_CSV),
     rb"SQLite format 3\0": (
         "a SQLite database",
-        f"{SQL}: sqlite3 -csv -header FILE 'select key, value from NAME' | regatta load TABLE",
+        f"{SQL}: `sqlite3 -csv -header FILE 'select key, value from NAME' | regatta load TABLE`",
     ),
     rb"REDIS\d{4}[\xf0-\xff]|\*\d+\r\n\$\d+\r\n": (
         "a Redis RDB or AOF file",
@@ -53,15 +53,15 @@ KINDS = {
     ),
     rb".{16}\xed\xda\x0c\xed": (
         "an etcd snapshot",
-        "Export from a running etcd: etcdctl get '' --prefix -w json | regatta load TABLE",
+        "Export from a running etcd: `etcdctl get '' --prefix -w json | regatta load TABLE`",
     ),
     rb"meta\.json\0.*ustar": (
         "a Consul snapshot",
-        "Export from a running Consul: consul kv export | regatta load TABLE",
+        "Export from a running Consul: `consul kv export | regatta load TABLE`",
     ),
     rb".{148}[0-7 ]{6}[0-7 \0][ \0].{101}ustar( {2})?\0": (
         "a tar archive",
-        "Extract it: tar xOf FILE | regatta load TABLE",
+        "Extract it: `tar xOf FILE | regatta load TABLE`",
     ),
     rb"%PDF-\d\.\d(\s|$)": ("a PDF", "Export the table as CSV from the program that created it."),
     rb"(\xef\xbb\xbf)?\s*<(?i:!doctype\s+html|html|head|body|table)[\s>]": (
@@ -201,5 +201,5 @@ def compressed(kind: str) -> Refused:
     """Return the error for an unsupported compression format."""
     return Refused(
         f"the input is compressed with {kind}",
-        f"Decompress it: {kind} -dc FILE | regatta load TABLE",
+        f"Decompress it: `{kind} -dc FILE | regatta load TABLE`",
     )

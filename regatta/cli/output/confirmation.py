@@ -7,9 +7,14 @@ from regatta.base.printable import printable
 from regatta.cli.output.text import print_notice
 
 
+def can_confirm() -> bool:
+    """Return whether there is a terminal to ask on."""
+    return sys.stdin.isatty() and sys.stderr.isatty()
+
+
 def check_can_confirm() -> None:
     """Raise StartError if there is no terminal."""
-    if not (sys.stdin.isatty() and sys.stderr.isatty()):
+    if not can_confirm():
         raise StartError("cannot ask for confirmation without a terminal", "Add --yes.", usage=True)
 
 

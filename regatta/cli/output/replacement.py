@@ -1,9 +1,8 @@
 """Prints the result of `regatta load --replace`."""
 
-import shlex
 from typing import TYPE_CHECKING
 
-from regatta.base.printable import printable
+from regatta.cli.output.commands import command_line
 from regatta.cli.output.text import counted, print_notice, print_text
 
 if TYPE_CHECKING:
@@ -30,6 +29,5 @@ def print_replacement(result: "Replacement", table: str, *, is_dry_run: bool) ->
     if result.drops_history:
         print_notice(DROPS_HISTORY)
     elif not is_dry_run:
-        flag = f"--to={result.previous_revision}"
-        words = [flag, "--", table] if table.startswith("-") else [table, flag]
-        print_text(f"to undo it: {printable(shlex.join(['regatta', 'rollback', *words]))}")
+        undo = command_line("rollback", table, flags=[f"--to={result.previous_revision}"])
+        print_text(f"to undo it: {undo}")

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from regatta.base.printable import printable
 from regatta.cli.formats.json_lines import to_json
 from regatta.cli.output.columns import print_rows
+from regatta.cli.output.commands import with_connection
 from regatta.cli.output.text import counted, duration_text, print_notice, print_text
 
 if TYPE_CHECKING:
@@ -15,10 +16,10 @@ if TYPE_CHECKING:
 
 def print_status(status: "ReplicationStatus") -> None:
     """Print the node's leader cluster, a row for each table, and one for each follower node."""
-    print_text(printable(headline(status)))
+    print_text(printable(with_connection(headline(status))))
     for error in status.errors:
         if error != status.problem:
-            print_text(printable(error))
+            print_text(printable(with_connection(error)))
     if status.tables:
         head = "TABLE", "REVISION", "LEADER", "LAG", "STATE"
         print_rows([head, *map(table_row, status.tables)])
@@ -70,7 +71,7 @@ def table_row(table: "FollowedTable") -> Sequence[str]:
     """Return the row for a followed table."""
     delay = f", delayed by {duration_text(table.delay_s)}" if table.delay_s else ""
     leader = f"{table.leader_revision:,}" if table.leader_revision else "?"
-    state = table.waits_for or f"followed{delay}"
+    state = with_connection(table.waits_for) or f"followed{delay}"
     return table.name, f"{table.revision:,}", leader, lag_text(table.lag_s), state
 
 

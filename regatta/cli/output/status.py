@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from regatta.base.printable import printable
 from regatta.cli.output.columns import aligned
+from regatta.cli.output.commands import with_connection
 
 if TYPE_CHECKING:
     from regatta_client import Status
@@ -13,7 +14,8 @@ if TYPE_CHECKING:
 def as_text(status: "Status") -> str:
     """Format a node's status as human-readable lines."""
     head = f"node {status.id}, version {status.version}"
-    lines = [head, *(f"{label_of(error)}: {printable(error)}" for error in status.errors)]
+    errors = map(with_connection, status.errors)
+    lines = [head, *(f"{label_of(error)}: {printable(error)}" for error in errors)]
     return "\n".join([*lines, *aligned(rows(status))])
 
 

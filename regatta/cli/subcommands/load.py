@@ -3,7 +3,7 @@
 import argparse
 import codecs
 import os
-import shlex
+import re
 import signal
 import stat
 import sys
@@ -29,6 +29,7 @@ from regatta.cli.importers.table_layout import SEPARATORS
 from regatta.cli.importers.text_stream import LINE_ENDS
 from regatta.cli.importers.validation import FORMATS, KEY, Ambiguous, ImportOptions
 from regatta.cli.output import progress_bar
+from regatta.cli.output.commands import command_line, quoted, with_connection
 from regatta.cli.output.replacement import print_replacement
 from regatta.cli.output.text import counted, print_notice, print_text
 
@@ -56,6 +57,8 @@ read. An interrupted replacement changes nothing, and `regatta rollback` undoes 
 FORMATS_HELP = "input format (default: detect); " + "; ".join(map(": ".join, FORMATS.items()))
 UNCHANGED = "Nothing was changed."
 IN_DOUBT = "The table may have been replaced: `regatta history` shows if so. It is safe to repeat."
+# What a node says about one request is not true of the whole load.
+REQUEST_OUTCOME = r"[,;:] (?:and |so )?nothing was (?:changed|written)|^nothing was written: "
 max_deleted = 0.5  # the default share of keys that a replacement may delete
 shown_every = 256  # keys between progress updates
 
@@ -63,6 +66,7 @@ shown_every = 256  # keys between progress updates
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
+    target.choose(options)
     wanted = wanted_by(options)
     check_replacement_flags(options)
     if options.file is None and sys.stdin.isatty():
@@ -142,7 +146,7 @@ def columns_of(options: argparse.Namespace) -> tuple[str, ...]:
     names: tuple[str, ...] = options.columns
     if options.whole_row and len(names) == 2:
         problem = "with --whole-row, --columns names only the key column"
-        raise StartError(problem, f"Use --columns={shlex.quote(names[0])}.", usage=True)
+        raise StartError(problem, f"Use --columns={quoted(names[0])}.", usage=True)
     if options.whole_row:
         return (names or (KEY,)) * 2
     if len(names) == 1:
@@ -214,7 +218,9 @@ def store(options: argparse.Namespace, pairs: Iterable[Puts], file: BinaryIO) ->
         except RegattaError as error:
             end = explained(error, options.table, found)
             remedy = f"{end.remedy} {resume_hint(sender, options)}".strip()
-            raise CommandError(str(end), remedy, exit_code=end.exit_code) from None
+            raise CommandError(
+                re.sub(REQUEST_OUTCOME, "", str(end)), remedy, exit_code=end.exit_code
+            ) from None
         except StartError as error:
             count = sender.stored + options.skip
             rest = f"All earlier keys were stored. Fix the input, and resume with --skip={count}."
@@ -272,7 +278,7 @@ def replace(options: argparse.Namespace, wanted: ImportOptions, file: BinaryIO) 
                     raise CommandError(problem, remedy, exit_code=NOT_FOUND) from None
                 raise guard_error(error) or explained(error, options.table, found) from None
     except KeyboardInterrupt:
-        print_notice(f"regatta: interrupted. {outcome}")
+        print_notice(with_connection(f"regatta: interrupted. {outcome}"))
         raise
     except StartError as error:
         remedy = f"{error.remedy} {outcome}".strip()
@@ -300,6 +306,10 @@ def after(count: int, pairs: Iterable[Puts]) -> Iterator[Puts]:
 def resume_hint(sender: "BulkWriter", options: argparse.Namespace) -> str:
     """Describe how many keys were stored, and how to resume."""
     count = sender.stored + options.skip
+    if later_count := sender.stored_later:
+        resume = f"Resume with --skip={count}." if count else "Load the whole input again."
+        later = f"at least {later_count:,} from later in the input"
+        return f"{counted(count, 'key')} stored so far, and {later}. {resume}"
     if not count:
         return "0 keys stored."
     return f"{counted(count, 'key')} stored so far. Resume with --skip={count}."
@@ -329,12 +339,12 @@ def print_notes(notes: Notes) -> None:
 def prompt_for_input(table: str) -> None:
     """Prompt for terminal input. Raises StartError if *table* is actually a file name."""
     if Path(table).is_file():
-        line = shlex.join(["regatta", "load", "TABLE", table])
+        line = command_line("load", "TABLE", table)
         remedy = f"Run `{line}`. To type the input instead, add - after the table name."
         raise StartError(f"missing table name: {table} is a file", remedy, usage=True)
     print_notice(
         'Type lines such as {"key": "ada", "value": "1"}, and finish with Ctrl-D. '
-        "`regatta load TABLE FILE` reads a file."
+        f"`{command_line('load', table, 'FILE')}` reads a file."
     )
 
 

@@ -11,6 +11,7 @@ from regatta.cli.client import rewinding, target
 from regatta.cli.client.connection import connected, one_node
 from regatta.cli.exits import FAILED, SUCCESS
 from regatta.cli.output.columns import print_rows
+from regatta.cli.output.commands import with_connection
 from regatta.cli.output.confirmation import is_confirmed
 from regatta.cli.output.replication_status import print_json, print_status
 from regatta.cli.output.text import counted, print_notice, print_text
@@ -95,7 +96,7 @@ def switchover(client: "Client", options: argparse.Namespace) -> int:
     try:
         done = client.switchover(*options.advertise)
     except KeyboardInterrupt:
-        print_notice(INTERRUPTED)
+        print_notice(with_connection(INTERRUPTED))
         raise
     if not done.former_leader:
         print_text("this cluster already accepts writes")

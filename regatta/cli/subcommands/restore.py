@@ -15,9 +15,10 @@ from regatta.cli.backup_files.common import (
     print_list,
     storage_of,
 )
-from regatta.cli.client.connection import connected
+from regatta.cli.client.connection import connected, table_exists
 from regatta.cli.exits import SUCCESS, WRONG_USAGE, CommandError
 from regatta.cli.formats.encoding import as_utf8
+from regatta.cli.output.confirmation import can_confirm, is_confirmed
 from regatta.cli.output.text import counted
 from regatta_client import CopiedTable
 from regatta_client.backup_reader import BackupReader
@@ -50,6 +51,8 @@ def run(arguments: Sequence[str]) -> int:
         source = BackupReader(location, notes)
         check_selection(options, source)
     with files_explained("read", location), connected(options) as client:
+        if not may_proceed(client, options):
+            return SUCCESS
         report = RestoreReport(client, as_json=options.json)
         if options.give_up:
             chosen = source.names(options.table, options.to)
@@ -62,6 +65,16 @@ def run(arguments: Sequence[str]) -> int:
         )
     report.result("finished", f"restored {counted(len(tables), 'table')}", tables=len(tables))
     return SUCCESS
+
+
+def may_proceed(client: "Client", options: argparse.Namespace) -> bool:
+    """On a terminal, ask before --as replaces a table. Return false if the user declines."""
+    name = options.as_name
+    if name is None or options.give_up or options.yes or not can_confirm():
+        return True
+    if not table_exists(client.table(name.encode())):
+        return True
+    return is_confirmed(f"Replace all keys of the table {name} with those of the backup?")
 
 
 def check_selection(options: argparse.Namespace, source: BackupReader) -> None:
@@ -102,6 +115,9 @@ def parser() -> Parser:
         "--give-up",
         action="store_true",
         help="cancel unfinished restores of the tables and free their disk space",
+    )
+    found.add_argument(
+        "--yes", action="store_true", help="do not ask before --as replaces an existing table"
     )
     add_flags(found)
     return found

@@ -11,6 +11,7 @@ from regatta.cli.client import health, target
 from regatta.cli.client.connection import connected, one_node
 from regatta.cli.exits import FAILED, SUCCESS, CommandError
 from regatta.cli.formats.json_lines import to_json
+from regatta.cli.output.commands import with_connection
 from regatta.cli.output.status import as_text
 from regatta.cli.output.text import is_terminal, print_text, write
 
@@ -68,7 +69,7 @@ def watch(
         except CommandError as error:
             if error.usage:
                 raise
-            display(printable(str(error)))
+            display(printable(with_connection(str(error))))
 
 
 def as_json(status: "Status") -> str:

@@ -15,7 +15,7 @@ from regatta.cli.client import quotas, refilling, table_listing, target
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats.encoding import as_utf8
-from regatta.cli.output.confirmation import is_confirmed
+from regatta.cli.output.confirmation import can_confirm, is_confirmed
 from regatta.cli.output.facts import add_format_flag, print_facts
 from regatta.cli.output.text import print_notice
 from regatta_client.errors import about
@@ -52,6 +52,7 @@ COPY_WARNING = (
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
+    target.choose(options)
     check(options)
     with connected(options) as client:
         if options.deleted:
@@ -63,8 +64,7 @@ def run(arguments: Sequence[str]) -> int:
         elif options.action == UNDELETE:
             undelete(client, options.names, options.format)
         elif options.action == RETAIN:
-            kept_s = None if options.to == DEFAULT else options.to
-            change(options.names, lambda name: client.table(name.encode()).set_retention(kept_s))
+            set_retention(client, options)
         elif options.action in (quotas.SET, quotas.LIST):
             quotas.run(client, options)
         elif options.action == RAISE:
@@ -85,6 +85,16 @@ def delete(client: "Client", name: str) -> None:
         print_notice(COPY_WARNING.format(printable(name)))
 
 
+def set_retention(client: "Client", options: argparse.Namespace) -> None:
+    """Set the retention of tables. On a terminal, ask before switching their history off."""
+    question = f"Switch off and drop the history of {', '.join(options.names)}?"
+    must_ask = options.to == 0 and not options.yes and can_confirm()
+    if must_ask and not is_confirmed(f"{question} This cannot be undone."):
+        return
+    kept_s = None if options.to == DEFAULT else options.to
+    change(options.names, lambda name: client.table(name.encode()).set_retention(kept_s))
+
+
 def check(options: argparse.Namespace) -> None:
     """Raise StartError unless the names and the flags fit the action."""
     quotas.check(options)
@@ -94,10 +104,10 @@ def check(options: argparse.Namespace) -> None:
             "list takes no table names, and the other actions require them", remedy, usage=True
         )
     if (options.action == RAISE) is (options.above is None):
-        remedy = "For example: regatta tables raise-revision locks --above=5000"
+        remedy = "For example: `regatta tables raise-revision locks --above=5000`"
         raise StartError("raise-revision and --above must be used together", remedy, usage=True)
     if (options.action == RETAIN) is (options.to is None):
-        remedy = "For example: regatta tables set-retention users --to=7d"
+        remedy = "For example: `regatta tables set-retention users --to=7d`"
         raise StartError("set-retention and --to must be used together", remedy, usage=True)
     if options.force and options.action != REFILL:
         raise StartError(
@@ -159,9 +169,7 @@ def parser() -> Parser:
         "quotas or refill",
     )
     found.add_argument("names", type=as_utf8, nargs="*", metavar="NAME", help="table names")
-    found.add_argument(
-        "--yes", action="store_true", help="delete or refill without asking for confirmation"
-    )
+    found.add_argument("--yes", action="store_true", help="do not ask for confirmation")
     found.add_argument(
         "--force", action="store_true", help="refill even if skipped records cost most keys"
     )

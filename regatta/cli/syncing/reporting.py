@@ -2,21 +2,18 @@
 
 import argparse
 import itertools
-from collections.abc import Iterator
 from contextlib import suppress
 
 from regatta.base.printable import printable
-from regatta.cli.arguments.hint_line import quoted
-from regatta.cli.formats.encoding import escape, readable
 from regatta.cli.formats.json_lines import field, to_json
 from regatta.cli.output import differences
+from regatta.cli.output.commands import command_line
 from regatta.cli.output.pairs import as_list
 from regatta.cli.output.text import counted, discard, print_notice, write
 from regatta.cli.syncing.attempts import Sync
 from regatta_client import Difference, RegattaError, Table
 
 COUNTS = ("created", "changed", "deleted")
-CONNECTION_FLAGS = ("context", "address", "ca", "cert", "key", "token_file")  # not the token
 NO_UNDO = "regatta: this sync cannot be rolled back: the table has no history of its earlier state"
 
 
@@ -89,32 +86,12 @@ def summary(sync: Sync, table_name: str) -> str:
 def undo_command(table: Table, sync: Sync, options: argparse.Namespace) -> str | None:
     """Return the shell command that undoes a sync, or None if the history cannot."""
     plan, to = sync.plans[0], sync.steps[0].previous_revision
-    flags = list(prefix_flags(plan.scope.prefix))
+    name, prefix = options.table, plan.scope.prefix
     if not (plan.has_table and to):  # there is no earlier revision, and there were no keys
-        command, flags = "del", flags or ["--all"]
-    elif any(step.drops_history for step in sync.steps) or not has_history(table):
+        return command_line("del", name, prefix=prefix, flags=[] if prefix else ["--all"])
+    if any(step.drops_history for step in sync.steps) or not has_history(table):
         return None
-    else:
-        command, flags = "rollback", [*flags, f"--to={to}"]
-    for name in CONNECTION_FLAGS:
-        if value := getattr(options, name):
-            flags.append(f"--{name.replace('_', '-')}={value}")
-    if options.insecure:
-        flags.append("--insecure")
-    name = options.table
-    words = [*flags, "--", name] if name.startswith("-") else [name, *flags]
-    return printable(" ".join(map(quoted, ["regatta", command, *words])))
-
-
-def prefix_flags(prefix: bytes) -> Iterator[str]:
-    """Yield the flags that select a prefix of any bytes."""
-    if not prefix:
-        return
-    text = readable(prefix)
-    if text.encode() != prefix:
-        yield "--in=escaped"
-        text = escape(prefix)
-    yield f"--prefix={text}"
+    return command_line("rollback", name, prefix=prefix, flags=[f"--to={to}"])
 
 
 def has_history(table: Table) -> bool:

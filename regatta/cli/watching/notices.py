@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING
 
 from regatta.base.printable import printable
+from regatta.cli.output.commands import with_connection
 from regatta.cli.output.text import print_notice
 
 if TYPE_CHECKING:
@@ -23,7 +24,7 @@ async def with_notices(updates: "AsyncIterator[Update]", table: str) -> "AsyncIt
         if update.error is not None:
             if update.error.text != reason:
                 reason = update.error.text
-                shown = printable(update.error.metadata.get("problem", reason))
+                shown = printable(with_connection(update.error.metadata.get("problem", reason)))
                 print_notice(f"regatta: {shown}; retrying")
             is_waiting = True
             continue

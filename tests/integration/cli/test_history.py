@@ -15,7 +15,7 @@ from tests.integration.cli.user import User, failure, variables_of
 from tests.integration.cli.watching import client_of, watching
 
 pytestmark = pytest.mark.long
-TIME = r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d"
+TIME = r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}[-+]\d\d:\d\d"
 
 
 def rows(user: User, *arguments: object) -> list[list[str]]:
@@ -49,7 +49,7 @@ def test_reads_see_earlier_time(user: User, users: Table) -> None:
     assert user.run("get", name, "a", f"--at={between + timedelta(seconds=1)}").out == b"1"
     assert user.run("get", name, "a", "--at=0s ago") == (SUCCESS, b"2", "")
     _, problem = failure(user.run("get", name, "a", "--at=2001-02-03 04:05"))
-    assert problem.startswith("2001-02-03 04:05:00 has been compacted: the oldest available")
+    assert re.match(r"2001-02-03 04:05:00\.000\S+ has been compacted: the oldest", problem)
 
 
 def test_unreadable_revision_is_error_with_remedy(user: User, users: Table) -> None:
@@ -137,7 +137,7 @@ def test_terminal_shows_escaped_overview(user: User, users: Table) -> None:
     revisions = [users.put("a", str(number)).revision for number in range(21)]
     users.put_many({f"k{number:02}": "\x1b[2J" for number in range(25)})
     code, seen = user.see("history", name)
-    assert (code, seen.count("(undo: rollback --to=")) == (SUCCESS, 20)
+    assert (code, seen.count("(undo: regatta rollback ")) == (SUCCESS, 20)
     assert seen.count("\t\\x1b[2J\n") == 10
     assert "  and 15 more keys\n" in seen
     assert "  - a\t19\n  + a\t20\n" in seen
@@ -151,7 +151,7 @@ def test_history_shows_table_events(user: User, table: str) -> None:
     assert rows(user, "history", table, "a")[0][4:] == ["table-deleted", "a", "1", ""]
     _, seen = user.see("history", table)
     assert "  the table was deleted\n" in seen
-    assert "`regatta tables undelete`" in seen
+    assert "`regatta tables undelete " in seen
     assert user.run("history", "none").code == NOT_FOUND
 
 
@@ -200,7 +200,7 @@ def test_history_accepts_table_name_that_is_not_text(user: User) -> None:
 
 def test_history_says_that_it_is_off(user: User, users: Table) -> None:
     users.set_retention(0)
-    assert "is off; `regatta tables set-retention`" in user.run("history", users.name.decode()).err
+    assert "is off; `regatta tables set-retention " in user.run("history", users.name.decode()).err
     _, problem = failure(user.run("watch", users.name.decode(), "--previous"))
     assert problem.startswith("--previous: the table's history is off")
 

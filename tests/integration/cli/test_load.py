@@ -205,3 +205,13 @@ def test_large_unsorted_load_respects_a_low_limit_of_operations(
         assert user.run("load", "t", typed=rows).out == b"60,000 keys stored\n"
         expected = b"".join(b"%s\t%s\n" % pair for pair in sorted(dict(pairs).items()))
         assert user.run("scan", "t").out == expected
+
+
+def test_load_over_a_quota_reports_what_was_stored(user: User, users: Table) -> None:
+    name = users.name.decode()
+    user.run("tables", "set-quota", name, "--max-keys=1500")
+    rows = b"".join(b"k%04d,1\n" % number for number in range(3000))
+    done = user.run("load", name, typed=b"key,value\n" + rows)
+    assert "quota of 1500 keys: delete keys" in done.err
+    assert "nothing was" not in done.err
+    assert (users.count(), "1,000" in done.err) == (1000, True)

@@ -27,7 +27,9 @@ def listed(user: User, name: str, *flags: str) -> dict[str, object] | None:
 def test_history_shows_flag_that_undoes_delete(user: User, table: str, flag: str) -> None:
     assert user.run("del", table, flag, "--yes").code == SUCCESS
     assert user.run("put", table, "b", "later").code == SUCCESS
-    to = re.findall(r"undo: rollback (--to=\d+)", user.see("history", table, "--prefix=a")[1])[0]
+    to = re.findall(
+        r"undo: regatta rollback .* (--to=\d+)", user.see("history", table, "--prefix=a")[1]
+    )[0]
     code, seen = user.see("rollback", table, "--prefix=a", to, typed="y\n")
     assert code == SUCCESS
     assert "+ a\t1\n+ ab\t2\n" in seen
@@ -125,7 +127,7 @@ def test_deleted_table_must_be_undeleted_first(user: User, users: Table) -> None
     for line in ["rollback", name, f"--to={revision}"], ["diff", name, f"--from={revision}"]:
         done = user.run(*line)
         assert failure(done) == (NOT_FOUND, f"table not found: {name} was deleted")
-        assert "`regatta tables undelete`" in done.err
+        assert "`regatta tables undelete " in done.err
 
 
 def test_compact_asks_and_keeps_later_revisions(user: User, users: Table) -> None:

@@ -40,7 +40,7 @@ def test_only_the_difference_is_written_in_one_revision(user: User, users: Table
     new = users.get("app/new").mod_revision
     assert done.err == (
         f"synced {name} as revision {new}: 1 key created, 1 key changed, 1 key deleted, 1 unchanged"
-        f"\nto undo: regatta rollback {name} --prefix=app/ --to={new - 1}\n"
+        f"\nto undo: regatta rollback {name} --prefix=app/ --to={new - 1} {user.connection_flags}\n"
     )
     assert [(one.key, one.value, one.mod_revision) for one in users.scan()] == [
         (b"app/new", b"a\r\n", new),
@@ -110,7 +110,7 @@ def test_json_has_summary_and_differences(user: User, users: Table) -> None:
     assert found == {
         **{"revision": old, "written_revision": new, "is_staged": False, "differences": [changed]},
         **{"created": 0, "changed": 1, "deleted": 0, "unchanged": 0},
-        "undo": f"regatta rollback {users.name.decode()} --to={new - 1}",
+        "undo": f"regatta rollback {users.name.decode()} --to={new - 1} {user.connection_flags}",
     }
     found = json.loads(sync(user, users, "-o=json").out)
     assert (found["differences"], found["written_revision"], found["undo"]) == ([], 0, None)
@@ -217,7 +217,7 @@ def test_undo_names_the_same_node_or_is_not_offered(user: User, users: Table) ->
     users.put("a", "0")
     fill(user.home / "files", {"a": "1"})
     address = f"--address={user.variables['REGATTA_CLIENT_ADDRESS']}"
-    assert sync(user, users, address, "--token=sesame").err.endswith(f" {address}\n")
+    assert sync(user, users, address, "--token=sesame").err.endswith(f" {user.connection_flags}\n")
     users.set_retention(0)
     users.put("a", "0")
     assert "cannot be rolled back" in sync(user, users).err

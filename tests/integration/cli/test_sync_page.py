@@ -31,7 +31,9 @@ def test_example_prints_output_shown(user: User) -> None:
     (commands,), (out, err) = blocks("sh"), blocks("text")
     done = user.shell(f"set -e\n{commands}")
     assert (done.code, done.out.decode()) == (SUCCESS, out)
-    assert re.sub(r"\d+", "N", done.err).endswith(re.sub(r"\d+", "N", err))
+    assert re.sub(r"\d+", "N", done.err.replace(f" {user.connection_flags}", "")).endswith(
+        re.sub(r"\d+", "N", err)
+    )
 
 
 def test_recipe_publishes_the_newest_commit(tmp_path: Path, certificate: Certificate) -> None:

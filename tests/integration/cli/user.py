@@ -48,6 +48,12 @@ class User:
         programs = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
         self.variables = {"HOME": str(home), "PATH": programs, "PYTHONPATH": paths, **variables}
 
+    @property
+    def connection_flags(self) -> str:
+        """The flags that a suggested command has in place of the variables of variables_of()."""
+        address, ca = (self.variables[f"REGATTA_CLIENT_{name}"] for name in ("ADDRESS", "CA"))
+        return f"--address={address} --ca={ca}"
+
     def start(self, *arguments: object, **files: Any) -> "subprocess.Popen[bytes]":
         """Start a command; *files* are passed to Popen, usually to set the standard streams."""
         command = [sys.executable, "-m", "regatta", *map(str, arguments)]
