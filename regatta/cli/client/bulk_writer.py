@@ -60,6 +60,7 @@ class BulkWriter:
         self._put_count = self._sent_count = 0
         self._sent_s = 0.0
         self.stored = 0  # number of leading puts that are all known to be stored
+        self.stored_later = 0  # other puts that are known to be stored
 
     def write(self, puts: Puts) -> None:
         """Queue puts."""
@@ -109,7 +110,9 @@ class BulkWriter:
 
     def _wait(self) -> None:
         self._in_flight[0][1].result()
-        self.stored = self._in_flight.popleft()[2]
+        batch, _, count = self._in_flight.popleft()
+        self.stored_later = self.stored_later + len(batch) if count == self.stored else 0
+        self.stored = count
 
     def __enter__(self) -> Self:
         return self
@@ -128,7 +131,10 @@ class BulkWriter:
             self._threads.shutdown(wait=self._is_concurrent, cancel_futures=True)
             wait([future for _, future, _ in self._in_flight if future.running()], abandon_s)
             while self._in_flight and has_succeeded(self._in_flight[0][1]):
-                self.stored = self._in_flight.popleft()[2]
+                self._wait()
+            self.stored_later += sum(
+                len(batch) for batch, future, _ in self._in_flight if has_succeeded(future)
+            )
 
 
 def has_succeeded(future: "Future[None]") -> bool:

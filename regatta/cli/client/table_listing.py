@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 from regatta.base.printable import printable
 from regatta.cli.client.connection import table_exists
 from regatta.cli.formats.json_lines import field
+from regatta.cli.output.commands import command_line
 from regatta.cli.output.facts import print_facts
 from regatta.cli.output.status import size
 from regatta.cli.output.text import duration_text, is_terminal, print_notice, time_text, write
@@ -40,7 +41,8 @@ def show(client: "Client", form: str | None) -> None:
     deleted = [printable(one.name) for one in histories if one.deleted_time_ms]
     if deleted and form is None:
         names = ", ".join(deleted[:named_max]) + (", …" if deleted[named_max:] else "")
-        print_notice(f"regatta: can be undeleted: {names}; see `regatta tables --deleted`")
+        listing = command_line("tables", flags=["--deleted"])
+        print_notice(f"regatta: can be undeleted: {names}; see `{listing}`")
 
 
 def show_deleted(client: "Client", form: str | None) -> None:

@@ -1,6 +1,6 @@
 """Formats the changes in a table's history, each with the `rollback --to` that undoes it."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import groupby, islice
 from typing import TYPE_CHECKING
 
@@ -70,13 +70,20 @@ def by_revision(changes: "Iterable[HistoryChange]") -> "Iterator[Iterator[Histor
 
 
 def for_people(
-    changes: "Iterator[HistoryChange]", count_max: int | None, oldest: int, *, keys_only: bool
+    changes: "Iterator[HistoryChange]",
+    count_max: int | None,
+    undo: "Callable[[HistoryChange], str]",
+    *,
+    keys_only: bool,
 ) -> Iterator[str]:
-    """Yield a heading for one revision, and its first *count_max* changes. The rest are counted."""
+    """Yield a heading for one revision, and its first *count_max* changes. The rest are counted.
+
+    *undo* returns the command that undoes a change, or "" if there is none.
+    """
     for place, change in enumerate(islice(changes, count_max)):
         event = event_of(change)
         if not place:
-            yield heading(change, oldest)
+            yield heading(change, undo(change))
         if event in TABLE_EVENTS:
             yield f"  {TABLE_EVENTS[event]}"
         if change.before is not None or change.after is not None:
@@ -86,8 +93,8 @@ def for_people(
         yield f"  and {counted(more_count, 'more key')}"
 
 
-def heading(change: "HistoryChange", oldest: int) -> str:
+def heading(change: "HistoryChange", undo_command: str) -> str:
     """Return the revision, time and author of a change, and how to undo it."""
     author = f"  by {printable(change.author)}" if change.author else ""
-    undo = f"  (undo: rollback {flag})" if (flag := undo_flag(change, oldest)) else ""
+    undo = f"  (undo: {undo_command})" if undo_command else ""
     return f"revision {change.revision}  {time_text(change.time_ms)}{author}{undo}"

@@ -14,10 +14,11 @@ from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats import encoding
 from regatta.cli.output import differences, history_lines
+from regatta.cli.output.commands import command_line
 from regatta.cli.output.text import is_terminal, print_notice, time_text
 
 if TYPE_CHECKING:
-    from regatta_client import TableHistory
+    from regatta_client import HistoryChange, TableHistory
     from regatta_client.blocking.change_list import ChangeList
 
 shown_revisions_max, shown_keys_max = 20, 10  # on a terminal, without --limit
@@ -63,33 +64,39 @@ def run(arguments: Sequence[str]) -> int:
                 for one in changes
             )
             differences.print_lines(lines)
-        print_notice(f"regatta: {beginning(changes.status())}")
+        print_notice(f"regatta: {beginning(changes.status(), options.table)}")
     return SUCCESS
 
 
 def show(changes: "ChangeList", options: argparse.Namespace) -> None:
     """Print changes on a terminal. Without --limit, print only an overview of the newest."""
+    keys = selection.chosen(options)
+
+    def undo(change: "HistoryChange") -> str:
+        flag = history_lines.undo_flag(change, changes.oldest_rollback_revision)
+        return flag and command_line("rollback", options.table, flags=[flag], **keys)
+
     revisions = history_lines.by_revision(changes)
     keys_max = None if options.limit else shown_keys_max
     for revision in islice(revisions, None if options.limit else shown_revisions_max):
         differences.print_lines(
-            history_lines.for_people(
-                revision, keys_max, changes.oldest_rollback_revision, keys_only=options.keys
-            )
+            history_lines.for_people(revision, keys_max, undo, keys_only=options.keys)
         )
     if rest := next(revisions, None):
         print_notice(f"regatta: for earlier changes, use --to={next(rest).revision}")
 
 
-def beginning(status: "TableHistory") -> str:
+def beginning(status: "TableHistory", table: str) -> str:
     """Say where the history of a table begins."""
     name = printable(status.name)
     if not status.retention_s:
-        return f"the history of {name} is off; `regatta tables set-retention` switches it on"
+        line = command_line("tables set-retention", table, flags=["--to=1d"])
+        return f"the history of {name} is off; `{line}` switches it on"
     time = f" ({time_text(status.oldest_time_ms)})" if status.oldest_time_ms else ""
     found = f"the history of {name} begins at revision {status.oldest_revision}{time}"
     if status.deleted_time_ms:
-        return f"{found}; the table is deleted, and `regatta tables undelete` brings it back"
+        line = command_line("tables undelete", table)
+        return f"{found}; the table is deleted, and `{line}` brings it back"
     return found
 
 

@@ -15,6 +15,7 @@ from regatta.cli.exits import CONDITION_FALSE, SUCCESS, CommandError
 from regatta.cli.formats import encoding
 from regatta.cli.formats.json_lines import to_json
 from regatta.cli.output import differences
+from regatta.cli.output.commands import with_connection
 from regatta.cli.output.confirmation import is_confirmed
 from regatta.cli.output.text import counted, print_notice, print_text
 
@@ -104,7 +105,8 @@ def applied(
             timeout_s=options.timeout or math.inf,
         )
     except KeyboardInterrupt:
-        print_notice("regatta: the rollback may still take effect; `regatta history` shows if so")
+        notice = "regatta: the rollback may still take effect; `regatta history` shows if so"
+        print_notice(with_connection(notice))
         raise
 
 

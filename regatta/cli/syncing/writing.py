@@ -50,7 +50,7 @@ def operation(difference: Difference) -> Put | Delete:
 
 def transact(table: Table, plan: SyncPlan) -> SyncStep | None:
     """Write a plan with the strictest guard that fits. Return None if it is too large for any."""
-    if plan.write_count >= limits.txn_operations_max or plan.written_bytes > txn_bytes_max:
+    if is_too_large(plan):
         return None
     operations = [operation(one) for one in plan.differences()]
     for guard in guards_of(plan):
@@ -66,6 +66,19 @@ def transact(table: Table, plan: SyncPlan) -> SyncStep | None:
             raise Aborted(CONFLICT)
         return SyncStep(done.revision, done.revision - 1, is_isolated=guard.is_complete)
     return None
+
+
+def is_too_large(plan: SyncPlan) -> bool:
+    """Return whether the writes of a plan exceed a transaction even without a guard."""
+    return plan.write_count >= limits.txn_operations_max or plan.written_bytes > txn_bytes_max
+
+
+def fits_transaction(plan: SyncPlan) -> bool:
+    """Return whether a node with the default limits accepts a plan as one transaction."""
+    if is_too_large(plan):
+        return False
+    operations = [operation(one) for one in plan.differences()]
+    return any(fits(guard, operations) for guard in guards_of(plan))
 
 
 def fits(guard: TxnGuard, operations: list[Put | Delete]) -> bool:
