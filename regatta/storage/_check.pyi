@@ -26,6 +26,7 @@ class StoredRange(NamedTuple):
     byte_count: int  # total size of keys and stored values
     first_index: int  # 0 for a table
     term: int
+    logical_bytes: int = 0  # of a table
 
 class FormerTable(NamedTuple):
     """The former contents of an emptied, replaced or deleted table, which are kept as history."""

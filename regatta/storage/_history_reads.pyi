@@ -5,19 +5,32 @@ from regatta.storage.eras import EndedEra, Era, HistoryUsage
 
 reordered_ms_max: int  # by how much the time of a change may be raised to that of the previous one
 
-def era_from(snapshot: ReadSnapshot, name: bytes, revision: int) -> EndedEra | None:
+def era_from(
+    snapshot: ReadSnapshot, name: bytes, revision: int, *, or_detached: bool = False
+) -> EndedEra | None:
     """Return the first ended era of a table name whose last revision is at least *revision*."""
 
 def era_before(
-    snapshot: ReadSnapshot, name: bytes, revision: int = ..., time_ms: int = ...
+    snapshot: ReadSnapshot,
+    name: bytes,
+    revision: int = ...,
+    time_ms: int = ...,
+    *,
+    or_detached: bool = False,
 ) -> EndedEra | None:
     """Return the last era that ended before *revision*, and that began by *time_ms*."""
 
 def names_with_ended_eras(snapshot: ReadSnapshot) -> list[bytes]:
     """Return the names of the tables, existing or deleted, that have ended eras."""
 
-def history_usage(snapshot: ReadSnapshot, name: bytes) -> HistoryUsage | None:
-    """Return the disk space of a table name's history; None if it has nothing to trim."""
+def undo_points_record(snapshot: ReadSnapshot) -> bytes:
+    """Return the record of the protected revisions, empty if there is none."""
+
+def history_usage(snapshot: ReadSnapshot, name: bytes, first: int = 0) -> HistoryUsage | None:
+    """Return the disk space of a table name's history; None if it has nothing to trim.
+
+    Eras that end before the revision *first* are left out.
+    """
 
 def restoring_groups(snapshot: ReadSnapshot) -> list[int]:
     """Return the groups that have an unfinished restore, rollback or replacement."""

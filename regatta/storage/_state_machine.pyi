@@ -58,12 +58,20 @@ class StateMachine(BatchWriter):
         """Make a table give up its history rather than exceed *bytes_max*; 0 records none."""
 
     def trim_history(
-        self, group: int, name: bytes, before_ms: int, held: int, free_bytes: int
+        self,
+        group: int,
+        name: bytes,
+        before_ms: int,
+        held: int,
+        free_bytes: int,
+        first: int = 0,
+        protected: int = ...,
     ) -> None:
         """Queue one step of deleting the oldest history of the table *name*. No result.
 
         It deletes *free_bytes*, and whatever is older than *before_ms* and not needed to read the
-        revision *held*. *group* only selects the lane.
+        revision *held*. *group* only selects the lane. The revision *protected* stays readable.
+        Eras that end before the revision *first* stay too, and become detached.
         """
 
     @property

@@ -2,6 +2,8 @@
 
 from typing import NamedTuple
 
+from regatta.storage.table_meta import TableOptions
+
 HISTORY_OFF = 2**64 - 1  # as a table's history_retention_ms
 
 
@@ -31,7 +33,10 @@ class EndedEra(NamedTuple):
     end_ms: int
     cause: int  # a regatta.v1.HistoryChange.Kind
     author: bytes
-    retention_ms: int  # the table's option at that time
+    options: TableOptions  # at that time; without quotas if it ended before format 16
+    byte_count: int  # what its keys and undo records count against the budget
+    # Later history was trimmed first. Its states can be read, but not all changes since are known.
+    is_detached: bool
 
 
 class HistoryUsage(NamedTuple):

@@ -178,12 +178,20 @@ def key_faults(
     """Return the bad pages of a table id, or else how its keys differ from its counters."""
     run = runs.get(table.table_id, StoredRange(table.table_id, 0, 0, 0, 0))
     faults = data.faults_of(table.table_id)
-    if faults or (run.pair_count, run.byte_count) == (table.key_count, table.byte_count):
+    if faults:
         return faults
-    return [
-        f"found {run.pair_count} keys of {run.byte_count} bytes, expected {table.key_count} keys "
-        f"of {table.byte_count} bytes"
-    ]
+    if (run.pair_count, run.byte_count) != (table.key_count, table.byte_count):
+        return [
+            f"found {run.pair_count} keys of {run.byte_count} bytes, expected {table.key_count} "
+            f"keys of {table.byte_count} bytes"
+        ]
+    if (
+        isinstance(table, FormerTable)
+        or table.is_size_estimated
+        or run.logical_bytes == table.logical_bytes
+    ):
+        return []
+    return [f"found a logical size of {run.logical_bytes} bytes, expected {table.logical_bytes}"]
 
 
 def history_sizes(data: Contents) -> Counter[int]:

@@ -18,6 +18,7 @@ from regatta.base.files import (
 )
 from regatta.raft._message import HardState
 from regatta.storage._env import Environment, make_directory
+from regatta.storage._logical_sizes import measure_tables
 from regatta.storage._migration import update_catalogue
 from regatta.storage._raftlog import GroupState, RaftLog
 from regatta.storage._read_snapshot import ReadSnapshot
@@ -96,6 +97,7 @@ def open_stores(log_dir: Path, data_dir: Path, *, report_signals: bool = False) 
             raise
         join(log, data)
         update_catalogue(data)
+        measure_tables(data)
         for copy in copies(data):
             if copy.is_installed:
                 reset_log_to_copy(log, copy)

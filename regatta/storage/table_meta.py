@@ -70,6 +70,11 @@ class TableMeta(NamedTuple):
     has_logical_quota: bool = False  # its revisions do not count against the byte quota
 
     @property
+    def has_stored_size_quota(self) -> bool:
+        """Whether the table has a byte quota that counts revisions, as before format 16."""
+        return bool(self.options.quota_bytes) and not self.has_logical_quota
+
+    @property
     def is_awaited(self) -> bool:
         """Whether the table is followed and lacks its initial copy, and so cannot be read."""
         return self.upstream is not None and not self.upstream.revision

@@ -7,6 +7,7 @@ from regatta.storage._env cimport (
     txn_begin, txn_commit,
 )
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor
+from regatta.storage._pairs cimport LOGICAL_FIELD_SIZE, StoredTable, logical_field_write, table_head, table_read
 from regatta.storage._record cimport number_read, number_write, stored_checksum, checksum_matches
 
 from regatta.base.errors import StartError
@@ -16,14 +17,14 @@ cdef enum:
     GROUP_RECORD_MAX = 1152     # enough for the longest name and membership
 
 # Little-endian. Followed by a TableMeta without its KeySpace, a LocalState and the KeySpace (omitted
-# as far as they are all zeroes), the table name and the membership.
+# as far as they are all zeroes), the logical size (optional), the table name and the membership.
 cdef struct GroupRecord:
     uint32_t checksum           # covers the key and everything after this field
     uint16_t name_size
     uint16_t membership_size    # 0 in format 1, where name_size had 32 bits
     uint64_t applied_index
     uint64_t applied_term
-    Table table
+    StoredTable table
     uint64_t first_index        # this field and the following ones exist since format 6
     uint64_t closed_index
     uint8_t[INCARNATION_SIZE] incarnation
@@ -71,7 +72,7 @@ cdef int group_load(MDB_txn *txn, MDB_dbi meta, uint64_t id, Group *group) noexc
 
 cdef int group_parse(const MDB_val *key, const MDB_val *value, Group *group) noexcept nogil:
     cdef GroupRecord record
-    cdef size_t size, names_size, local_at = sizeof(record) + meta_size
+    cdef size_t size, names_size, names_at, local_at = sizeof(record) + meta_size
     cdef size_t key_space_at = local_at + sizeof(LocalState)
     cdef const uint8_t *key_bytes = <const uint8_t *>key.mv_data
     if key.mv_size != ID_KEY_SIZE or key_bytes[0] != c'g':
@@ -81,7 +82,9 @@ cdef int group_parse(const MDB_val *key, const MDB_val *value, Group *group) noe
     memset(&record, 0, sizeof(record))
     memcpy(&record, value.mv_data, group_record_min)
     names_size = <size_t>record.name_size + record.membership_size
-    size = value.mv_size - names_size
+    size = names_at = value.mv_size - names_size
+    if size - LOGICAL_FIELD_SIZE in (sizeof(record), local_at, key_space_at, key_space_at + sizeof(KeySpace)):
+        size -= LOGICAL_FIELD_SIZE
     if (record.name_size > NAME_SIZE_MAX or record.membership_size > MEMBERSHIP_SIZE_MAX
             or value.mv_size < names_size
             or size not in (group_record_min, sizeof(record), local_at, key_space_at,
@@ -97,13 +100,13 @@ cdef int group_parse(const MDB_val *key, const MDB_val *value, Group *group) noe
         memcpy(&group.meta.key_space, <const uint8_t *>value.mv_data + key_space_at, sizeof(KeySpace))
     group.id = number_read(key_bytes + 1)
     group.applied_index, group.applied_term = record.applied_index, record.applied_term
-    group.table = record.table
+    group.table = table_read(record.table, <const uint8_t *>value.mv_data + size if size < names_at else NULL)
     group.name_size = record.name_size
     group.membership_size = record.membership_size
     group.first_index, group.closed_index = max(record.first_index, <uint64_t>1), record.closed_index
     memcpy(group.incarnation, record.incarnation, INCARNATION_SIZE)
-    memcpy(group.name, <const uint8_t *>value.mv_data + size, record.name_size)
-    memcpy(group.membership, <const uint8_t *>value.mv_data + size + record.name_size,
+    memcpy(group.name, <const uint8_t *>value.mv_data + names_at, record.name_size)
+    memcpy(group.membership, <const uint8_t *>value.mv_data + names_at + record.name_size,
            record.membership_size)
     return 0
 
@@ -120,7 +123,7 @@ cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept no
     record.checksum, record.name_size = 0, <uint16_t>group.name_size
     record.membership_size = <uint16_t>group.membership_size
     record.applied_index, record.applied_term = group.applied_index, group.applied_term
-    record.table = group.table
+    record.table = table_head(&group.table)
     record.first_index, record.closed_index = group.first_index, group.closed_index
     memcpy(record.incarnation, group.incarnation, INCARNATION_SIZE)
     memcpy(content, &record, sizeof(record))
@@ -133,6 +136,7 @@ cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept no
     if has_key_space:
         memcpy(content + size, &group.meta.key_space, sizeof(KeySpace))
         size += sizeof(KeySpace)
+    size += logical_field_write(&group.table, content + size)
     memcpy(content + size, group.name, group.name_size)
     memcpy(content + size + group.name_size, group.membership, group.membership_size)
     value.mv_data = content

@@ -26,6 +26,7 @@ from regatta.storage._page_faults cimport (
     NO_PAGE, TREE_FREE, TREE_MAIN, TREE_PAIRS, Key, Meta, TreeKind, file_read, large_fault,
     large_page_count, large_page_of, meta_fault, meta_read, page_fault, page_node, page_nodes,
 )
+from regatta.storage._pairs cimport Table, count_added, empty_table
 from regatta.storage._record cimport TABLE_ID_SIZE, number_read, checksum_matches, key_size_is_right
 from regatta.storage._undo cimport record_cost, undo_prefix
 
@@ -62,6 +63,7 @@ cdef struct FoundRun:
     uint64_t byte_count
     uint64_t first_index
     uint64_t term
+    uint64_t logical_bytes
 
 
 class DamagedPage(NamedTuple):
@@ -86,6 +88,7 @@ class StoredRange(NamedTuple):
     byte_count: int
     first_index: int
     term: int
+    logical_bytes: int = 0
 
 
 class FormerTable(NamedTuple):
@@ -431,6 +434,7 @@ cdef class PageCheck:
         """Count a record in the current range: one table, or log entries of one group and term."""
         cdef FoundRun run
         cdef FoundRun *last
+        cdef Table one = empty_table(0)
         cdef Buffer *runs = &self.found_runs
         run.id, run.count = number_read(<const uint8_t *>key.mv_data), 1
         run.byte_count = key.mv_size + value.mv_size
@@ -442,12 +446,16 @@ cdef class PageCheck:
         elif self.is_log:
             run.first_index = number_read(<const uint8_t *>key.mv_data + 8)
             memcpy(&run.term, <const uint8_t *>value.mv_data + 8, sizeof(run.term))
+        else:
+            count_added(&one, key, value)
+        run.logical_bytes = one.logical_bytes
         if runs.size:
             last = <FoundRun *>(runs.data + runs.size - sizeof(run))
             if (last.id == run.id and last.term == run.term
                     and (not self.is_log or run.first_index == last.first_index + last.count)):
                 last.count += 1
                 last.byte_count += run.byte_count
+                last.logical_bytes += run.logical_bytes
                 return NULL
         return NO_MEMORY if buffer_append(runs, &run, sizeof(run)) < 0 else NULL
 
@@ -455,7 +463,7 @@ cdef class PageCheck:
 cdef list ranges_in(const Buffer *runs):
     cdef const FoundRun *found = <const FoundRun *>runs.data
     return [StoredRange(found[i].id, found[i].count, found[i].byte_count, found[i].first_index,
-                        found[i].term)
+                        found[i].term, found[i].logical_bytes)
             for i in range(runs.size // sizeof(FoundRun))]
 
 

@@ -98,6 +98,8 @@ cdef int cursor_renew(MDB_txn *txn, MDB_cursor *cursor) noexcept nogil
 cdef int cursor_get(MDB_cursor *cursor, MDB_val *key, MDB_val *value, MDB_cursor_op op) noexcept nogil
 cdef int cursor_put(MDB_cursor *cursor, MDB_val *key, MDB_val *value, unsigned int flags) noexcept nogil
 cdef int cursor_delete(MDB_cursor *cursor) noexcept nogil
-cdef int leaves_drop(MDB_cursor *cursor, MDB_val *end, size_t *pairs, size_t *bytes, size_t *left) noexcept nogil
+ctypedef void (*Visit)(void *context, const MDB_val *key, const MDB_val *value) noexcept nogil
+cdef int leaves_drop(MDB_cursor *cursor, MDB_val *end, size_t *pairs, size_t *left, Visit visit,
+                     void *context) noexcept nogil
 cdef void tree_abandon(MDB_txn *txn, MDB_dbi dbi) noexcept nogil
 cdef const char *error_text(int code) noexcept nogil

@@ -60,14 +60,15 @@ cdef enum:
 cdef extern from * nogil:
     """
     #include "lmdb.h"
-    extern int regatta_leaves_drop(MDB_cursor *, MDB_val *, size_t *, size_t *, size_t *);
+    extern int regatta_leaves_drop(MDB_cursor *, MDB_val *, size_t *, size_t *,
+                                   void (*)(void *, const MDB_val *, const MDB_val *), void *);
     extern void regatta_tree_abandon(MDB_txn *, MDB_dbi);
     extern int regatta_spares_end(MDB_txn *);
     extern void regatta_spares_begin(MDB_txn *, size_t);
     extern size_t regatta_fresh_bytes(MDB_env *);
     extern int regatta_commit_when(MDB_txn *, int (*)(void *), void *);
     """
-    int regatta_leaves_drop(MDB_cursor *, MDB_val *, size_t *, size_t *, size_t *)
+    int regatta_leaves_drop(MDB_cursor *, MDB_val *, size_t *, size_t *, Visit, void *)
     void regatta_tree_abandon(MDB_txn *, MDB_dbi)
     int regatta_spares_end(MDB_txn *)
     void regatta_spares_begin(MDB_txn *, size_t)
@@ -801,8 +802,9 @@ cdef int cursor_put(MDB_cursor *cursor, MDB_val *key, MDB_val *value, unsigned i
 cdef int cursor_delete(MDB_cursor *cursor) noexcept nogil:
     return mdb_cursor_del(cursor, 0)
 
-cdef int leaves_drop(MDB_cursor *cursor, MDB_val *end, size_t *pairs, size_t *bytes, size_t *left) noexcept nogil:
-    return regatta_leaves_drop(cursor, end, pairs, bytes, left)
+cdef int leaves_drop(MDB_cursor *cursor, MDB_val *end, size_t *pairs, size_t *left, Visit visit,
+                     void *context) noexcept nogil:
+    return regatta_leaves_drop(cursor, end, pairs, left, visit, context)
 
 cdef void tree_abandon(MDB_txn *txn, MDB_dbi dbi) noexcept nogil:
     regatta_tree_abandon(txn, dbi)

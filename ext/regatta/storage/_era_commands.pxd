@@ -14,7 +14,9 @@ from regatta.storage._tables cimport Tables
 cdef struct Trim:               # which of the oldest history of a name to delete
     uint64_t before_ms          # all that is older than this time
     uint64_t held               # unless it is needed to read this revision
-    uint64_t free_bytes         # and in any case this many bytes
+    uint64_t free_bytes         # and this many bytes, even if they are newer or held
+    uint64_t first              # eras that end before this revision stay, and become detached
+    uint64_t protected          # this revision stays readable, whatever *free_bytes* is
     size_t records_left         # the remaining work
 
 # Make the recorder write to the history of *group*, which may be the catalogue.

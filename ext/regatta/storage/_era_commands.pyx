@@ -10,14 +10,14 @@ from regatta.storage._env cimport (
     cursor_close, cursor_delete, cursor_get, cursor_open, leaves_drop, tree_abandon,
 )
 from regatta.storage._eras cimport (
-    END_UNRECORDED, EndedEra, ended_cost, ended_drop, ended_drop_between, ended_from,
+    END_UNRECORDED, EndedEra, EndedQuotas, ended_cost, ended_drop, ended_drop_between, ended_from,
     ended_next_name, ended_store,
 )
 from regatta.storage._groups cimport CachedGroup, group_changed, group_find
 from regatta.storage._lmdb_h cimport (
     MDB_NEXT, MDB_NOTFOUND, MDB_SET_KEY, MDB_SET_RANGE, MDB_cursor, MDB_val,
 )
-from regatta.storage._pairs cimport pairs_discard
+from regatta.storage._pairs cimport pairs_discard, table_head
 from regatta.storage._record cimport STORED_KEY_MAX, stored_key
 from regatta.storage._recorder cimport (
     Recorder, history_checked, recorder_close, recorder_open,
@@ -70,8 +70,22 @@ cdef int history_close_gap(Tables *tables, MDB_txn *txn, const Group *group) noe
     tables.gapless_group = group.id
     if code != 0:
         return 0 if code == MDB_NOTFOUND else code
+    if tables.recorder.is_on and group.local.era.byte_count > tables.recorder.bytes_max:
+        return detach_before(tables, txn, name_of(group), ENDLESS)      # the trimmer may protect them
     tables.has_garbage = True
     return ended_drop_between(txn, tables.meta, name_of(group), 0, ENDLESS)
+
+
+cdef int detach_before(Tables *tables, MDB_txn *txn, Slice name, uint64_t revision) noexcept nogil:
+    """Note that a gap follows the eras that end before *revision*."""
+    cdef EndedEra ended
+    cdef int code = ended_from(txn, tables.meta, name, 0, &ended)
+    while code == 0 and ended.last < revision:
+        if not ended.is_detached:
+            ended.is_detached = True
+            code = ended_store(txn, tables.meta, name, &ended)
+        code = code or ended_from(txn, tables.meta, name, ended.last + 1, &ended)
+    return 0 if code == MDB_NOTFOUND else code
 
 
 # Beginning and ending eras.
@@ -98,9 +112,10 @@ cdef int era_end(Tables *tables, MDB_txn *txn, const Group *group, const Table *
         code = ended_drop_between(txn, tables.meta, name_of(group), 0, ENDLESS)
     elif code == 0 and group.local.era.floor <= last and last:
         memset(&ended, 0, sizeof(ended))
-        ended.cause, ended.table, ended.era = <uint8_t>cause, old[0], group.local.era
+        ended.cause, ended.table, ended.era = <uint8_t>cause, table_head(old), group.local.era
         ended.last, ended.end, ended.end_ms = last, end, recorder.time_ms
         ended.retention_ms = group.meta.options.history_retention_ms
+        ended.quotas = EndedQuotas(group.meta.options.quota_bytes, group.meta.quota_keys)
         ended.author_size = <uint8_t>recorder.author.size
         if ended.author_size:
             memcpy(ended.author, recorder.author.data, ended.author_size)
@@ -145,10 +160,12 @@ cdef int history_trim(Tables *tables, MDB_txn *txn, Slice name, Trim *trim) noex
     cdef CachedGroup *slot = NULL
     cdef EndedEra ended
     cdef uint64_t group
-    cdef int code = touch(tables, name) or ended_from(txn, tables.meta, name, 0, &ended)
+    cdef int code = (touch(tables, name) or detach_before(tables, txn, name, trim.first)
+                     or ended_from(txn, tables.meta, name, trim.first, &ended))
     tables.touched_group = 0
     while code == 0:
-        if not (trim.free_bytes > ended.era.byte_count
+        if ended.last >= trim.protected or not (
+                trim.free_bytes > ended.era.byte_count
                 or ended.end_ms < trim.before_ms and ended.last < trim.held):
             code = trim_era(tables, txn, ended.table.id, &ended.era, trim)
             if code != 0 or ended.era.floor <= ended.last:
@@ -159,7 +176,7 @@ cdef int history_trim(Tables *tables, MDB_txn *txn, Slice name, Trim *trim) noex
         code = ended_drop(txn, tables.meta, name, &ended)
         if code != 0 or trim.records_left == 0:
             return code
-        code = ended_from(txn, tables.meta, name, 0, &ended)
+        code = ended_from(txn, tables.meta, name, trim.first, &ended)
     if code == MDB_NOTFOUND:
         code = name_lookup(txn, tables.meta, name, &group)
     if code == 0:
@@ -203,7 +220,7 @@ cdef int pass_records(Recorder *recorder, uint64_t table, Era *era, Trim *trim,
     cdef int code = cursor_get(recorder.undos, &key, &value, MDB_SET_RANGE)
     while code == 0 and trim.records_left and undo_key_parse(&key, table, &revision, &changed_key):
         code = undo_parse(&value, &undo)
-        if code != 0 or not (revision <= era.floor or trim.free_bytes
+        if code != 0 or not (revision <= era.floor or trim.free_bytes and revision <= trim.protected
                              or undo.time_ms < trim.before_ms and revision <= trim.held):
             return code
         if revision > era.floor:
@@ -241,7 +258,7 @@ cdef int delete_tombstone(MDB_cursor *cursor, uint64_t table, Slice key, uint64_
 cdef int delete_below(MDB_cursor *cursor, uint64_t table, MDB_val *end) noexcept nogil:
     """Delete a table's undo records below the key *end*, by whole pages where possible."""
     cdef uint8_t[UNDO_KEY_MAX] room
-    cdef size_t dropped = 1, size, left = <size_t>-1
+    cdef size_t dropped = 1, left = <size_t>-1
     cdef MDB_val key, value
     cdef int code = 0
     while code == 0:
@@ -251,7 +268,7 @@ cdef int delete_below(MDB_cursor *cursor, uint64_t table, MDB_val *end) noexcept
         if code != 0 or compare_bytes(<uint8_t *>key.mv_data, key.mv_size, <uint8_t *>end.mv_data,
                                       end.mv_size) >= 0:
             break
-        code = leaves_drop(cursor, end, &dropped, &size, &left)
+        code = leaves_drop(cursor, end, &dropped, &left, NULL, NULL)
         if code == 0 and not dropped:
             code = cursor_delete(cursor)
     return 0 if code == MDB_NOTFOUND else code

@@ -9,7 +9,7 @@ from libc.stdint cimport uint8_t, uint32_t, uint64_t
 
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn, MDB_val
-from regatta.storage._pairs cimport Table
+from regatta.storage._pairs cimport StoredTable
 from regatta.storage._undo cimport AUTHOR_SIZE_MAX, Era
 
 cdef enum:                      # why an era has ended; as in regatta.v1.HistoryChange.Kind
@@ -24,18 +24,24 @@ cdef enum:                      # why an era has ended; as in regatta.v1.History
 cdef enum:
     ENDED_ERA_COST = 16 << 10   # bytes charged for each, which limits their number
 
-cdef struct EndedEra:           # stored up to the end of the author, little-endian
+cdef struct EndedQuotas:
+    uint64_t byte_count
+    uint64_t key_count
+
+cdef struct EndedEra:           # stored without the unused part of the author, little-endian
     uint32_t checksum
     uint8_t cause               # END_*
     uint8_t author_size
-    uint8_t[2] unused
-    Table table
+    uint8_t is_detached         # later history was trimmed first: only its own states can be read
+    uint8_t unused
+    StoredTable table
     Era era
     uint64_t last               # the last revision that can be read
     uint64_t end                # the revision that ended it; above last + 1 if some are unknown
     uint64_t end_ms
     uint64_t retention_ms       # the table's option at that time
     uint8_t[AUTHOR_SIZE_MAX] author
+    EndedQuotas quotas          # at that time; omitted if there are none, and before format 16
 
 
 cdef inline uint64_t ended_cost(const EndedEra *ended) noexcept nogil:

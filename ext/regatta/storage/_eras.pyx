@@ -38,14 +38,22 @@ cdef int _parse(const MDB_val *key, const MDB_val *value, Slice name, EndedEra *
     if not _head_size(ended) <= value.mv_size <= sizeof(EndedEra) or not checksum_matches(key, value):
         return CATALOGUE_DAMAGED
     memcpy(ended, value.mv_data, value.mv_size)
+    cdef size_t quotas_at = _head_size(ended) + ended.author_size
+    ended.quotas = EndedQuotas(0, 0)
+    if value.mv_size == quotas_at + sizeof(EndedQuotas):
+        memcpy(&ended.quotas, <const uint8_t *>value.mv_data + quotas_at, sizeof(EndedQuotas))
     return 0
 
 
 cdef int ended_store(MDB_txn *txn, MDB_dbi meta, Slice name, EndedEra *ended) noexcept nogil:
     cdef uint8_t[KEY_SIZE_MAX] room
-    cdef MDB_val key, value = MDB_val(_head_size(ended) + ended.author_size, ended)
+    cdef EndedEra stored = ended[0]
+    cdef MDB_val key, value = MDB_val(_head_size(ended) + ended.author_size, &stored)
+    if ended.quotas.byte_count or ended.quotas.key_count:
+        memcpy(<uint8_t *>&stored + value.mv_size, &ended.quotas, sizeof(EndedQuotas))
+        value.mv_size += sizeof(EndedQuotas)
     _key(room, name, ended.last, &key)
-    ended.checksum = stored_checksum(&key, &value)
+    stored.checksum = stored_checksum(&key, &value)
     return put(txn, meta, &key, &value, 0)
 
 

@@ -24,10 +24,12 @@ from regatta.storage._undo cimport (
     PAST_WALKING, UNDO_DAMAGED, UNDO_EXPIRED, UNDO_KEY_MAX, Era, Past, Undo, change_up_to,
     past_find, past_step, undo_key, undo_key_parse, undo_load, undo_open,
 )
+from regatta.storage._undo_points cimport undo_points_key
 
 from regatta.base import limits
 from regatta.base.errors import Reason, ResourceExhausted
 from regatta.storage import eras
+from regatta.storage.table_meta import TableOptions
 
 cdef uint64_t ENDLESS = <uint64_t>-1
 cdef uint64_t large_table_bytes = limits.history_trim_bytes
@@ -64,19 +66,23 @@ cdef object ended_state(int code, const EndedEra *ended):
     check(code)
     return eras.EndedEra(ended.table.id, era_state(&ended.era), ended.table.key_count, ended.last,
                          ended.end, ended.end_ms, ended.cause, ended.author[:ended.author_size],
-                         ended.retention_ms)
+                         TableOptions(ended.retention_ms, ended.quotas.byte_count, ended.quotas.key_count),
+                         ended_cost(ended), <bint>ended.is_detached)
 
 
-def era_from(ReadSnapshot snapshot not None, bytes name not None, uint64_t revision):
+def era_from(ReadSnapshot snapshot not None, bytes name not None, uint64_t revision, *, bint or_detached=False):
     cdef OpenCursor on = cursor_on(snapshot, snapshot.environment.meta)
     cdef EndedEra ended
     if len(name) > NAME_SIZE_MAX:
         return None
-    return ended_state(ended_seek(on.cursor, slice_of(name), revision, &ended), &ended)
+    cdef int code = ended_seek(on.cursor, slice_of(name), revision, &ended)
+    while code == 0 and ended.is_detached and not or_detached:
+        code = ended_step(on.cursor, slice_of(name), False, &ended)
+    return ended_state(code, &ended)
 
 
 def era_before(ReadSnapshot snapshot not None, bytes name not None, uint64_t revision=ENDLESS,
-               uint64_t time_ms=ENDLESS):
+               uint64_t time_ms=ENDLESS, *, bint or_detached=False):
     cdef OpenCursor on = cursor_on(snapshot, snapshot.environment.meta)
     cdef EndedEra ended
     if len(name) > NAME_SIZE_MAX:
@@ -84,6 +90,8 @@ def era_before(ReadSnapshot snapshot not None, bytes name not None, uint64_t rev
     cdef int code = ended_seek_before(on.cursor, slice_of(name), revision, &ended)
     while code == 0 and ended.era.floor_ms > time_ms:
         code = ended_step(on.cursor, slice_of(name), True, &ended)
+    if code == 0 and ended.is_detached and not or_detached:     # so are all earlier ones
+        return None
     return ended_state(code, &ended)
 
 
@@ -111,12 +119,23 @@ def restoring_groups(ReadSnapshot snapshot not None):
     return groups
 
 
-def history_usage(ReadSnapshot snapshot not None, bytes name not None):
+def undo_points_record(ReadSnapshot snapshot not None):
+    cdef MDB_val key, value
+    undo_points_key(&key)
+    snapshot.check_open()
+    cdef int code = get(snapshot.txn, snapshot.environment.meta, &key, &value)
+    if code == MDB_NOTFOUND:
+        return b""
+    check(code)
+    return (<char *>value.mv_data)[:value.mv_size]
+
+
+def history_usage(ReadSnapshot snapshot not None, bytes name not None, uint64_t first=0):
     cdef OpenCursor on = cursor_on(snapshot, snapshot.environment.meta)
     cdef uint64_t total = 0, step = ENDLESS
     cdef EndedEra ended
     cdef Group group
-    cdef int code = ended_seek(on.cursor, slice_of(name), 0, &ended)
+    cdef int code = ended_seek(on.cursor, slice_of(name), first, &ended)
     oldest = None
     if code == 0:
         oldest = oldest_change(snapshot, ended.table.id, &ended.era) or (ended.end_ms, ended.last)

@@ -2,7 +2,7 @@ from libc.stdint cimport uint64_t
 from libc.string cimport memcpy, memset
 
 from regatta.base.wire._command cimport (
-    COMMAND_END_FOLLOWING, COMMAND_HAND_OVER, COMMAND_HOLD, COMMAND_NOTE_PROMOTION, COMMAND_PROMOTE,
+    COMMAND_DUMMY, COMMAND_END_FOLLOWING, COMMAND_HAND_OVER, COMMAND_HOLD, COMMAND_NOTE_PROMOTION, COMMAND_PROMOTE,
     COMMAND_RAISE_REVISION, COMMAND_RELEASE, COMMAND_REQUIRE_COPY, COMMAND_SET_OPTIONS,
     COMMAND_SET_QUOTA, COMMAND_SET_UPSTREAM, COMMAND_TAKE_OVER,
 )
@@ -43,6 +43,8 @@ cdef int meta_change(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *co
     elif command.type == COMMAND_SET_QUOTA:
         group.meta.options.quota_bytes = command.meta.options.quota_bytes
         group.meta.quota_keys = command.meta.quota_keys
+    if command.type in (COMMAND_SET_QUOTA, COMMAND_DUMMY) and command.meta.has_logical_quota:
+        group.meta.has_logical_quota = True
     return 0
 
 

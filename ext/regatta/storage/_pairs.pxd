@@ -4,12 +4,14 @@ Changes are passed to a *recorder*, which is NULL for a staged table.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
+from libc.string cimport memcpy
 
 from regatta.base.wire._buffer cimport Buffer
 from regatta.base.wire._command cimport Pair
 from regatta.base.wire._reader cimport Slice
-from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn
-from regatta.storage._record cimport USER_KEY_MAX, Record
+from regatta.base.wire._varint cimport varint_size
+from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn, MDB_val
+from regatta.storage._record cimport TABLE_ID_SIZE, USER_KEY_MAX, Record, record_parse
 from regatta.storage._recorder cimport Recorder
 from regatta.storage._scan cimport Query, Work
 
@@ -17,6 +19,54 @@ cdef struct Table:              # stored in the same transaction as the records
     uint64_t id                 # prefix of the table's keys; never reused
     uint64_t key_count
     uint64_t byte_count         # total size of keys and stored values
+    uint64_t logical_bytes      # total logical_size of the records
+    bint is_estimate            # logical_bytes is not exact; see `storage._logical_sizes`
+
+cdef struct StoredTable:        # the part of a Table that all formats store; little-endian
+    uint64_t id
+    uint64_t key_count
+    uint64_t byte_count
+
+cdef enum:
+    LOGICAL_OVERHEAD = 16       # a table id, a checksum and two revisions below 128
+    LOGICAL_FIELD_SIZE = 8
+
+# Return what a user key and its value count against a byte quota: the size of their smallest
+# possible record. Log entries depend on it, so it must not follow changes of the record format.
+cdef inline uint64_t logical_size(size_t key_size, size_t value_size) noexcept nogil:
+    return LOGICAL_OVERHEAD + key_size + (1 + varint_size(value_size) + value_size if value_size else 0)
+
+cdef inline Table empty_table(uint64_t id) noexcept nogil:
+    return Table(id, 0, 0, 0, False)
+
+# Add a stored record to a table's counters.
+cdef inline void count_added(Table *table, const MDB_val *key, const MDB_val *value) noexcept nogil:
+    cdef Record record
+    table.key_count += 1
+    table.byte_count += key.mv_size + value.mv_size
+    if record_parse(value, &record) == 0:
+        table.logical_bytes += logical_size(key.mv_size - TABLE_ID_SIZE, record.value.size)
+    else:
+        table.logical_bytes += key.mv_size + value.mv_size
+        table.is_estimate = True
+
+cdef inline StoredTable table_head(const Table *table) noexcept nogil:
+    return StoredTable(table.id, table.key_count, table.byte_count)
+
+# Write a table's logical size to *field*, unless it is 0 or an estimate. Returns the bytes written.
+cdef inline size_t logical_field_write(const Table *table, uint8_t *field) noexcept nogil:
+    if table.is_estimate or table.key_count == 0:
+        return 0
+    memcpy(field, &table.logical_bytes, LOGICAL_FIELD_SIZE)
+    return LOGICAL_FIELD_SIZE
+
+# Return the table in a record. *field* is its logical size, or NULL if it has none.
+cdef inline Table table_read(StoredTable head, const uint8_t *field) noexcept nogil:
+    cdef Table table = Table(head.id, head.key_count, head.byte_count, head.byte_count,
+                             field == NULL and head.key_count != 0)
+    if field != NULL:
+        memcpy(&table.logical_bytes, field, LOGICAL_FIELD_SIZE)
+    return table
 
 cdef struct Step:               # one step of a range delete that takes several steps
     size_t left                 # keys that this step may still delete

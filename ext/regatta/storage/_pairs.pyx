@@ -70,6 +70,7 @@ cdef int pair_put_at(MDB_cursor *cursor, Table *table, Recorder *recorder, const
     record_write(&stored, &room, &record)
     table.key_count += 1
     table.byte_count += stored.mv_size + room.mv_size
+    table.logical_bytes += logical_size(pair.key.size, record.value.size)
     return _record_put(recorder, &stored, NULL, &record, False) or pair_index(cursor, table.id, pair.key, &record)
 
 
@@ -117,7 +118,8 @@ cdef int _replace(MDB_cursor *cursor, Table *table, Recorder *recorder, MDB_val 
             return ENOMEM
     # A damaged record may be overwritten, which repairs it.
     if record_parse(old, &before) < 0:
-        before = new_record(revision, revision, Slice(NULL, 0))
+        before = new_record(revision, revision, Slice(NULL, old_size))
+        table.is_estimate = True
     record = _record_of(pair, revision, &before)
     code = _record_put(recorder, stored, old, &record, pair.keeps_deadline)
     if code != 0:
@@ -130,6 +132,8 @@ cdef int _replace(MDB_cursor *cursor, Table *table, Recorder *recorder, MDB_val 
     record_write(stored, &room, &record)
     table.byte_count += room.mv_size
     table.byte_count -= old_size
+    table.logical_bytes += logical_size(pair.key.size, record.value.size)
+    table.logical_bytes -= min(table.logical_bytes, logical_size(pair.key.size, before.value.size))
     return (_move_deadline(cursor, table, pair.key, before.deadline_ms, record.deadline_ms)
             or _move_lease(cursor, table, pair.key, before.lease, record.lease))
 
@@ -288,7 +292,7 @@ cdef int _delete_indexed(MDB_cursor *cursor, Table *table, Recorder *recorder, S
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_val stored, value
     cdef Record record
-    cdef size_t pair_bytes
+    cdef Table removed = empty_table(table.id)
     stored_key(key_bytes, table.id, key, &stored)
     key.data = key_bytes + TABLE_ID_SIZE
     is_deleted[0] = False
@@ -299,16 +303,26 @@ cdef int _delete_indexed(MDB_cursor *cursor, Table *table, Recorder *recorder, S
     if code != 0 or record_parse(&value, &record) < 0 or (
             record.lease != lease if lease else record.deadline_ms != deadline_ms):
         return 0 if code == MDB_NOTFOUND else code
-    pair_bytes = stored.mv_size + value.mv_size
+    count_added(&removed, &stored, &value)
     code = _delete_record(cursor, recorder, &stored, &value)
     if code != 0:
         return code
     is_deleted[0] = True
-    table.key_count -= 1
-    table.byte_count -= pair_bytes
+    _subtract(table, &removed)
     if lease:
         return _move_deadline(cursor, table, key, record.deadline_ms, 0)
     return _move_lease(cursor, table, key, record.lease, 0)
+
+
+cdef inline void _subtract(Table *table, const Table *removed) noexcept nogil:
+    table.key_count -= removed.key_count
+    table.byte_count -= removed.byte_count
+    table.logical_bytes -= min(table.logical_bytes, removed.logical_bytes)
+    table.is_estimate |= removed.is_estimate
+
+
+cdef void _count_dropped(void *removed, const MDB_val *key, const MDB_val *value) noexcept nogil:
+    count_added(<Table *>removed, key, value)
 
 
 cdef inline int _delete_record(MDB_cursor *cursor, Recorder *recorder, const MDB_val *key,
@@ -364,7 +378,8 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
     cdef bint ranged = query.range_end.size > 0
     cdef bint is_indexed
     cdef bint has_indexes = False       # if so, each key must be visited: no leaves are dropped
-    cdef size_t pair_bytes, dropped
+    cdef Table removed
+    cdef size_t dropped
     cdef int code
     if ranged:
         _stored_end(end_bytes, table.id, query.range_end, &end)
@@ -379,6 +394,7 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
     if ranged:
         code = pass_leases(cursor, query, code, &key, &value)
     while code == 0 and (not ranged or key_in_range(&key, table.id, query)):
+        removed = empty_table(table.id)
         if ranged:
             # A step must end at the same key on all nodes, although their pages differ.
             if step.left == 0:
@@ -387,7 +403,7 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
                 return 0
             dropped = 0
             if not (has_indexes or is_recording(recorder)):
-                code = leaves_drop(cursor, &end, &dropped, &pair_bytes, &step.left)
+                code = leaves_drop(cursor, &end, &dropped, &step.left, _count_dropped, &removed)
                 if code != 0:
                     return code
             if dropped:
@@ -395,14 +411,13 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
                     record_loss(recorder)
                     key_space_change(recorder)
                 deleted[0] += dropped
-                table.key_count -= dropped
-                table.byte_count -= pair_bytes
-                code = _account(work, dropped, pair_bytes)
+                _subtract(table, &removed)
+                code = _account(work, dropped, removed.byte_count)
                 if code == 0:
                     stored_key(key_bytes, table.id, query.key, &key)
                     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
                 continue
-        pair_bytes = key.mv_size + value.mv_size
+        count_added(&removed, &key, &value)
         is_indexed = record_parse(&value, &record) == 0 and (record.deadline_ms or record.lease)
         if is_indexed:
             memcpy(key_bytes, key.mv_data, key.mv_size)
@@ -410,7 +425,7 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
         # A single key is not counted: the number of operations is limited.
         code = work_count_pair(work, 0) if ranged else 0
         if code == 0:
-            code = work_count_freed(work, pair_bytes)
+            code = work_count_freed(work, removed.byte_count)
         if code == 0:
             code = _delete_record(cursor, recorder, &key, &value)
         if code == 0 and is_indexed:
@@ -419,11 +434,10 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
         if code != 0:
             return code
         deleted[0] += 1
-        table.key_count -= 1
-        table.byte_count -= pair_bytes
+        _subtract(table, &removed)
         if not ranged:
             return 0
-        step.left -= min(step.left, 1 + pair_bytes // STEP_PAGE_BYTES)
+        step.left -= min(step.left, 1 + <size_t>removed.byte_count // STEP_PAGE_BYTES)
         # If the key was in an index, the cursor has moved there.
         code = cursor_get(cursor, &key, &value, MDB_SET_RANGE if is_indexed else MDB_NEXT)
         code = pass_leases(cursor, query, code, &key, &value)

@@ -14,7 +14,7 @@ cdef enum:
     SLOT_MAX = 4                # slot 0 has the restore; the others have dry runs
     SLOT_SHIFT = 56
 
-cdef struct Restoring:          # stored verbatim, little-endian
+cdef struct Restoring:          # stored verbatim up to the table, little-endian
     uint32_t checksum           # covers the key and everything after this field
     uint8_t purpose             # PURPOSE_*; since format 16, like the next field
     uint8_t ignores_conflicts

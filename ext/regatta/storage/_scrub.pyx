@@ -28,6 +28,7 @@ from regatta.storage._page_faults cimport (
     page_nodes,
 )
 from regatta.storage._read_snapshot cimport tells_damage
+from regatta.storage._pairs cimport Table, count_added, empty_table
 from regatta.storage._record cimport (
     DEADLINE_KEY_MAX, TABLE_ID_SIZE, number_read, number_write, checksum_matches, key_size_is_right,
 )
@@ -105,7 +106,7 @@ cdef class Scrub:
     cdef uint64_t passed
     cdef bint compares_counts   # compare the table's counts after its last record
     cdef Group begun_group      # the table's group when its check began
-    cdef uint64_t pair_count, pair_bytes
+    cdef Table counted          # the intact records of that table so far
     cdef Fault suspect          # found once, by the last slice
     cdef uint64_t recounted     # the table that is being counted again, or 0
     cdef int failures           # slices of this tree in which the catalogue could not be read
@@ -312,7 +313,7 @@ cdef class Scrub:
             if not key_size_is_right(key.data, key.size):
                 return self._suspect_page(page, NO_PAIRS, key, next_key)
             first_table = last_table = number_read(key.data)
-            code = self._count(first_table, key.size + size)
+            code = self._enter_table(first_table) if first_table != self.table else 0
             if code != 0:
                 return code
         self.entry_count += 1
@@ -325,7 +326,6 @@ cdef class Scrub:
             self.compares_counts = False  # wrong counts would only repeat this fault
             code = self._confirm(page, fault, first_table, last_table)
         if code != 0:
-            self._uncount(key.size + size)
             self._set_position(key)
             return code
         # At the end of the tree there is no next key, but hardly any work left, either.
@@ -346,6 +346,7 @@ cdef class Scrub:
             return OTHER_PAIR
         self.value.size = 0
         if buffer_reserve(&self.value, PAGE_HEAD + size) < 0:
+            self.compares_counts = False
             return NULL         # skipped this time
         self.page_count += count
         self.bytes_left -= <int64_t>size
@@ -365,21 +366,11 @@ cdef class Scrub:
         stored.mv_data, stored.mv_size = value, size
         if self.stage != STAGE_CATALOGUE and not checksum_matches(&stored_key, &stored):
             return OTHER_PAIR
+        if self.stage == STAGE_PAIRS:
+            count_added(&self.counted, &stored_key, &stored)
         return NULL
 
     # Key counts, which are compared if the table has not changed during the check.
-
-    cdef int _count(self, uint64_t table, uint64_t pair_bytes) noexcept nogil:
-        cdef int code = 0
-        if table != self.table:
-            code = self._enter_table(table)
-        self.pair_count += 1
-        self.pair_bytes += pair_bytes
-        return code
-
-    cdef void _uncount(self, uint64_t pair_bytes) noexcept nogil:
-        self.pair_count -= 1
-        self.pair_bytes -= pair_bytes
 
     cdef int _enter_table(self, uint64_t table) noexcept nogil:
         """End the current table, check that tables in between are empty, and begin *table*."""
@@ -401,7 +392,7 @@ cdef class Scrub:
                 return CATALOGUE_DAMAGED
         if code != 0 and code != MDB_NOTFOUND:
             return code
-        self.table, self.pair_count, self.pair_bytes = table, 0, 0
+        self.table, self.counted = table, empty_table(table)
         self.compares_counts = code == 0 and id == table
         if self.compares_counts:
             code = group_load(self.txn, self.environment.meta, group, &self.begun_group)
@@ -421,8 +412,9 @@ cdef class Scrub:
             # A table that was deleted meanwhile cannot be compared.
             if (code == 0 and now.table.id == table
                     and now.applied_index == self.begun_group.applied_index
-                    and (now.table.key_count != self.pair_count
-                         or now.table.byte_count != self.pair_bytes)):
+                    and (now.table.key_count != self.counted.key_count
+                         or now.table.byte_count != self.counted.byte_count
+                         or now.table.logical_bytes != self.counted.logical_bytes and not now.table.is_estimate)):
                 return self._suspect_table(table)
         self.table, self.passed = 0, max(self.passed, table)
         return 0

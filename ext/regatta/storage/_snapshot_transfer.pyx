@@ -1,3 +1,4 @@
+from libc.stdint cimport uint16_t
 from libc.string cimport memcmp, memcpy, memset
 
 from cpython.bytes cimport PyBytes_FromStringAndSize
@@ -11,6 +12,7 @@ from regatta.storage._env cimport (
 from regatta.storage._lmdb_h cimport (
     MDB_NEXT, MDB_NOTFOUND, MDB_RDONLY, MDB_SET_RANGE, MDB_cursor, MDB_val,
 )
+from regatta.storage._pairs cimport LOGICAL_FIELD_SIZE, StoredTable, logical_field_write, table_head, table_read
 from regatta.storage._record cimport number_read, number_write, stored_checksum, checksum_matches
 from regatta.storage._replay cimport COMMAND_UNKNOWN, MARKS_DAMAGED, Part, load_pairs, replay
 
@@ -22,13 +24,14 @@ cdef enum:
     KEY_SIZE = 9
     RECORD_SIZE_MAX = 2048      # with the longest key
 
-cdef struct CopyRecord:         # little-endian; the last key follows
+cdef struct CopyRecord:         # little-endian; the logical size and the last key follow
     uint32_t checksum           # covers the key and everything after this field
-    uint32_t state
+    uint16_t state
+    uint16_t has_logical_size   # since format 16
     uint64_t index
     uint64_t term
     uint64_t closed_index
-    Table table
+    StoredTable table
     uint8_t[INCARNATION_SIZE] incarnation
 
 
@@ -60,15 +63,19 @@ cdef int copy_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, Copy *copy) noexc
 
 cdef int _parse(const MDB_val *key, const MDB_val *value, Copy *copy) noexcept nogil:
     cdef CopyRecord record
-    if (not sizeof(record) <= value.mv_size <= sizeof(record) + USER_KEY_MAX
-            or not checksum_matches(key, value)):
+    cdef const uint8_t *content = <const uint8_t *>value.mv_data
+    if value.mv_size < sizeof(record) or not checksum_matches(key, value):
         return CATALOGUE_DAMAGED
-    memcpy(&record, value.mv_data, sizeof(record))
+    memcpy(&record, content, sizeof(record))
+    cdef size_t last_at = sizeof(record) + (LOGICAL_FIELD_SIZE if record.has_logical_size else 0)
+    if not last_at <= value.mv_size <= last_at + USER_KEY_MAX:
+        return CATALOGUE_DAMAGED
     copy.index, copy.term, copy.closed_index = record.index, record.term, record.closed_index
-    copy.table, copy.state = record.table, record.state
+    copy.table = table_read(record.table, content + sizeof(record) if record.has_logical_size else NULL)
+    copy.state = record.state
     memcpy(copy.incarnation, record.incarnation, INCARNATION_SIZE)
-    copy.last_size = <uint32_t>(value.mv_size - sizeof(record))
-    memcpy(copy.last, <const uint8_t *>value.mv_data + sizeof(record), copy.last_size)
+    copy.last_size = <uint32_t>(value.mv_size - last_at)
+    memcpy(copy.last, content + last_at, copy.last_size)
     return 0
 
 
@@ -78,13 +85,14 @@ cdef int copy_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Copy *copy
     cdef CopyRecord record
     cdef MDB_val key, value
     _key(room, group, &key)
-    record.checksum, record.state = 0, copy.state
+    cdef size_t last_at = sizeof(record) + logical_field_write(&copy.table, content + sizeof(record))
+    record.checksum, record.state, record.has_logical_size = 0, <uint16_t>copy.state, last_at > sizeof(record)
     record.index, record.term, record.closed_index = copy.index, copy.term, copy.closed_index
-    record.table = copy.table
+    record.table = table_head(&copy.table)
     memcpy(record.incarnation, copy.incarnation, INCARNATION_SIZE)
     memcpy(content, &record, sizeof(record))
-    memcpy(content + sizeof(record), copy.last, copy.last_size)
-    value.mv_data, value.mv_size = content, sizeof(record) + copy.last_size
+    memcpy(content + last_at, copy.last, copy.last_size)
+    value.mv_data, value.mv_size = content, last_at + copy.last_size
     record.checksum = stored_checksum(&key, &value)
     memcpy(content, &record.checksum, sizeof(record.checksum))
     return put(txn, meta, &key, &value, 0)

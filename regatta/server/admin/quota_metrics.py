@@ -24,7 +24,7 @@ class QuotaGauges:
         limit, used = self.families
         options = table.meta.options
         for resource, quota, count in (
-            ("bytes", options.quota_bytes, table.byte_count),
+            ("bytes", options.quota_bytes, table.charged_bytes),
             ("keys", options.quota_keys, table.key_count),
         ):
             if quota and table.meta.upstream is None:

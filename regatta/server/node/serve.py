@@ -74,6 +74,7 @@ from regatta.server.node.shutdown import FAILED, Shutdown
 from regatta.storage.opening import Stores, open_stores
 from regatta.storage.recovery_mark import check_ended
 from regatta.tables.engine import Engine, HistoryBounds
+from regatta.tables.engine.logical_quotas import switch_quotas
 from regatta.tables.kv.table_limit import TableLimit
 from regatta.tables.replacement.abandoned import cancel_abandoned
 
@@ -279,10 +280,12 @@ async def running_engine(
     try:
         engine.attach(asyncio.get_running_loop())
         cancelling = asyncio.create_task(cancel_abandoned(engine))
+        switching = asyncio.create_task(switch_quotas(engine))
         try:
             yield
         finally:
             cancelling.cancel()
+            switching.cancel()
     finally:
         if not await engine.close():
             log.error("the disk is not responding: exiting now; acknowledged writes are safe")
