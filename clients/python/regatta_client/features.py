@@ -54,6 +54,7 @@ HISTORY = Feature("history", version="", refusal=Reason.UNKNOWN_METHOD, is_probe
 READS_AT = HISTORY._replace(name="reads at a revision or time (at)")
 WATCH_HISTORY = HISTORY._replace(name="history in a watch (previous, every_key)")
 REPLACEMENTS = HISTORY._replace(name="replacing a table")
+PROTECTION = HISTORY._replace(name="protecting an undo")
 QUOTAS = HISTORY._replace(name="quotas")
 REFILLS = HISTORY._replace(name="refills of Kafka tables")
 SWITCHOVERS = HISTORY._replace(name="switchovers, rewinds and net releases")

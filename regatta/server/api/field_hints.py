@@ -210,6 +210,7 @@ HINTS: dict[str, tuple[Hint, ...]] = {
     "regatta.v1.ChangesRequest": HISTORY_PAGE,
     "regatta.v1.DiffRequest": HISTORY_PAGE,
     "regatta.v1.RollbackRequest": (TABLE, KEY, TO, *RANGE),
+    "regatta.v1.ProtectRequest": (TABLE, *RANGE),
     "regatta.v1.HistoryStatusRequest": (NAME,),
     "regatta.v1.SetRetentionRequest": (
         NAME,

@@ -10,10 +10,11 @@ from regatta.base.errors import (
     InvalidArgument,
     NotFound,
     Reason,
+    RegattaError,
     not_a_follower,
     table_not_found,
 )
-from regatta.base.printable import client_name
+from regatta.base.printable import client_name, table_name
 from regatta.pb.regatta_pb2 import (
     DESCRIPTOR,
     AdoptRequest,
@@ -43,6 +44,7 @@ from regatta.server.api.call_context import Context
 from regatta.server.api.replication import Replication
 from regatta.server.api.service import Policy
 from regatta.tables.engine import META_GROUP, Engine
+from regatta.tables.engine.undo_protection import WHOLE_TABLE, protect_undo
 
 log = logging.getLogger("regatta.following")
 
@@ -111,10 +113,19 @@ class Maintenance:
         else:
             context.proposed = True
             if request.table:
+                await self._protect(request.table, context)
                 await self._engine.empty_table(request.table, context.peer, context.author())
             else:
                 await self._engine.empty_all_tables(context.peer, context.author())
         return ResetResponse(header=self._header())
+
+    async def _protect(self, name: bytes, context: Context) -> None:
+        """Keep a table that is about to be reset in the history, if that is possible."""
+        try:
+            await protect_undo(self._engine, context.client, name, WHOLE_TABLE)
+        except RegattaError as error:
+            problem = error.metadata.get("problem", error)
+            log.info("the reset of table %s may be irreversible: %s", table_name(name), problem)
 
     async def hold(self, request: HoldRequest, context: Context) -> HoldResponse:
         """Pause or resume the replication of tables on a follower cluster."""

@@ -97,6 +97,7 @@ ROUTES = {
     "/v1/history/changes": Route("/regatta.v1.History/Changes"),
     "/v1/history/diff": Route("/regatta.v1.History/Diff", prepare=_limit_page),
     "/v1/history/rollback": Route("/regatta.v1.History/Rollback"),
+    "/v1/history/protect": Route("/regatta.v1.History/Protect"),
     "/v1/history/status": Route("/regatta.v1.History/Status"),
     "/v1/tables/create": Route("/regatta.v1.Tables/Create"),
     "/v1/tables/delete": Route("/regatta.v1.Tables/Delete"),

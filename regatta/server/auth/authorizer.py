@@ -93,6 +93,12 @@ def may_roll_back(rights: Rights, request: Any) -> bool:
     return may_watch(rights, request) and rights.allows(WRITE, request.table, *selected(request))
 
 
+def may_protect(rights: Rights, request: Any) -> bool:
+    """Check a Protect, which precedes a write to the keys or the deletion of their table."""
+    may_write = rights.allows(WRITE, request.table, *selected(request))
+    return may_write or rights.allows(ADMIN, request.table, *ALL_KEYS)
+
+
 def may_replace(rights: Rights, request: Any) -> bool:
     """Check a replacement of a table, whose counts tell which keys the table has."""
     return may_back_up(rights, request) and rights.allows(WRITE, request.table, *ALL_KEYS)
@@ -192,6 +198,7 @@ RULES = {
     "/regatta.v1.History/Changes": SELECTED_READS,
     "/regatta.v1.History/Diff": SELECTED_READS,
     "/regatta.v1.History/Rollback": Rule(may_roll_back, "read and write these keys"),
+    "/regatta.v1.History/Protect": Rule(may_protect, "write these keys"),
     "/regatta.v1.History/Status": TABLE_STATUS,
     "/regatta.v1.Tables/Quotas": TABLE_STATUS,
     "/regatta.v1.Staging/Write": REPLACES,

@@ -25,6 +25,7 @@ SERVED = (
     # Forwarded writes.
     b"/regatta.v1.KV/",
     b"/regatta.v1.Staging/",
+    b"/regatta.v1.History/Protect",
     b"/regatta.v1.History/Rollback",
 )
 NOT_SERVED = "this port only serves follower clusters: use the API port"

@@ -20,9 +20,9 @@ def damaged_eras(data: Environment) -> list[tuple[bytes, int]]:
     found = []
     with suppress(RegattaError), ReadSnapshot(data) as snapshot:
         for name in names_with_ended_eras(snapshot):
-            ended = era_before(snapshot, name)
+            ended = era_before(snapshot, name, or_detached=True)
             while ended is not None and not data.damage.covers(ended.table_id):
-                ended = era_before(snapshot, name, ended.last)
+                ended = era_before(snapshot, name, ended.last, or_detached=True)
             if ended is not None:
                 found.append((name, ended.last))
                 log.error(

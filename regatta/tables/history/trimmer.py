@@ -1,28 +1,32 @@
 """Keeps the history of a node's tables within their retention and the node's byte budget.
 
 The trimmer only decides; the data thread deletes. It looks at a table when that was written, or
-when its oldest change is due, so idle tables cost nothing.
+when its oldest change is due, so idle tables cost nothing. History that an undo point needs
+outlasts the retention, and is the last to go when the budget is exceeded.
 """
 
 import asyncio
 import heapq
 import logging
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import DataLoss, RegattaError, ResourceExhausted, StartError
+from regatta.base.printable import table_name
 from regatta.storage import ReadSnapshot, StateMachine, TableState
 from regatta.storage._env import Environment
-from regatta.storage._history_reads import history_usage, names_with_ended_eras
+from regatta.storage._history_reads import history_usage, names_with_ended_eras, undo_points_record
 from regatta.storage._scrub import ScrubFinding
 from regatta.storage.disk_reserve import FreeSpace
 from regatta.storage.eras import HISTORY_OFF, HistoryUsage
+from regatta.tables.history import undo_points
 from regatta.tables.history.damaged_eras import damaged_eras
 from regatta.tables.history.holds import NO_HOLD, Holds
+from regatta.tables.history.protected_eras import Stretch, TrimPlan, protected_eras, trim_plan
 from regatta.tables.history.timeline import Timeline
 
 log = logging.getLogger("regatta.history")
@@ -32,6 +36,9 @@ poll_s = 0.005  # while the data thread trims
 tables_per_iteration = 100  # of the event loop
 spare_share = 1 / 32  # of the budget is freed in addition, so that trimming happens in larger steps
 late_share, late_ms_max = 0.01, 60_000  # likewise, how long after its retention a change may stay
+
+# Waits, for up to that many seconds, until this node has the newest catalogue.
+Refresh = Callable[[float], Awaitable[None]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +59,8 @@ class Kept(NamedTuple):
     usage: HistoryUsage
     group: int
     retention_ms: int
+    protected: int  # the revision of its oldest undo point, or NO_HOLD
+    plan: TrimPlan
 
     @property
     def due_ms(self) -> int:
@@ -72,9 +81,12 @@ class HistoryTrimmer:
         bounds: HistoryBounds,
     ) -> None:
         """Call it before the data thread starts. *space* is that of the data's disk."""
-        self._data, self._machine, self._space, self._now_ms = data, machine, space, now_ms
+        self._data, self._machine, self._space, self.now_ms = data, machine, space, now_ms
         self.bounds = bounds
         self.holds = Holds(data, machine, self.is_off, self._on_release)
+        self.protecting = asyncio.Lock()  # held while this node adds an undo point
+        self._points: dict[bytes, list[undo_points.UndoPoint]] = {}
+        self._points_record, self._points_until_ms = b"", math.inf
         self._kept: dict[bytes, Kept] = {}
         self._due: list[tuple[int, bytes]] = []  # a heap; it may have outdated entries
         self._stale: set[bytes] = set()  # names to look at again
@@ -89,14 +101,15 @@ class HistoryTrimmer:
             limits.history_disk_margin_bytes_max, int(disk_bytes * limits.history_disk_margin_share)
         )
         machine.keep_history(bounds.retention_s > 0)
-        self._set_budget(self._bytes_max)
+        self.budget = self._bytes_max
+        self.load_points()
 
-    def start(self, loop: asyncio.AbstractEventLoop, names: list[bytes]) -> None:
+    def start(self, loop: asyncio.AbstractEventLoop, names: list[bytes], refresh: Refresh) -> None:
         """Start trimming; *names* are those of the existing tables."""
         self._stale.update(names)
         with suppress(DataLoss), ReadSnapshot(self._data) as snapshot:
             self._stale.update(names_with_ended_eras(snapshot))
-        self._task = loop.create_task(self._run())
+        self._task = loop.create_task(self._run(refresh))
 
     async def close(self) -> None:
         """Stop trimming."""
@@ -113,6 +126,25 @@ class HistoryTrimmer:
         """Return whether a table keeps no history."""
         return not self.bounds.retention_ms(table.meta.options.history_retention_ms)
 
+    @property
+    def protectable_bytes(self) -> int:
+        """The part of the budget that undo points may reserve."""
+        return int(self.budget * (1 - spare_share))
+
+    def load_points(self) -> None:
+        """Note the undo points that were added or have expired."""
+        record, now_ms = self._points_record, self.now_ms()
+        with suppress(RegattaError), ReadSnapshot(self._data) as snapshot:
+            record = undo_points_record(snapshot)
+        if record != self._points_record or now_ms >= self._points_until_ms:
+            old, new = self._points, undo_points.by_name(undo_points.read(record), now_ms)
+            self._stale.update(name for name in old | new if old.get(name) != new.get(name))
+            self._points, self._points_record = new, record
+            self._points_until_ms = min(
+                (one.until_ms for some in new.values() for one in some), default=math.inf
+            )
+        self._set_budget(self.budget)
+
     def on_damage_found(self, finding: ScrubFinding) -> None:
         """Give up the history that is damaged. Runs on the scrubber's thread."""
         if self._task is not None:
@@ -123,7 +155,7 @@ class HistoryTrimmer:
         if everything:
             self._machine.abandon_history()
         for name, last in eras:
-            self._queue(0, name, NO_HOLD, last + 1, 0)
+            self._queue(0, name, NO_HOLD, last + 1)
         self._machine.flush()
         self._wake.set()
 
@@ -132,11 +164,11 @@ class HistoryTrimmer:
             self._stale.add(name)
             self._wake.set()
 
-    async def _run(self) -> None:
+    async def _run(self, refresh: Refresh) -> None:
         while True:
             self._wake.clear()
             try:
-                await self._trim()
+                await self._trim(refresh)
             except RegattaError as error:
                 log.debug("cannot trim the history: %s", error)
             is_over = self.byte_count > self.budget
@@ -149,12 +181,17 @@ class HistoryTrimmer:
                 with suppress(OSError, RegattaError, StartError):
                     self._space.measure(0)
 
-    async def _trim(self) -> None:
+    async def _trim(self, refresh: Refresh) -> None:
         await self._measure()
         room_bytes = self.byte_count + self._space.room_bytes - self._margin_bytes
         self._set_budget(
             min(self._bytes_max, room_bytes) if self._space.is_tight else self._bytes_max
         )
+        if self.byte_count <= self.budget and not (self._due and self._due[0][0] <= self.now_ms()):
+            return
+        # A replica may apply a change before the catalogue's entry that protects it.
+        await refresh(limits.undo_learn_s_max)
+        await self._measure()
         step_count = self._step_count
         self._trim_to_budget()
         self._trim_due()
@@ -168,6 +205,10 @@ class HistoryTrimmer:
         self.budget = budget if budget >= limits.history_bytes_min else 0
         # Writes continue while the trimmer is waiting, so the data thread's own limit is higher.
         slack = min(limits.history_trim_steps_max * limits.history_trim_bytes, self._margin_bytes)
+        # A protected change must be recorded even if older history has not made room yet.
+        expected = (one.byte_count for some in self._points.values() for one in some)
+        room_bytes = max(self._space.room_bytes - self._margin_bytes - self.budget, 0)
+        slack += min(max(expected, default=0), self.budget, room_bytes)
         self._machine.limit_history(self.budget and self.budget + slack)
 
     # Measuring.
@@ -176,6 +217,7 @@ class HistoryTrimmer:
         if self._machine.abandoned_count > self._abandoned_count:
             self._abandoned_count = self._machine.abandoned_count
             log.error("the history of this node is damaged, and starts over; no key is lost")
+        self.load_points()
         names, self._stale = list(self._stale | self._machine.take_touched()), set()
         for begin in range(0, len(names), tables_per_iteration):
             try:
@@ -195,7 +237,7 @@ class HistoryTrimmer:
         if new is None:
             return
         self._kept[name] = new
-        if old is None or old.due_ms != new.due_ms or new.due_ms <= self._now_ms():
+        if old is None or old.due_ms != new.due_ms or new.due_ms <= self.now_ms():
             heapq.heappush(self._due, (new.due_ms, name))
         if len(self._due) > 2 * len(self._kept) + tables_per_iteration:
             self._due = sorted((kept.due_ms, one) for one, kept in self._kept.items())
@@ -204,41 +246,65 @@ class HistoryTrimmer:
         try:
             timeline, usage = Timeline(snapshot, name), history_usage(snapshot, name)
             retention_ms = self.bounds.retention_ms(timeline.retention_option)
+            if timeline.table is None and timeline.deleted is None:
+                retention_ms = 0  # only detached eras are left, and no table to roll back
+            eras = protected_eras(timeline, self._points.get(name, ()) if retention_ms else ())
+            plan = usage and trim_plan(timeline, usage, eras)
         except DataLoss:  # the scrub deals with it
             return None
         if timeline.table is not None:
             self.holds.clear_stale(timeline.table)
-        return usage and Kept(usage, timeline.group, retention_ms)
+        protected = eras[0].revision if eras else NO_HOLD
+        return usage and plan and Kept(usage, timeline.group, retention_ms, protected, plan)
 
     # Deciding.
 
     def _trim_to_budget(self) -> None:
         if self.byte_count <= self.budget:
             return
-        excess = self.byte_count - int(self.budget * (1 - spare_share))
-        sizes = {name: kept.usage.byte_count for name, kept in self._kept.items()}
-        for name, share in shares_of(excess, sizes):
-            kept, step_bytes = self._kept[name], limits.history_trim_bytes
-            share = min(share, kept.usage.step_bytes, limits.history_trim_steps_max * step_bytes)
-            self.evicted_bytes += share
-            for freed in range(0, share, step_bytes):
-                self._queue(kept.group, name, 0, NO_HOLD, min(step_bytes, share - freed))
+        plans = {name: kept.plan for name, kept in self._kept.items()}
+        spares = {name: plan.spare for name, plan in plans.items() if plan.spare}
+        sizes = {name: plans[name].spare_bytes for name in spares}
+        for name, share in shares_of(self.byte_count - self.protectable_bytes, sizes):
+            self._evict(name, spares[name], share)
+        if not spares:  # the table that has outgrown its reservation most loses its oldest point
+            _, stretch, name = max(
+                (*one, name) for name, plan in plans.items() for one in plan.last_resorts
+            )
+            log.warning(
+                "the history budget is used up: table %s can no longer be rolled back to its "
+                "protected revision %d",
+                *(table_name(name), stretch.first),
+            )
+            self._evict(name, stretch, self.byte_count - self.budget)
+
+    def _evict(self, name: bytes, stretch: Stretch, share: int) -> None:
+        group, step_bytes = self._kept[name].group, limits.history_trim_bytes
+        share = min(share, stretch.step_bytes, limits.history_trim_steps_max * step_bytes)
+        self.evicted_bytes += share
+        for freed in range(0, share, step_bytes):
+            size = min(step_bytes, share - freed)
+            self._machine.trim_history(
+                group, name, 0, NO_HOLD, size, stretch.first, stretch.protected
+            )
+            self._step_count += 1
 
     def _trim_due(self) -> None:
-        now_ms, names = self._now_ms(), set()
+        now_ms, names = self.now_ms(), set()
         while self._due and self._due[0][0] <= now_ms:
             names.add(heapq.heappop(self._due)[1])
         for name in names & self._kept.keys():
-            kept, held = self._kept[name], self.holds.oldest(name)
+            kept = self._kept[name]
+            held = min(self.holds.oldest(name), kept.protected)
             if kept.due_ms > now_ms or (kept.due_ms and kept.usage.oldest_revision >= held):
                 continue
             before_ms = max(now_ms - kept.retention_ms, 0) if kept.retention_ms else NO_HOLD
             step_count = 1 + kept.usage.byte_count // limits.history_trim_bytes
             for _ in range(min(step_count, limits.history_trim_steps_max)):
-                self._queue(kept.group, name, before_ms, held, 0)
+                self._queue(kept.group, name, before_ms, held)
 
-    def _queue(self, group: int, name: bytes, before_ms: int, held: int, free_bytes: int) -> None:
-        self._machine.trim_history(group, name, before_ms, held, free_bytes)
+    def _queue(self, group: int, name: bytes, before_ms: int, held: int) -> None:
+        self._machine.trim_history(group, name, before_ms, held, 0)
         self._step_count += 1
 
 

@@ -52,6 +52,7 @@ HOLDERS = {
     "`read` on some table": r"read.*-(table|other|all)",
     "`read` on all tables": r"read.*-all",
     "`admin` on the table": r"admin-(table|all)",
+    "`write` on the keys, or `admin` on the table": ".*write-(keys|table|all)|admin-(table|all)",
     "`admin` on all tables": r"admin-all",
     "`failover`, or `admin` on all tables": r"failover|admin-all",
 }

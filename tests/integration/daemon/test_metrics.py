@@ -86,6 +86,7 @@ def test_every_method_starts_at_zero(daemon: Daemon) -> None:
         "Stream": "server_stream",
         "Changes": "unary",
         "Diff": "unary",
+        "Protect": "unary",
         "Rollback": "unary",
         "Write": "unary",
         "Commit": "unary",

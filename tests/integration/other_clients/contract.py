@@ -247,6 +247,8 @@ def history() -> list[Case]:
         Case("History/Diff", "all keys", pb.DiffRequest(table=table, from_revision=2)),
         Case("History/Diff", "no start", pb.DiffRequest(table=table), (BAD, "from_revision or")),
         Case("History/Rollback", "all keys", rollback),
+        Case("History/Protect", "all keys", pb.ProtectRequest(table=table)),
+        Case("History/Protect", "no table", pb.ProtectRequest(), (BAD, "table must be set")),
         Case("History/Status", "all tables", pb.HistoryStatusRequest()),
         compact,
         Case("History/Rollback", "too far", rollback, ("OUT_OF_RANGE", "revision 2 has been")),

@@ -1,0 +1,54 @@
+"""Serves regatta.v1.History/Protect."""
+
+from regatta.base import limits
+from regatta.base.errors import InvalidArgument, RegattaError
+from regatta.pb.mvcc_pb2 import Command
+from regatta.pb.regatta_pb2 import ProtectRequest, ProtectResponse
+from regatta.replication.forwarding import UpstreamWriter, route_write
+from regatta.server.api.call_context import Context
+from regatta.server.api.kv import header_of
+from regatta.server.api.watch import check_selection, selected
+from regatta.tables.engine import Engine, KeySelection
+from regatta.tables.engine.undo_protection import ChangedKeys, as_cannot_undo, protect_undo
+
+PROTECT = "/regatta.v1.History/Protect"
+
+
+async def protect_table(
+    engine: Engine, upstream: UpstreamWriter | None, request: ProtectRequest, context: Context
+) -> ProtectResponse:
+    """Protect a table's state in the cluster that accepts its writes, and so its rollbacks."""
+    name, keys, author = request.table, changed_keys(request), context.author(request)
+
+    async def local() -> ProtectResponse:
+        await engine.catch_up(name)
+        if engine.tables.has(name):  # otherwise there is nothing to lose
+            await protect_undo(engine, context.client, name, keys, author, dry_run=request.dry_run)
+        replica = engine.tables.intact.get(name)
+        return ProtectResponse(
+            header=header_of(engine, replica.id if replica else 0),
+            duration_ms=int(1000 * limits.undo_protection_s),
+        )
+
+    async def forward(writer: UpstreamWriter) -> ProtectResponse:
+        encoded, left_s = request.SerializeToString(), context.left_s(limits.write_timeout_s)
+        response = await writer.write(PROTECT, name, encoded, left_s, (), author)
+        return ProtectResponse.FromString(response)
+
+    try:
+        return await route_write(upstream, name, local, forward)
+    except RegattaError as error:
+        raise as_cannot_undo(error) from None
+
+
+def changed_keys(request: ProtectRequest) -> ChangedKeys:
+    """Return the keys that a request names. Raises InvalidArgument."""
+    check_selection(request)
+    first, end = selected(request)
+    if not request.keys:
+        return KeySelection(first, end)
+    if len(request.keys) > limits.undo_listed_keys_max:
+        raise InvalidArgument(f"keys must have at most {limits.undo_listed_keys_max} entries")
+    if min(request.keys) < first or (end != b"\0" and max(request.keys) >= (end or first + b"\0")):
+        raise InvalidArgument("keys must be in the range from key to range_end")
+    return Command(batch=[{"key": key} for key in request.keys]).SerializeToString()

@@ -1,0 +1,185 @@
+"""Protects a table's present state from the trimmer, before a change that may have to be undone."""
+
+import asyncio
+import contextvars
+from collections.abc import Hashable
+from contextlib import suppress
+
+from regatta.base import limits
+from regatta.base.errors import Aborted, DataLoss, FailedPrecondition, Outcome, Reason, RegattaError
+from regatta.pb.members_pb2 import STAGING_PURPOSES
+from regatta.storage import ReadSnapshot, TableState
+from regatta.storage._history_reads import undo_points_record
+from regatta.storage._undo_costs import batch_cost, ended_era_bytes, range_cost
+from regatta.tables.engine.engine import Engine
+from regatta.tables.history import undo_points
+from regatta.tables.history.change_pages import KeySelection
+from regatta.tables.history.protected_eras import protected_eras
+from regatta.tables.history.revisions import newest_revision
+from regatta.tables.history.timeline import Timeline
+from regatta.tables.history.undo_points import UndoPoint
+
+# The keys that a change writes or deletes: a range, or the encoded field `batch` of a Command.
+ChangedKeys = KeySelection | bytes
+WHOLE_TABLE = KeySelection(b"\0", b"\0")  # it is swapped, emptied or deleted
+slice_keys = 5000
+
+
+async def protect_undo(
+    engine: Engine,
+    client: Hashable,
+    name: bytes,
+    keys: ChangedKeys,
+    author: bytes = b"",
+    *,
+    is_required: bool = True,
+    dry_run: bool = False,
+) -> bool:
+    """Return whether the history can keep a table's state when *keys* change.
+
+    If that *is_required*, all nodes keep the state for `undo_protection_s`, or else it raises
+    FailedPrecondition with CANNOT_UNDO. A *dry_run* only checks. Call it just before the change.
+    """
+
+    def start(snapshot: ReadSnapshot) -> tuple[None, CostScan]:
+        return None, CostScan(snapshot, name, keys, len(author), engine.history.budget)
+
+    async with engine.reading(client) as reading:
+        _, cost = await reading.begin(start)
+    if is_required and not engine.peers.all_have(STAGING_PURPOSES):
+        raise cannot_undo("not all nodes are upgraded")
+    if is_required and not dry_run:
+        # In a context of its own, the proposal does not count as an effect of the request.
+        stored = store_point(engine, name, cost.byte_count)
+        await asyncio.create_task(stored, context=contextvars.Context())
+        return True
+    try:
+        with engine.snapshot() as snapshot:
+            points_with(engine, snapshot, name, cost.byte_count)
+    except FailedPrecondition:
+        if is_required:
+            raise
+        return False
+    return True
+
+
+class CostScan:
+    """A long read that adds up the history of a change, until that exceeds *bytes_max*."""
+
+    def __init__(
+        self,
+        snapshot: ReadSnapshot,
+        name: bytes,
+        keys: ChangedKeys,
+        author_size: int,
+        bytes_max: int,
+    ) -> None:
+        self._snapshot, self._table, self._keys = snapshot, snapshot.find(name), keys
+        self._author_size, self._bytes_max = author_size, bytes_max
+        self.byte_count = 0
+
+    def work(self, slice_ns: int) -> bool:
+        """Read some keys, and return whether the sum is complete."""
+        table, keys = self._table, self._keys
+        if table is None:
+            return True
+        if isinstance(keys, bytes):
+            self.byte_count = batch_cost(self._snapshot, table.table_id, keys, self._author_size)
+            return True
+        if keys == WHOLE_TABLE:
+            self.byte_count = ended_era_bytes + table.byte_count
+            return True
+        end = keys.range_end or keys.key + b"\0"
+        size, rest = range_cost(
+            self._snapshot, table.table_id, keys.key, end, self._author_size, slice_keys
+        )
+        self.byte_count += size
+        if rest is not None:
+            self._keys = keys._replace(key=rest)
+        return rest is None or self.byte_count > self._bytes_max
+
+
+async def store_point(engine: Engine, name: bytes, byte_count: int) -> None:
+    """Add a point to the catalogue's record. Raises FailedPrecondition."""
+    try:
+        async with asyncio.timeout(limits.undo_store_s_max), engine.history.protecting:
+            while True:
+                await engine.tables.refresh()
+                with engine.snapshot() as snapshot:
+                    points = points_with(engine, snapshot, name, byte_count)
+                    command = undo_points.replace_command(undo_points_record(snapshot), points)
+                with suppress(Aborted):  # another node has changed the record
+                    await engine.change(engine.tables.catalogue, command)
+                    return
+    except TimeoutError:
+        raise cannot_undo("the other nodes did not respond in time") from None
+    except RegattaError as error:
+        raise as_cannot_undo(error) from None
+
+
+def points_with(
+    engine: Engine, snapshot: ReadSnapshot, name: bytes, byte_count: int
+) -> list[UndoPoint]:
+    """Return all points, with one for a table's next change. Raises FailedPrecondition."""
+    history, table = engine.history, snapshot.find(name)
+    points = undo_points.by_name(undo_points.read(undo_points_record(snapshot)), history.now_ms())
+    if table is not None:
+        if history.is_off(table):
+            raise cannot_undo("the table's history is off")
+        if not history.budget:
+            raise cannot_undo("the disk has no space for history")
+        own = points.setdefault(name, [])
+        add_point(own, table, byte_count, history.now_ms())
+        if (
+            len(own) > limits.undo_points_per_table_max
+            or sum(map(len, points.values())) > limits.undo_points_max
+        ):
+            raise cannot_undo("too many recent changes are protected")
+        check_budget(snapshot, points, byte_count, history.protectable_bytes)
+    return [point for some in points.values() for point in some]
+
+
+def add_point(points: list[UndoPoint], table: TableState, byte_count: int, now_ms: int) -> None:
+    """Add a point to those of a table. Frequent changes share one, which keeps later revisions."""
+    needed_ms = now_ms + int(1000 * limits.undo_protection_s)
+    grace_ms = int(1000 * limits.undo_grace_s)
+    if (
+        len(points) >= limits.undo_points_per_table_max // 2
+        and points[-1].revision >= table.era.floor
+        and points[-1].until_ms >= needed_ms + grace_ms // 2
+    ):
+        points[-1] = points[-1]._replace(byte_count=points[-1].byte_count + byte_count)
+    else:
+        revision = max(newest_revision(table), table.era.revision)
+        points.append(UndoPoint(table.name, revision, needed_ms + grace_ms, byte_count))
+
+
+def check_budget(
+    snapshot: ReadSnapshot, points: dict[bytes, list[UndoPoint]], byte_count: int, bytes_max: int
+) -> None:
+    """Raise FailedPrecondition unless all points fit. The new one needs *byte_count*."""
+    if byte_count > bytes_max:
+        raise cannot_undo("the old values need more space than --history.max-bytes allows")
+    reserved = 0
+    for name, some in points.items():
+        with suppress(DataLoss):  # a damaged table must not affect the others
+            eras = protected_eras(Timeline(snapshot, name), some)
+            reserved += sum(era.reserved_bytes for era in eras)
+    if reserved > bytes_max:
+        raise cannot_undo("other recent changes have reserved too much of --history.max-bytes")
+
+
+def cannot_undo(problem: str) -> FailedPrecondition:
+    """Return the error for a state that cannot be protected."""
+    return FailedPrecondition(
+        f"an undo cannot be guaranteed, and nothing was changed: {problem}. Make the change "
+        "without protection, after a backup if necessary",
+        reason=Reason.CANNOT_UNDO,
+        outcome=Outcome.NOT_APPLIED,
+        metadata={"problem": problem},
+    )
+
+
+def as_cannot_undo(error: RegattaError) -> RegattaError:
+    """Return the error for a protection that has failed, although the change may be possible."""
+    return error if error.reason == Reason.CANNOT_UNDO else cannot_undo(str(error))

@@ -1,0 +1,185 @@
+"""A protected state outlasts other history, the retention and a restart, within the budget."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+
+import pytest
+
+from regatta.base import limits
+from regatta.base.errors import FailedPrecondition, InvalidArgument, OutOfRange, Reason
+from regatta.pb.regatta_pb2 import ChangesRequest, ProtectRequest, RollbackRequest
+from regatta.server.api.history import HistoryService
+from regatta.storage.eras import HISTORY_OFF
+from regatta.tables.engine import Engine, HistoryBounds
+from testing import virtual_time
+from testing.waiting import wait_until_async
+from tests.unit.cluster.replica.nodes import TABLE, engine_in, write
+from tests.unit.storage.storage import delete
+from tests.unit.tables.history.scenes import caller, fill, history_bytes, is_readable, marks, read
+
+SMALL = HistoryBounds(bytes_max=limits.MIB)
+LARGE = 60  # keys, of which the budget holds one set
+OTHER = b"other"
+
+
+def with_small_budget(test: Callable[[Engine], Awaitable[None]]) -> Callable[[Path], None]:
+    def run(tmp_path: Path) -> None:
+        async def main() -> None:
+            async with engine_in(tmp_path, history=SMALL) as engine:
+                await test(engine)
+
+        virtual_time.run(main())
+
+    return run
+
+
+async def protect(engine: Engine, table: bytes = TABLE, **fields: object) -> None:
+    await HistoryService(engine).protect(ProtectRequest(table=table, **fields), caller())
+
+
+async def assert_refused(engine: Engine, words: str, **fields: object) -> None:
+    with pytest.raises(FailedPrecondition, match=words) as raised:
+        await protect(engine, **fields)
+    assert raised.value.reason == Reason.CANNOT_UNDO
+
+
+async def emptied(engine: Engine, count: int = LARGE) -> int:
+    """Fill the table and empty it with protection. Return the revision in between."""
+    revision = await fill(engine, b"a", count)
+    await protect(engine)
+    await engine.empty_table(TABLE)
+    return revision
+
+
+async def trimmed(engine: Engine) -> None:
+    await asyncio.sleep(1)
+    assert engine.history.byte_count <= engine.history.budget
+
+
+async def churn(engine: Engine, table: bytes = TABLE) -> None:
+    for _ in range(6):
+        await fill(engine, b"x", 25, table)
+        await trimmed(engine)
+
+
+@with_small_budget
+async def test_older_and_later_history_of_all_tables_goes_first(engine: Engine) -> None:
+    for table in TABLE, OTHER:
+        await churn(engine, table)
+    revision = await emptied(engine)
+    for table in OTHER, TABLE:
+        await churn(engine, table)
+    service, fields = HistoryService(engine), {"table": TABLE, "to_revision": revision}
+    with pytest.raises(OutOfRange):  # the gap must not look like a time without changes
+        await service.changes(ChangesRequest(table=TABLE, from_revision=revision), caller())
+    with pytest.raises(OutOfRange):
+        await service.rollback(RollbackRequest(**fields, unchanged_since=revision), caller())
+    await service.rollback(RollbackRequest(**fields), caller())
+    assert marks(await read(engine)) == b"a" * LARGE
+
+
+@with_small_budget
+async def test_second_large_change_is_refused_and_evicts_nothing(engine: Engine) -> None:
+    first = await emptied(engine)
+    for table in OTHER, TABLE:
+        second = await fill(engine, b"b", LARGE - 5, table)
+        await assert_refused(engine, "other recent changes", table=table)
+        await engine.empty_table(table)
+        await trimmed(engine)
+        assert (is_readable(engine, first), is_readable(engine, second, table)) == (True, False)
+
+
+@with_small_budget
+async def test_history_between_two_points_is_trimmed(engine: Engine) -> None:
+    first = await emptied(engine, 30)
+    await churn(engine)
+    second = await emptied(engine, 50)
+    await churn(engine, OTHER)
+    assert is_readable(engine, first)
+    assert is_readable(engine, second)
+
+
+@with_small_budget
+async def test_detached_era_is_not_mistaken_for_the_deleted_table(engine: Engine) -> None:
+    await emptied(engine)
+    await fill(engine, b"b", LARGE)
+    await engine.tables.delete(TABLE)
+    await wait_until_async(lambda: not history_bytes(engine))
+
+
+@with_small_budget
+async def test_table_that_outgrows_the_budget_loses_only_its_own_point(engine: Engine) -> None:
+    kept, lost = await emptied(engine), await fill(engine, b"a", 1, OTHER)
+    await protect(engine, OTHER, key=b"000")
+    await churn(engine, OTHER)
+    assert (is_readable(engine, kept), is_readable(engine, lost, OTHER)) == (True, False)
+
+
+@with_small_budget
+async def test_only_the_changed_keys_must_fit(engine: Engine) -> None:
+    revision = await fill(engine, b"a", 2 * LARGE)
+    await assert_refused(engine, "need more space")
+    await assert_refused(engine, "need more space", key=b"0", range_end=b"2")
+    await protect(engine, keys=[b"001", b"new"])
+    with pytest.raises(InvalidArgument, match="keys must be in the range"):
+        await protect(engine, key=b"0", range_end=b"1", keys=[b"1"])
+    for _ in range(3):  # attempts that change nothing do not add up
+        await protect(engine, key=b"0", range_end=b"060")
+    await write(engine, delete(b"0", b"060"))
+    await churn(engine, OTHER)
+    assert is_readable(engine, revision)
+
+
+@with_small_budget
+async def test_frequent_and_concurrent_changes_are_all_protected(engine: Engine) -> None:
+    await fill(engine, b"a", 1)
+    count = 2 * limits.undo_points_per_table_max
+    await asyncio.gather(*(protect(engine, key=b"new") for _ in range(count)))
+
+
+@with_small_budget
+async def test_administrator_can_drop_protected_history(engine: Engine) -> None:
+    revision = await emptied(engine)
+    await engine.tables.compact(TABLE, revision + 1)
+    assert not is_readable(engine, revision)
+    revision = await emptied(engine)
+    await engine.tables.set_retention(TABLE, HISTORY_OFF)
+    await wait_until_async(lambda: not is_readable(engine, revision))
+    await assert_refused(engine, "history is off")
+
+
+def test_point_outlasts_a_change_that_is_too_large_to_record(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "history_disk_margin_bytes_max", 0)
+
+    @with_small_budget
+    async def run(engine: Engine) -> None:
+        revision = await emptied(engine)
+        await fill(engine, b"b", 4 * LARGE)
+        await write(engine, delete(b"0", b"9"))
+        await trimmed(engine)
+        assert is_readable(engine, revision)
+
+    run(tmp_path)
+
+
+def test_point_outlasts_retention_and_restart_until_it_expires(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "undo_protection_s", 30)
+    monkeypatch.setattr(limits, "undo_grace_s", 5)
+    brief = HistoryBounds(retention_s=1)
+
+    async def run() -> None:
+        async with engine_in(tmp_path, history=brief) as engine:
+            revision = await fill(engine, b"a")
+            await protect(engine)
+            await engine.tables.delete(TABLE)
+        async with engine_in(tmp_path, history=brief) as engine:
+            await asyncio.sleep(limits.undo_protection_s)
+            assert is_readable(engine, revision)
+            await wait_until_async(lambda: not is_readable(engine, revision))
+
+    virtual_time.run(run())
