@@ -23,6 +23,12 @@ class TableState(NamedTuple):
     era: Era = ...
     hold: int = 0  # unless 0, history is recorded for running scans even if it is off
     is_staging: bool = False  # its restore in progress is a rollback
+    logical_bytes: int = 0  # the size without revisions, versions, expiry times and lease ids
+    is_size_estimated: bool = False  # logical_bytes is not exact until the node starts again
+
+    @property
+    def charged_bytes(self) -> int:
+        """The size that counts against a byte quota."""
 
     @property
     def local_revision(self) -> int:

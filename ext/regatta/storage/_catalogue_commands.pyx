@@ -19,6 +19,7 @@ from regatta.storage._groups cimport CachedGroup, group_add, group_changed, grou
 from regatta.storage._lanes cimport item_data
 from regatta.storage._last_backup cimport LAST_BACKUP_RECORD, last_backup_key
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
+from regatta.storage._pairs cimport empty_table
 from regatta.storage._positions cimport positions_drop
 from regatta.storage._record cimport number_read, number_write
 from regatta.storage._recorder cimport wall_ms
@@ -30,6 +31,7 @@ from regatta.storage._snapshot_transfer cimport (
     catalogue_has, copy_store, table_next_in,
 )
 from regatta.storage._staging cimport staging_end
+from regatta.storage._undo_points cimport UNDO_POINTS_RECORD, undo_points_key
 
 from regatta.base.error_encoding import rejection
 from regatta.base.errors import Code, Reason
@@ -208,7 +210,7 @@ cdef int table_empty(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil:
         return code
     if group.table.key_count and group.meta.key_space.changed:
         group.meta.key_space.changed = revision
-    group.table.key_count = group.table.byte_count = 0
+    group.table = empty_table(group.table.id)
     code = era_begin(tables, txn, group, revision, tables.recorder.time_ms)
     group.local.era.changed_ms = tables.recorder.time_ms
     return code
@@ -380,7 +382,7 @@ cdef int add_tables(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size
 
 
 cdef int add_records(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size) noexcept nogil:
-    """Store the records that follow the tables of a catalogue: members, role and last backup."""
+    """Store the records that follow the tables of a catalogue, such as its members."""
     cdef TableHead head
     cdef CachedGroup *slot = NULL
     cdef MDB_val key
@@ -388,12 +390,15 @@ cdef int add_records(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t siz
     while code == 0 and size > sizeof(head):
         memcpy(&head, at, sizeof(head))
         at, size = at + sizeof(head), size - sizeof(head)
-        if head.name_size > size or head.group not in (MEMBERS_RECORD, ROLE_RECORD, LAST_BACKUP_RECORD):
+        if head.name_size > size or head.group not in (
+                MEMBERS_RECORD, ROLE_RECORD, LAST_BACKUP_RECORD, UNDO_POINTS_RECORD):
             break
         if head.group == MEMBERS_RECORD:
             members_key(&key)
         elif head.group == ROLE_RECORD:
             role_key(&key)
+        elif head.group == UNDO_POINTS_RECORD:
+            undo_points_key(&key)
         else:
             last_backup_key(&key)
         code = (record_store(tables, txn, &key, at, head.name_size)

@@ -71,6 +71,7 @@ from regatta.storage._restoring cimport (
 from regatta.storage._scan cimport Query, compare_bytes
 from regatta.storage._staging cimport staging_copy, staging_write
 from regatta.storage._txn cimport transact
+from regatta.storage._undo_points cimport UNDO_POINTS_KEY, undo_points_key
 from regatta.storage._writer_thread cimport ITEM_UNDONE
 
 from regatta.base import errors
@@ -188,6 +189,9 @@ cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Comman
         return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
     if first == LAST_BACKUP_KEY:
         last_backup_key(&key)
+        return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
+    if first == UNDO_POINTS_KEY:
+        undo_points_key(&key)
         return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
     if first == CLUSTER_ID_KEY:     # the value is the old id and the new one
         if (command.kv.value.size == 2 * INCARNATION_SIZE

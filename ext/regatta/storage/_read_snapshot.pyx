@@ -63,6 +63,12 @@ class TableState(NamedTuple):
     era: eras.Era = eras.Era()
     hold: int = 0
     is_staging: bool = False
+    logical_bytes: int = 0
+    is_size_estimated: bool = False
+
+    @property
+    def charged_bytes(self):
+        return self.byte_count if self.meta.has_stored_size_quota else self.logical_bytes
 
     @property
     def local_revision(self):
@@ -335,7 +341,7 @@ cdef object _table_state(const Group *group):
                       PyBytes_FromStringAndSize(<char *>group.membership, group.membership_size),
                       group.first_index, group.closed_index, group.incarnation[:INCARNATION_SIZE],
                       _table_meta(&group.meta), era_state(&group.local.era), group.local.hold,
-                      bool(group.local.is_staging))
+                      bool(group.local.is_staging), group.table.logical_bytes, group.table.is_estimate)
 
 
 cdef bytes _record(ReadSnapshot snapshot, MDB_val *key):

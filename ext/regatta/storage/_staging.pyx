@@ -10,7 +10,7 @@ from regatta.base.wire._command cimport (
 from regatta.storage._catalogue cimport CATALOGUE_DAMAGED
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, cursor_put, delete, get, put
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_val
-from regatta.storage._pairs cimport pair_index, pair_put_at, pairs_delete
+from regatta.storage._pairs cimport count_added, pair_index, pair_put_at, pairs_delete
 from regatta.storage._record cimport (
     CHECKSUM_SIZE, STORED_KEY_MAX, TABLE_ID_SIZE, USER_KEY_MAX, Record, checksum_matches,
     number_read, number_write, record_parse, stored_checksum, stored_key,
@@ -181,8 +181,7 @@ cdef int _copy_record(MDB_cursor *target, Table *staged, const MDB_val *key, con
     else:
         checksum = stored_checksum(&stored, &copy) ^ (not checksum_matches(key, value))
         memcpy(copy.mv_data, &checksum, CHECKSUM_SIZE)
-    staged.key_count += 1
-    staged.byte_count += stored.mv_size + copy.mv_size
+    count_added(staged, &stored, &copy)
     return cursor_put(target, &stored, &copy, 0) or pair_index(target, staged.id, user_key(&stored), &record)
 
 

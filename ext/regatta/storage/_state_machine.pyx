@@ -240,13 +240,13 @@ cdef class StateMachine(BatchWriter):
         store_release(&self.history_bytes_max, bytes_max)
 
     def trim_history(self, uint64_t group, bytes name not None, uint64_t before_ms, uint64_t held,
-                     uint64_t free_bytes):
+                     uint64_t free_bytes, uint64_t first=0, uint64_t protected=2**64 - 1):
         """Queue one step of deleting the oldest history of the table *name*. No result.
 
         It deletes *free_bytes*, and whatever is older than *before_ms* and not needed to read the
         revision *held*. *group* only selects the lane.
         """
-        cdef Trim trim = Trim(before_ms, held, free_bytes, limits.history_trim_records_max)
+        cdef Trim trim = Trim(before_ms, held, free_bytes, first, protected, limits.history_trim_records_max)
         content = PyBytes_FromStringAndSize(<char *>&trim, sizeof(trim)) + name
         self.enqueue(ITEM_TRIM, 0, TRIMS_OF | group, 0, 0, <const uint8_t *><char *>content,
                      <size_t>len(content))

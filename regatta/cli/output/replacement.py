@@ -4,19 +4,14 @@ import shlex
 from typing import TYPE_CHECKING
 
 from regatta.base.printable import printable
-from regatta.cli.output.text import counted, print_notice, print_text
+from regatta.cli.output.text import counted, print_text
 
 if TYPE_CHECKING:
     from regatta_client import Replacement
 
-DROPS_HISTORY = (
-    "regatta: warning: this replacement cannot be rolled back, because the table's history is off "
-    "or the old table is larger than --history.max-bytes allows."
-)
 
-
-def print_replacement(result: "Replacement", table: str, *, is_dry_run: bool) -> None:
-    """Print the numbers of keys, and the command that undoes the replacement."""
+def print_replacement(result: "Replacement", promise: str, table: str, *, is_dry_run: bool) -> None:
+    """Print the numbers of keys, and with a *promise* the command that undoes the replacement."""
     if not (result.created or result.changed or result.deleted):
         print_text(f"{counted(result.unchanged, 'key')} unchanged; nothing was written")
         return
@@ -26,10 +21,9 @@ def print_replacement(result: "Replacement", table: str, *, is_dry_run: bool) ->
         print_text(f"dry run: {form.format(*counts)}; nothing was written")
     else:
         form = "{:,} created, {:,} changed, {:,} deleted, {:,} unchanged"
-        print_text(f"replaced at revision {result.revision}: {form.format(*counts)}")
-    if result.drops_history:
-        print_notice(DROPS_HISTORY)
-    elif not is_dry_run:
+        summary = f"replaced at revision {result.revision}: {form.format(*counts)}"
+        print_text(f"{summary}; {promise}" if promise else summary)
+    if promise and not is_dry_run:
         flag = f"--to={result.previous_revision}"
         words = [flag, "--", table] if table.startswith("-") else [table, flag]
         print_text(f"to undo it: {printable(shlex.join(['regatta', 'rollback', *words]))}")

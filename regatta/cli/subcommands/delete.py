@@ -11,6 +11,7 @@ from regatta.cli.arguments import ranges
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected, may_count_keys, table_exists
+from regatta.cli.client.undo_guard import UNDO_HELP, UndoGuard
 from regatta.cli.exits import SUCCESS, Misread
 from regatta.cli.formats import encoding
 from regatta.cli.output.confirmation import is_confirmed
@@ -20,12 +21,15 @@ if TYPE_CHECKING:
     from regatta_client import Table
 
 USAGE = "TABLE KEY... | --prefix P | --from A [--to B] | --all  [--yes] [flags]"
-DESCRIPTION = """\
+DESCRIPTION = f"""\
 Delete keys, and print how many existed. Deleting a range or all keys asks for confirmation; without
 a terminal, it requires --yes.
 
 Deleted values stay readable while the table's history lasts. Until then, `regatta history` shows
-the revision to which `regatta rollback` must return to bring them back."""
+the revision to which `regatta rollback` must return to bring them back.
+
+For a range or all keys:
+{UNDO_HELP}"""
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -36,9 +40,11 @@ def run(arguments: Sequence[str]) -> int:
     check(options, has_range=any(chosen.values()))
     with connected(options) as client:
         table = client.table(os.fsencode(options.table))
+        guard = UndoGuard(table)
         if keys:
             count = sum(table.delete(key) for key in keys)
-        elif options.yes or is_confirmed(prompt(table, options)):
+        elif options.yes or is_confirmed(prompt(table, options, guard)):
+            guard.protect(**chosen)
             count = table.delete_range(**chosen, everything=options.all)
             if not count and not may_count_keys(table, chosen):
                 return SUCCESS
@@ -63,10 +69,11 @@ def check(options: argparse.Namespace, *, has_range: bool) -> None:
         raise StartError("conflicting arguments select the keys to delete", remedy, usage=True)
 
 
-def prompt(table: "Table", options: argparse.Namespace) -> str:
+def prompt(table: "Table", options: argparse.Namespace, guard: UndoGuard) -> str:
     """Return the confirmation prompt for a range delete."""
     decode = encoding.decoder(options)
     count = table.count(**ranges.chosen(options, decode))
+    guard.protect(**ranges.chosen(options, decode), dry_run=True)
     return f"Delete {counted(count, 'key')} from {options.table}?"
 
 

@@ -20,6 +20,7 @@ from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.arguments.percentages import percentage
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected, explained
+from regatta.cli.client.undo_guard import UndoGuard
 from regatta.cli.exits import NOT_FOUND, SUCCESS, CommandError, exit_code_of
 from regatta.cli.formats._puts import Puts
 from regatta.cli.formats.input_files import opened
@@ -69,8 +70,8 @@ def run(arguments: Sequence[str]) -> int:
         prompt_for_input(options.table)
     with interrupted_by(signal.SIGTERM, signal.SIGHUP), opened(options.file or "-") as file:
         if options.replace:
-            result = replace(options, wanted, file)
-            print_replacement(result, options.table, is_dry_run=options.dry_run)
+            result, promise = replace(options, wanted, file)
+            print_replacement(result, promise, options.table, is_dry_run=options.dry_run)
             return SUCCESS
         is_checked = size_of(file) is not None  # pipes and terminals can be read only once
         if is_checked:
@@ -232,7 +233,9 @@ def store(options: argparse.Namespace, pairs: Iterable[Puts], file: BinaryIO) ->
     return sender.stored
 
 
-def replace(options: argparse.Namespace, wanted: ImportOptions, file: BinaryIO) -> "Replacement":
+def replace(
+    options: argparse.Namespace, wanted: ImportOptions, file: BinaryIO
+) -> tuple["Replacement", str]:
     """Replace the table with the input, which need not be validated first. Raises StartError."""
     found, notes = target.find(options), Notes()
     pairs = compared(Pairs(file, wanted, notes), notes)
@@ -256,9 +259,15 @@ def replace(options: argparse.Namespace, wanted: ImportOptions, file: BinaryIO) 
                     with progress_bar.shown("comparing", None) as show:
                         show(sender.stored, 0)
                         outcome = UNCHANGED if options.dry_run else IN_DOUBT
-                        return staging.commit(
-                            max_deleted=share, force=options.force, dry_run=options.dry_run
-                        )
+                        guard = UndoGuard(table)
+                        return guard.write(
+                            lambda required: staging.commit(
+                                max_deleted=share,
+                                force=options.force,
+                                dry_run=options.dry_run,
+                                require_undo=required,
+                            )
+                        ), guard.promise
             except RegattaError as error:
                 if error.reason == Reason.QUOTA_EXCEEDED:
                     outcome = ""  # its message has it

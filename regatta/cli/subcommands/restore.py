@@ -16,10 +16,12 @@ from regatta.cli.backup_files.common import (
     storage_of,
 )
 from regatta.cli.client.connection import connected
+from regatta.cli.client.undo_guard import UNDO_HELP, UndoGuard
 from regatta.cli.exits import SUCCESS, WRONG_USAGE, CommandError
 from regatta.cli.formats.encoding import as_utf8
 from regatta.cli.output.text import counted
 from regatta_client import CopiedTable
+from regatta_client.backup_files import name_of
 from regatta_client.backup_reader import BackupReader
 
 if TYPE_CHECKING:
@@ -27,10 +29,11 @@ if TYPE_CHECKING:
 
 hash_timeout_s = 600.0  # long enough for a large table
 
-DESCRIPTION = """\
+DESCRIPTION = f"""\
 Restore tables from a backup. Once a table is fully uploaded, it atomically replaces the table of
 the same name, which stays readable and writable until then. After an interruption, run the same
 command again to resume.
+{UNDO_HELP}
 
 With --to, the restore stops inside an incremental backup: at any revision or time from the end of
 the full backup to the last incremental one.
@@ -57,6 +60,8 @@ def run(arguments: Sequence[str]) -> int:
             for name in names:
                 report.result("given up", f"{name}: no restore is in progress", table=name)
             return SUCCESS
+        for name in source.names(options.table, options.to):
+            UndoGuard(client.table(name_of(options.as_name or name))).protect()
         tables = client.restore(
             source, tables=options.table, to=options.to, as_name=options.as_name, listener=report
         )
@@ -136,7 +141,6 @@ class RestoreReport(ResultPrinter):
 
     def _hash(self, name: str) -> str:
         from regatta_client import RegattaError
-        from regatta_client.backup_files import name_of
 
         try:
             return f"{self._client.hash(name_of(name), timeout_s=hash_timeout_s):016x}"

@@ -11,6 +11,7 @@ from regatta.cli.arguments import moments, selection
 from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected
+from regatta.cli.client.undo_guard import UNDO_HELP, UndoGuard
 from regatta.cli.exits import CONDITION_FALSE, SUCCESS, CommandError
 from regatta.cli.formats import encoding
 from regatta.cli.formats.json_lines import to_json
@@ -25,7 +26,8 @@ USAGE = "TABLE [KEY | --prefix P] [--to REVISION|TIME] [--yes | --dry-run] [flag
 DESCRIPTION = f"""\
 Return a table, a key or a prefix to its state at an earlier revision or time: deleted keys come
 back, changed keys get their earlier values, and newer keys are deleted. This happens in one step,
-as a new revision, so it can be undone in turn, unless the preview warns that it cannot.
+as a new revision, so it can be undone in turn.
+{UNDO_HELP}
 Without --to, it undoes the last change to these keys, such as `regatta load --replace`.
 `regatta history` shows which --to undoes an earlier change.
 
@@ -38,9 +40,8 @@ regatta: this rollback is too large for one transaction. The node will copy the 
 needs time, disk space and permissions on all keys, and then switch to the copy in one step.
 Watchers and follower clusters will read the table again, as after a restore."""
 DROPS_HISTORY = """\
-regatta: warning: this rollback cannot be undone. The table is larger than --history.max-bytes
-allows, so its history starts over, and no earlier revision can be read afterwards. To keep the
-present state, take a backup first."""
+regatta: warning: this rollback cannot be undone. --history.max-bytes leaves no room for the present
+values, so the table's history starts over. To keep the present state, take a backup first."""
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -97,11 +98,15 @@ def applied(
 ) -> "Rollback":
     """Write exactly what was previewed. Raises Aborted if the keys have changed since."""
     try:
-        return table.rollback(
-            preview.to_revision or options.to,  # a time before the first write has no revision
-            **keys,
-            unchanged_since=options.unchanged_since or preview.revision,
-            timeout_s=options.timeout or math.inf,
+        return UndoGuard(table, has_warned=preview.drops_history).write(
+            lambda required: table.rollback(
+                preview.to_revision or options.to,  # a time before the first write has no revision
+                **keys,
+                unchanged_since=options.unchanged_since or preview.revision,
+                timeout_s=options.timeout or math.inf,
+                require_undo=required,
+            ),
+            keys.get("key") or keys.get("prefix"),
         )
     except KeyboardInterrupt:
         print_notice("regatta: the rollback may still take effect; `regatta history` shows if so")

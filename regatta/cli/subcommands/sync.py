@@ -56,7 +56,7 @@ def run(arguments: Sequence[str]) -> int:
                 sync.run(partial(check_deleted_share, options), dry_run=options.dry_run)
             finally:
                 if sync.plans:
-                    report(table, sync, options)
+                    report(sync, options)
     return CONDITION_FALSE if options.exit_code and sync.plans[0].write_count else SUCCESS
 
 

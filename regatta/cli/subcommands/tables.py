@@ -13,9 +13,10 @@ from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.arguments.times import span_s, ttl_s_max
 from regatta.cli.client import quotas, refilling, table_listing, target
 from regatta.cli.client.connection import connected
+from regatta.cli.client.undo_guard import UNDO_HELP, UndoGuard
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats.encoding import as_utf8
-from regatta.cli.output.confirmation import is_confirmed
+from regatta.cli.output.confirmation import check_can_confirm, is_confirmed
 from regatta.cli.output.facts import add_format_flag, print_facts
 from regatta.cli.output.text import print_notice
 from regatta_client.errors import about
@@ -29,12 +30,13 @@ REFILL = "refill"
 DEFAULT = "default"
 
 USAGE = "[list [--deleted] | ACTION NAME...] [flags]"
-DESCRIPTION = """\
+DESCRIPTION = f"""\
 List tables, create empty tables, or delete tables with all their keys.
 
 A table's old and deleted values stay readable for its retention time. set-retention changes that
 time to the value of --to; a shorter one drops the older history. While the history of a deleted
 table lasts, --deleted lists it, and undelete brings it back.
+{UNDO_HELP}
 
 raise-revision makes the revisions of tables continue above the number given by --above.
 
@@ -73,9 +75,20 @@ def run(arguments: Sequence[str]) -> int:
             refilling.refill(
                 client, options.names, options.format, is_sure=options.yes, force=options.force
             )
-        elif options.yes or is_confirmed(f"Delete {', '.join(options.names)} with all keys?"):
-            change(options.names, lambda name: delete(client, name))
+        else:
+            delete_all(client, options.names, is_sure=options.yes)
     return SUCCESS
+
+
+def delete_all(client: "Client", names: Sequence[str], *, is_sure: bool) -> None:
+    """Delete tables, after a warning for each that could not be undeleted."""
+    guards = {name: UndoGuard(client.table(name.encode()), "undeleted") for name in names if name}
+    if not is_sure:
+        check_can_confirm()
+        change(list(guards), lambda name: guards[name].protect(dry_run=True))
+    if is_sure or is_confirmed(f"Delete {', '.join(names)} with all keys?"):
+        change(list(guards), lambda name: guards[name].protect())
+        change(names, lambda name: delete(client, name))
 
 
 def delete(client: "Client", name: str) -> None:

@@ -5,6 +5,7 @@ import time
 from collections.abc import Callable
 
 from regatta.base import limits
+from regatta.cli.client.undo_guard import UndoGuard
 from regatta.cli.exits import CONDITION_FALSE, FAILED, CommandError
 from regatta.cli.output.text import print_notice
 from regatta.cli.syncing import writing
@@ -23,6 +24,7 @@ class Sync:
     def __init__(self, table: Table, directory: bytes, scope: Scope, *, keys_only: bool) -> None:
         self._table, self._directory, self._scope = table, directory, scope
         self._keys_only = keys_only
+        self.undo = UndoGuard(table)
         self._plans: list[SyncPlan] = []  # that of each step, and at most one that was not written
         # A second step repairs the mix of the first with a write that its guard could not detect.
         self.steps: list[SyncStep] = []
@@ -74,7 +76,7 @@ class Sync:
         if dry_run or not plan.write_count:
             return
         try:
-            self.steps.append(step := writing.write(self._table, plan))
+            self.steps.append(step := writing.write(self._table, plan, self.undo))
         except BaseException as error:
             self._plans.pop().close()
             if isinstance(error, KeyboardInterrupt):

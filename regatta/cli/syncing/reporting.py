@@ -3,7 +3,6 @@
 import argparse
 import itertools
 from collections.abc import Iterator
-from contextlib import suppress
 
 from regatta.base.printable import printable
 from regatta.cli.arguments.hint_line import quoted
@@ -13,24 +12,24 @@ from regatta.cli.output import differences
 from regatta.cli.output.pairs import as_list
 from regatta.cli.output.text import counted, discard, print_notice, write
 from regatta.cli.syncing.attempts import Sync
-from regatta_client import Difference, RegattaError, Table
+from regatta_client import Difference
 
 COUNTS = ("created", "changed", "deleted")
 CONNECTION_FLAGS = ("context", "address", "ca", "cert", "key", "token_file")  # not the token
-NO_UNDO = "regatta: this sync cannot be rolled back: the table has no history of its earlier state"
 
 
-def report(table: Table, sync: Sync, options: argparse.Namespace) -> None:
+def report(sync: Sync, options: argparse.Namespace) -> None:
     """Print the difference on standard output, and the rest on standard error."""
-    undo = undo_command(table, sync, options) if sync.steps else None
+    undo = undo_command(sync, options) if sync.steps else None
     try:
         print_differences(sync, options, undo)
     except BrokenPipeError:
         discard()  # the exit code still matters
     finally:
         print_notice(summary(sync, options.table))
-        if sync.steps:
-            print_notice(f"to undo: {undo}" if undo else NO_UNDO)
+        if undo:
+            sync.undo.print_promise()
+            print_notice(f"to undo: {undo}")
 
 
 def print_differences(sync: Sync, options: argparse.Namespace, undo: str | None) -> None:
@@ -86,13 +85,13 @@ def summary(sync: Sync, table_name: str) -> str:
     return f"compared with revision {plan.revision} of {name}: {listed}"
 
 
-def undo_command(table: Table, sync: Sync, options: argparse.Namespace) -> str | None:
+def undo_command(sync: Sync, options: argparse.Namespace) -> str | None:
     """Return the shell command that undoes a sync, or None if the history cannot."""
     plan, to = sync.plans[0], sync.steps[0].previous_revision
     flags = list(prefix_flags(plan.scope.prefix))
     if not (plan.has_table and to):  # there is no earlier revision, and there were no keys
         command, flags = "del", flags or ["--all"]
-    elif any(step.drops_history for step in sync.steps) or not has_history(table):
+    elif not sync.undo.is_protected:
         return None
     else:
         command, flags = "rollback", [*flags, f"--to={to}"]
@@ -115,10 +114,3 @@ def prefix_flags(prefix: bytes) -> Iterator[str]:
         yield "--in=escaped"
         text = escape(prefix)
     yield f"--prefix={text}"
-
-
-def has_history(table: Table) -> bool:
-    """Return whether a table keeps a history; assume that it does if the check fails."""
-    with suppress(RegattaError):
-        return table.history_status().retention_s > 0
-    return True

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import Reason
+from regatta.cli.client.undo_guard import UndoGuard
 from regatta.cli.exits import DENIED, CommandError
 from regatta.cli.syncing.guards import TxnGuard, guards_of
 from regatta.cli.syncing.planning import SyncPlan, catch_up
@@ -33,13 +34,12 @@ class SyncStep(NamedTuple):
     revision: int
     previous_revision: int  # to which a rollback returns
     is_staged: bool = False
-    drops_history: bool = False
     is_isolated: bool = True  # it would have failed after any other write to the selected keys
 
 
-def write(table: Table, plan: SyncPlan) -> SyncStep:
+def write(table: Table, plan: SyncPlan, undo: UndoGuard) -> SyncStep:
     """Write a plan. Raises Aborted, and writes nothing, if the keys have changed meanwhile."""
-    return transact(table, plan) or stage(table, plan)
+    return transact(table, plan, undo) or stage(table, plan, undo)
 
 
 def operation(difference: Difference) -> Put | Delete:
@@ -48,7 +48,7 @@ def operation(difference: Difference) -> Put | Delete:
     return Delete(key) if after is None else Put(key, after.value)
 
 
-def transact(table: Table, plan: SyncPlan) -> SyncStep | None:
+def transact(table: Table, plan: SyncPlan, undo: UndoGuard) -> SyncStep | None:
     """Write a plan with the strictest guard that fits. Return None if it is too large for any."""
     if plan.write_count >= limits.txn_operations_max or plan.written_bytes > txn_bytes_max:
         return None
@@ -56,6 +56,7 @@ def transact(table: Table, plan: SyncPlan) -> SyncStep | None:
     for guard in guards_of(plan):
         if not fits(guard, operations):
             continue
+        undo.protect(prefix=plan.scope.prefix, keys=[one.key for one in plan.differences()])
         try:
             done = table.txn(when=guard.conditions, then=operations)
         except (InvalidArgument, ResourceExhausted) as error:
@@ -81,7 +82,7 @@ def encoded_size(parts: Iterable[Condition | Put | Delete]) -> int:
     return sum(one.to_message().ByteSize() + field_bytes_max for one in parts)
 
 
-def stage(table: Table, plan: SyncPlan) -> SyncStep:
+def stage(table: Table, plan: SyncPlan, undo: UndoGuard) -> SyncStep:
     """Write a plan to a hidden copy of the table, and switch to that."""
     prefix = plan.scope.prefix
     try:
@@ -89,7 +90,7 @@ def stage(table: Table, plan: SyncPlan) -> SyncStep:
             staging.write(map(operation, plan.differences()))
             if not plan.revision:  # nothing was checked, and only later writes discard the copy
                 check_is_still_empty(table, plan)
-            done = staging.commit(force=True)
+            done = undo.write(lambda required: staging.commit(force=True, require_undo=required))
     except Aborted:
         raise Aborted(f"{CONFLICT}, or is replacing the table") from None
     except PermissionDenied as error:
@@ -98,9 +99,7 @@ def stage(table: Table, plan: SyncPlan) -> SyncStep:
             "Sync fewer files at a time, or ask for read and write permission on the whole table.",
             exit_code=DENIED,
         ) from None
-    return SyncStep(
-        done.revision, done.previous_revision, is_staged=True, drops_history=done.drops_history
-    )
+    return SyncStep(done.revision, done.previous_revision, is_staged=True)
 
 
 def check_is_still_empty(table: Table, plan: SyncPlan) -> None:

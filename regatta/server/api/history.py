@@ -26,6 +26,8 @@ from regatta.pb.regatta_pb2 import (
     DiffResponse,
     HistoryStatusRequest,
     HistoryStatusResponse,
+    ProtectRequest,
+    ProtectResponse,
     RollbackRequest,
     RollbackResponse,
     TableHistory,
@@ -34,6 +36,7 @@ from regatta.replication.forwarding import UpstreamWriter, route_write
 from regatta.server.api import response_sizes
 from regatta.server.api.call_context import Context
 from regatta.server.api.kv import header_of
+from regatta.server.api.protecting import protect_table
 from regatta.server.api.read_freshness import Recency
 from regatta.server.api.service import Policy
 from regatta.server.api.watch import check_selection, selected
@@ -71,7 +74,7 @@ class HistoryService:
             ("Rollback", None, response_sizes.of_history),  # its duration depends on the table
             ("Status", limits.read_timeout_s, response_sizes.of_history),
         )
-    }
+    } | {"Protect": Policy(None)}  # it may read a large range
 
     def __init__(
         self,
@@ -99,7 +102,7 @@ class HistoryService:
                 after, cursor = position[0], ChangeCursor(*position[1:])
             else:
                 if 0 < first.revision < oldest:
-                    timeline.view(first)  # raises
+                    timeline.check_known_since(first.revision)  # raises
                 after, cursor = timeline.bound(first, 0), ChangeCursor(timeline.bound(last))
             response = ChangesResponse(revision=timeline.newest, oldest_revision=oldest)
             page = ChangePage(timeline, keys, cursor, after, limit)
@@ -192,6 +195,7 @@ class HistoryService:
             unchanged_since=request.unchanged_since,
             dry_run=request.dry_run,
             may_stage=not request.refuse_staging,
+            require_undo=request.require_undo,
         )
         replica = self._engine.tables.intact.get(request.table)
         header = header_of(self._engine, replica.id if replica else 0, response.header.revision)
@@ -213,6 +217,10 @@ class HistoryService:
                 reason=Reason.UPGRADE_REQUIRED,
             ) from None
         return RollbackResponse.FromString(response)
+
+    async def protect(self, request: ProtectRequest, context: Context) -> ProtectResponse:
+        """Keep a table's present state, so that the next change can be undone."""
+        return await protect_table(self._engine, self._upstream, request, context)
 
     async def status(
         self, request: HistoryStatusRequest, context: Context

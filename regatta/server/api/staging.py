@@ -136,7 +136,13 @@ class StagingService:
         self, request: StagingCommitRequest, share: float, context: Context
     ) -> StagingCommitResponse:
         hidden = await self._hidden(request, request.position, context)
-        response = await commit(hidden, context.client, share, dry_run=request.dry_run)
+        response = await commit(
+            hidden,
+            context.client,
+            share,
+            dry_run=request.dry_run,
+            require_undo=request.require_undo,
+        )
         if revision := response.header.revision:
             log.info(
                 "replaced table %s in revision %d for %s: %d keys created, %d changed, %d deleted",

@@ -316,7 +316,7 @@ def quota_of(table: TableState) -> TableQuota:
         name=table.name.decode(errors="backslashreplace"),
         max_bytes=table.meta.options.quota_bytes,
         max_keys=table.meta.options.quota_keys,
-        bytes=table.byte_count,
+        bytes=table.charged_bytes,
         keys=table.key_count,
     )
 

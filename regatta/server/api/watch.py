@@ -12,6 +12,7 @@ from regatta.pb.regatta_pb2 import (
     DESCRIPTOR,
     ChangesRequest,
     DiffRequest,
+    ProtectRequest,
     RollbackRequest,
     WatchRequest,
     WatchResponse,
@@ -32,7 +33,7 @@ OWN_FIELDS = (
     *("since_revision", "resume_token", "written_revision", "written_ms", "verify_written"),
 )
 # Requests that select all keys unless they have a key.
-KeysRequest = WatchRequest | ChangesRequest | DiffRequest | RollbackRequest
+KeysRequest = WatchRequest | ChangesRequest | DiffRequest | RollbackRequest | ProtectRequest
 
 
 class WatchOptions(NamedTuple):

@@ -5,7 +5,7 @@ from collections.abc import Hashable
 from regatta.storage import ReadSnapshot
 from regatta.tables.engine.engine import Engine
 from regatta.tables.history.change_pages import ChangeCursor, ChangePage, KeySelection
-from regatta.tables.history.timeline import Moment, Timeline
+from regatta.tables.history.timeline import Timeline
 
 
 async def newest_change(
@@ -19,7 +19,7 @@ async def newest_change(
 
     def start(snapshot: ReadSnapshot) -> tuple[None, ChangePage]:
         timeline = Timeline(snapshot, name)
-        timeline.view(Moment(since))  # raises unless all later changes are known
+        timeline.check_known_since(since)
         first = cursor or ChangeCursor(timeline.newest)
         return None, ChangePage(timeline, keys._replace(keys_only=True), first, since, 1)
 

@@ -25,7 +25,14 @@ from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.format6 import downgrade
 from regatta.cluster.replica.replica import Applied, Replica
 from regatta.cluster.replica.retention import LogBounds
-from regatta.pb.members_pb2 import ADDED_TTLS, DEADLINES, FOLLOWING, HISTORY, TABLE_META
+from regatta.pb.members_pb2 import (
+    ADDED_TTLS,
+    DEADLINES,
+    FOLLOWING,
+    HISTORY,
+    STAGING_PURPOSES,
+    TABLE_META,
+)
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.regatta_pb2 import WatchRequest
 from regatta.storage import BatchReader, Position, ReadSnapshot
@@ -125,7 +132,8 @@ class Engine:
         self._driver.attach(loop)
         self._driver.on_applied = self._on_applied
         self.expirer.start(loop)
-        self.history.start(loop, list(self.tables.groups()))
+        self.tables.on_undo_points = self.history.load_points
+        self.history.start(loop, list(self.tables.groups()), self.tables.refresh)
         self.scrubber.start()
 
     def _on_applied(self) -> None:
@@ -320,6 +328,8 @@ class Engine:
 
     def encode(self, command: Command) -> bytes:
         """Serialize a command so that all members can apply it, or raise FailedPrecondition."""
+        if command.type == Command.SET_QUOTA:
+            command.meta.has_logical_quota = self.peers.all_have(STAGING_PURPOSES)
         return (command if self.has_table_meta else downgrade(command)).SerializeToString()
 
     def change(self, group: Replica, command: Command) -> asyncio.Future[Applied]:

@@ -39,6 +39,7 @@ from regatta.storage._scrub import ScrubFinding
 from regatta.storage._snapshot_transfer import copies
 from regatta.storage.opening import Stores
 from regatta.tables.engine.write_policy import CatalogueVersion, Creation, WritePolicy
+from regatta.tables.history import undo_points
 from regatta.tables.history.epochs import first_id
 from regatta.tables.history.waiting import wait_for_revision
 from regatta.tables.kv._work import command_work_us
@@ -86,6 +87,7 @@ class Tables:
         # membership changed, a table is damaged.
         self.on_opened: Callable[[Replica], None] | None = None
         self.on_closed: Callable[[int], None] | None = None
+        self.on_undo_points: Callable[[], None] = lambda: None
         self.on_members: Callable[[], None] | None = None
         self.on_damaged: Callable[[Replica], object] | None = None
         try:
@@ -225,6 +227,8 @@ class Tables:
                     are_members_new = True
                 elif command.kv.key == backup_record.key:
                     continue
+                elif command.kv.key == undo_points.key:
+                    self.on_undo_points()
                 elif command.type == Command.SET_ROLE:
                     self.role_record, is_role_new = role_record.applied(command, entry.index), True
                 elif command.type == Command.DELETE:

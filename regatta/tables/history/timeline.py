@@ -87,7 +87,7 @@ class Timeline:
         """The table's history_retention_ms, as it is stored."""
         if self.table is not None:
             return self.table.meta.options.history_retention_ms
-        return self.deleted.retention_ms if self.deleted else 0
+        return self.deleted.options.history_retention_ms if self.deleted else 0
 
     @property
     def byte_count(self) -> int:
@@ -116,7 +116,7 @@ class Timeline:
             )
         if self.current is not None and revision >= self.current.era.floor:
             return View.of(revision, self.current.table_id, self.current.era)
-        ended = era_from(self.snapshot, self.name, revision)
+        ended = era_from(self.snapshot, self.name, revision, or_detached=True)
         if ended is None or revision < ended.era.floor:
             raise compacted(f"revision {revision}", self._era_of(ended))
         self.snapshot.check_intact(ended.table_id)
@@ -135,7 +135,7 @@ class Timeline:
             return moment.revision
         with suppress(OutOfRange, NotFound):
             return self.revision_at(moment.time_ms)
-        before = era_before(self.snapshot, self.name, time_ms=moment.time_ms)
+        before = era_before(self.snapshot, self.name, time_ms=moment.time_ms, or_detached=True)
         if before is None:
             return 0
         return before.end if moment.time_ms >= before.end_ms else before.last
@@ -146,7 +146,7 @@ class Timeline:
         if table is not None and time_ms >= table.era.floor_ms:
             # Revision 0, at which the first table of a cluster begins, would mean the newest.
             return revision_at(self.snapshot, table.table_id, table.era, time_ms) or 1
-        ended = era_before(self.snapshot, self.name, time_ms=time_ms)
+        ended = era_before(self.snapshot, self.name, time_ms=time_ms, or_detached=True)
         if ended is not None and covers(ended, time_ms):
             found = revision_at(self.snapshot, ended.table_id, ended.era, time_ms) or 1
             return min(found, ended.last)
@@ -161,6 +161,12 @@ class Timeline:
         while ended is not None:
             yield ended
             ended = era_before(self.snapshot, self.name, ended.last)
+
+    def check_known_since(self, revision: int) -> None:
+        """Raise the errors of `view` unless the history has all changes after a revision."""
+        self.view(Moment(revision))
+        if 0 < revision < self.oldest.floor:  # its era is detached
+            raise compacted(f"the history after revision {revision}", self.oldest)
 
     def check_not_deleted(self) -> None:
         """Raise NotFound with advice if the table is deleted."""

@@ -5,7 +5,7 @@ receive nothing else. Otherwise it swaps the two tables, and they read the table
 """
 
 import secrets
-from collections.abc import Hashable
+from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass, field
 
 from regatta.base import limits
@@ -15,6 +15,7 @@ from regatta.pb.regatta_pb2 import StagingCommitResponse
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage.replacement_ids import id_bytes
 from regatta.tables.engine import DiffScan
+from regatta.tables.engine.undo_protection import WHOLE_TABLE, ChangedKeys, protect_undo
 from regatta.tables.replacement.hidden_table import HiddenTable
 
 COUNTS = ("created", "changed", "deleted", "unchanged")
@@ -43,31 +44,45 @@ class Differences:
 
 
 async def commit(
-    hidden: HiddenTable, client: Hashable, max_deleted: float, *, dry_run: bool
+    hidden: HiddenTable,
+    client: Hashable,
+    max_deleted: float,
+    *,
+    dry_run: bool,
+    require_undo: bool = False,
 ) -> StagingCommitResponse:
     """Replace the table. The header of the response has only the revision."""
+
+    async def protect(keys: ChangedKeys, *, only_checks: bool = dry_run) -> bool:
+        return await protect_undo(
+            *(hidden.engine, client, hidden.name, keys, hidden.author),
+            is_required=require_undo,
+            dry_run=only_checks,
+        )
+
     await hidden.engine.catch_up(hidden.name)
     for left in reversed(range(comparisons_max)):
-        found = await compare(hidden, client)
+        found = await compare(hidden, client, lambda: protect(WHOLE_TABLE, only_checks=True))
         response = found.response
         check_deleted(response, max_deleted)
+        if found.change_count:
+            keys = WHOLE_TABLE if response.is_swapped else found.deletes + found.puts
+            response.drops_history = not await protect(keys)
         revision = 0 if dry_run else await write_differences(hidden, found)
         if revision is None and (response.is_swapped or not left):
-            response.is_swapped = True
+            if not response.is_swapped:
+                response.is_swapped, response.drops_history = True, not await protect(WHOLE_TABLE)
             revision = (await hidden.swap(secrets.token_bytes(id_bytes))).revision
         if revision is not None:
             break
     response.header.revision = revision or 0
     response.previous_revision = revision - 1 if revision else found.table.local_revision
-    history = hidden.engine.history
-    response.drops_history = bool(found.change_count) and (
-        history.is_off(found.table)
-        or (response.is_swapped and found.table.byte_count > history.budget)
-    )
     return response
 
 
-async def compare(hidden: HiddenTable, client: Hashable) -> Differences:
+async def compare(
+    hidden: HiddenTable, client: Hashable, check_swap: Callable[[], Awaitable[object]]
+) -> Differences:
     """Count the differences, and collect them for as long as they fit into one entry."""
     with hidden.engine.snapshot() as snapshot:
         found = Differences(hidden.find(snapshot)[0])
@@ -93,10 +108,12 @@ async def compare(hidden: HiddenTable, client: Hashable) -> Differences:
             setattr(response, name, getattr(response, name) + getattr(scan, name))
         found.puts += puts
         found.deletes += deletes
-        response.is_swapped = (
+        if not response.is_swapped and (
             found.change_count > limits.replacement_changes_max
             or len(found.puts) + len(found.deletes) > limits.replacement_changes_bytes_max
-        )
+        ):
+            response.is_swapped = True
+            await check_swap()  # a refusal must not cost a whole comparison
     return found
 
 

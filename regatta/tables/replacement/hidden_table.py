@@ -36,7 +36,7 @@ class HiddenTable:
     ) -> None:
         self.engine, self.name, self.position = engine, engine.tables.name_of(replica.id), position
         self.group = replica.id
-        self._replica, self._id, self._author = replica, stored_id(client_id), author
+        self._replica, self._id, self.author = replica, stored_id(client_id), author
 
     def find(self, snapshot: ReadSnapshot) -> tuple[TableState, RestoreState]:
         """Return the table and the hidden table. Raises Aborted unless it is at `position`."""
@@ -80,7 +80,7 @@ class HiddenTable:
         try:
             async with asyncio.timeout(limits.restore_timeout_s):
                 return await self.engine.propose(
-                    self._replica, command, adds_data=True, author=self._author
+                    self._replica, command, adds_data=True, author=self.author
                 )
         except TimeoutError:
             raise Unavailable(

@@ -25,6 +25,7 @@ from regatta.storage._history_reads import era_before
 from regatta.storage.eras import EndedEra
 from regatta.storage.table_meta import TableRole
 from regatta.tables.engine import Engine, readable
+from regatta.tables.engine.undo_protection import WHOLE_TABLE, ChangedKeys, protect_undo
 from regatta.tables.engine.write_policy import Creation
 from regatta.tables.history.change_pages import KeySelection
 from regatta.tables.history.timeline import Moment, Timeline
@@ -55,6 +56,7 @@ async def roll_back(
     unchanged_since: int = 0,
     dry_run: bool = False,
     may_stage: bool = True,
+    require_undo: bool = False,
 ) -> RollbackResponse:
     """Return the selected keys to their state at *to*. The header has only the revision."""
     await engine.catch_up(name)
@@ -63,13 +65,17 @@ async def roll_back(
         hold.revision = min(plan.to_revision, unchanged_since or plan.to_revision)
         if unchanged_since:
             await plan.check_unchanged(unchanged_since)
-        response, command = await survey(plan)
+        response, command, changed = await survey(plan)
         if response.is_staged and not may_stage:
             raise PermissionDenied(
                 "a rollback of this size replaces the table, which needs read and write "
                 "permission on all its keys: select fewer keys, or ask an administrator"
             )
-        response.drops_history = response.is_staged and exceeds_budget(engine, name)
+        response.drops_history = bool(change_count(response)) and not await protect_undo(
+            *(engine, requester.client, name, changed, requester.author),
+            is_required=require_undo,
+            dry_run=dry_run,
+        )
         if not dry_run and change_count(response):
             with effects.single_step():
                 response.header.revision = await apply(plan, command, requester.author)
@@ -100,18 +106,12 @@ def plan_of(
     )
 
 
-def exceeds_budget(engine: Engine, name: bytes) -> bool:
-    """Return whether a table is too large to be kept as history."""
-    with engine.snapshot() as snapshot:
-        return readable(snapshot.find(name)).byte_count > engine.history.budget
-
-
 def change_count(response: RollbackResponse) -> int:
     """Return the number of keys that a rollback writes or deletes."""
     return response.created + response.changed + response.deleted
 
 
-async def survey(plan: RollbackPlan) -> tuple[RollbackResponse, bytes]:
+async def survey(plan: RollbackPlan) -> tuple[RollbackResponse, bytes, ChangedKeys]:
     """Return what a rollback changes, and its transaction unless it must be staged."""
     response = RollbackResponse(revision=plan.revision, to_revision=plan.to_revision)
     count_max = min(plan.engine.txn_operations_max, limits.txn_compare_pairs_max)
@@ -127,14 +127,16 @@ async def survey(plan: RollbackPlan) -> tuple[RollbackResponse, bytes]:
         if not response.is_staged:
             kept.append(writes)
     if response.is_staged:
-        return response, b""
+        return response, b"", WHOLE_TABLE
     built = await asyncio.to_thread(transaction, plan.name, kept, plan.now_ms)
     command = built.SerializeToString()
     response.is_staged = (
         len(command) > limits.request_bytes_max
         or max(len(built.txn.success), len(built.txn.compare)) > count_max
     )
-    return response, b"" if response.is_staged else command
+    if response.is_staged:
+        return response, b"", WHOLE_TABLE
+    return response, command, b"".join(one.deletes + one.puts for one in kept)
 
 
 async def apply(plan: RollbackPlan, command: bytes, author: bytes) -> int:
@@ -169,8 +171,8 @@ async def undelete(engine: Engine, requester: Requester, name: bytes) -> Rollbac
                 name, is_explicit=True, client=requester.peer, kind=Creation.UNDELETED
             )
         try:
-            if deleted.retention_ms:
-                await engine.tables.set_retention(name, deleted.retention_ms)
+            if retention_ms := deleted.options.history_retention_ms:
+                await engine.tables.set_retention(name, retention_ms)
             with engine.snapshot() as snapshot:
                 created = readable(snapshot.find(name)).first_index - 1
             return await roll_back(

@@ -16,6 +16,7 @@ from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
 from regatta.raft import Entry
 from regatta.storage import META_GROUP, ReadSnapshot, TableState
+from regatta.storage._history_reads import undo_points_record
 from regatta.storage._raftlog import RaftLog
 from regatta.tables.history import ReadCursor, chunk_after, next_part
 from regatta.tables.history.continuation import IndexPosition, open_log
@@ -34,6 +35,7 @@ TABLE_HEAD = struct.Struct(
 MEMBERS_FOLLOW = 1  # in place of a group: the membership record follows
 ROLE_FOLLOWS = 2  # likewise for the record of the cluster's role
 LAST_BACKUP_FOLLOWS = 3  # likewise for the record of the last backup
+UNDO_POINTS_FOLLOW = 4  # and for that of the undo points
 # A snapshot would lack the staged keys of an unfinished restore, which later entries need.
 IS_RESTORED = "the table is being restored"
 
@@ -115,6 +117,7 @@ def make_catalogue(snapshot: ReadSnapshot, request: PieceRequest) -> PieceAnswer
         (MEMBERS_FOLLOW, members),
         (ROLE_FOLLOWS, snapshot.cluster_role()),
         (LAST_BACKUP_FOLLOWS, snapshot.last_backup()),
+        (UNDO_POINTS_FOLLOW, undo_points_record(snapshot)),
     ):
         if record:
             content += TABLE_HEAD.pack(kind, 0, catalogue.incarnation, len(record), 0) + record
@@ -136,7 +139,7 @@ def is_catalogue(content: bytes) -> bool:
     while at + TABLE_HEAD.size <= len(content):
         group, first_index, _, size, _ = TABLE_HEAD.unpack_from(content, at)
         at += TABLE_HEAD.size + size
-        if group in (MEMBERS_FOLLOW, ROLE_FOLLOWS, LAST_BACKUP_FOLLOWS) and not first_index:
+        if MEMBERS_FOLLOW <= group <= UNDO_POINTS_FOLLOW and not first_index:
             last_group = 1 << 64  # no table may follow
             continue
         if group <= last_group or not first_index or not 1 <= size <= limits.table_name_bytes_max:

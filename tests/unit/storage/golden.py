@@ -46,6 +46,7 @@ from regatta.tables.engine.local_tables import Deletion, cluster_id_key, table_c
 from regatta.tables.expiry import heartbeat_file
 from regatta.tables.expiry.deletion import renewal
 from regatta.tables.expiry.outages import Outage
+from regatta.tables.history import undo_points
 from regatta.tables.history._entry_batches import encode_batches
 from regatta.tables.kv._txn_request import TxnBytes
 from regatta.tables.kv._write_request import SingleWrite
@@ -236,6 +237,9 @@ def role_log(index: int) -> Log:
     second.previous_revision = 2 * GROUP
     return {
         "set the role": role_record.replace_command(role_record.RoleRecord(), role),
+        "protect an undo": undo_points.replace_command(
+            b"", [undo_points.UndoPoint(b"table", 2, NOW_MS, 100)]
+        ),
         "record a backup": backup_record.replace_command(b"", NOW_MS),
         "set a role with a state": second,
     }

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import math
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable
 
 from regatta_client import features, pb
 from regatta_client.aio.change_list import AsyncChangeList, status_at
 from regatta_client.aio.nodes import AsyncNodes
-from regatta_client.arguments import Text, check_count, check_seconds, to_milliseconds
+from regatta_client.arguments import Text, check_count, check_seconds, to_bytes, to_milliseconds
 from regatta_client.history import Difference, Rollback, TableHistory, to_difference, to_rollback
 from regatta_client.revisions import Revisions
 from regatta_client.settings import Settings
@@ -105,17 +105,21 @@ class AsyncPast:
         end: Text | None = None,
         dry_run: bool = False,
         unchanged_since: int = 0,
+        require_undo: bool = False,
         timeout_s: float = math.inf,
     ) -> Rollback:
         """Return keys to their values at *to*, in one step and as a new revision.
 
         A *dry_run* only reports what would change. Raises Aborted if a selected key has changed
         after *unchanged_since*, the `revision` of a dry run. It is never sent twice if it may have
-        taken effect.
+        taken effect. *require_undo* includes protect(); nodes that lack that method ignore it.
         """
         check_count("unchanged_since", unchanged_since)
         request = pb.RollbackRequest(
-            table=self.name, dry_run=dry_run, unchanged_since=unchanged_since
+            table=self.name,
+            dry_run=dry_run,
+            unchanged_since=unchanged_since,
+            require_undo=require_undo,
         )
         request.key, request.range_end = chosen = watched_range(key, prefix, start, end)
         request.to_revision, request.to_time_ms = self._past(to, "to")._moment
@@ -132,6 +136,31 @@ class AsyncPast:
             for mirror in self._revisions.mirrors(self.name):
                 await mirror.wait_for_write([chosen], revision)
         return to_rollback(answer)
+
+    async def protect(
+        self,
+        *,
+        key: Text | None = None,
+        prefix: Text | None = None,
+        start: Text | None = None,
+        end: Text | None = None,
+        keys: Iterable[Text] = (),
+        dry_run: bool = False,
+    ) -> float:
+        """Keep the present state in the history, and return for how many seconds.
+
+        Select the range that is about to change, and optionally list its changing *keys*. Raises
+        FailedPrecondition with the reason CANNOT_UNDO if the history has no room for them.
+        """
+        listed = [to_bytes(one, "keys") for one in keys]
+        request = pb.ProtectRequest(table=self.name, keys=listed, dry_run=dry_run)
+        request.key, request.range_end = watched_range(key, prefix, start, end)
+        answer = await self._nodes.call(
+            *("/regatta.v1.History/Protect", request, pb.ProtectResponse),
+            is_read=True,  # it may be repeated
+            feature=features.PROTECTION,
+        )
+        return answer.duration_ms / 1000
 
     async def set_retention(self, retention_s: float | None) -> None:
         """Keep the history for that many seconds; 0 switches it off, and None is the default."""

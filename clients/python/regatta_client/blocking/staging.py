@@ -84,12 +84,18 @@ class Staging:
         self._send(operations, head, is_repeatable=True)
 
     def commit(
-        self, *, max_deleted: float = 0.5, force: bool = False, dry_run: bool = False
+        self,
+        *,
+        max_deleted: float = 0.5,
+        force: bool = False,
+        dry_run: bool = False,
+        require_undo: bool = False,
     ) -> Replacement:
         """Make the table equal to the hidden table, in one step.
 
         Raises FailedPrecondition if that would delete more than the share *max_deleted* of the
-        table's keys, unless *force* is set. A *dry_run* only reports what would change.
+        table's keys, unless *force* is set. A *dry_run* only reports what would change. For
+        *require_undo*, see rollback().
         """
         share = 1.0 if force else checked_share(max_deleted)
         if self._is_ended or not self._position:
@@ -101,6 +107,7 @@ class Staging:
             position=self._position,
             max_deleted=share,
             dry_run=dry_run,
+            require_undo=require_undo,
         )
         known = table._revisions.newest(table.name)
         answer = self._nodes.call(

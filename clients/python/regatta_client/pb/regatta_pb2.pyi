@@ -422,7 +422,7 @@ class Difference(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., before: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ..., after: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ...) -> None: ...
 
 class RollbackRequest(_message.Message):
-    __slots__ = ("table", "key", "range_end", "to_revision", "to_time_ms", "dry_run", "unchanged_since", "refuse_staging", "forwarded_for", "forwarded_by")
+    __slots__ = ("table", "key", "range_end", "to_revision", "to_time_ms", "dry_run", "unchanged_since", "refuse_staging", "require_undo", "forwarded_for", "forwarded_by")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
@@ -431,6 +431,7 @@ class RollbackRequest(_message.Message):
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     UNCHANGED_SINCE_FIELD_NUMBER: _ClassVar[int]
     REFUSE_STAGING_FIELD_NUMBER: _ClassVar[int]
+    REQUIRE_UNDO_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
     table: bytes
@@ -441,9 +442,10 @@ class RollbackRequest(_message.Message):
     dry_run: bool
     unchanged_since: int
     refuse_staging: bool
+    require_undo: bool
     forwarded_for: bytes
     forwarded_by: bytes
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., to_revision: _Optional[int] = ..., to_time_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ..., unchanged_since: _Optional[int] = ..., refuse_staging: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., to_revision: _Optional[int] = ..., to_time_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ..., unchanged_since: _Optional[int] = ..., refuse_staging: _Optional[bool] = ..., require_undo: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
 
 class RollbackResponse(_message.Message):
     __slots__ = ("header", "to_revision", "revision", "created", "changed", "deleted", "expired", "differences", "is_staged", "drops_history")
@@ -468,6 +470,32 @@ class RollbackResponse(_message.Message):
     is_staged: bool
     drops_history: bool
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., to_revision: _Optional[int] = ..., revision: _Optional[int] = ..., created: _Optional[int] = ..., changed: _Optional[int] = ..., deleted: _Optional[int] = ..., expired: _Optional[int] = ..., differences: _Optional[_Iterable[_Union[Difference, _Mapping]]] = ..., is_staged: _Optional[bool] = ..., drops_history: _Optional[bool] = ...) -> None: ...
+
+class ProtectRequest(_message.Message):
+    __slots__ = ("table", "key", "range_end", "keys", "dry_run", "forwarded_for", "forwarded_by")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    RANGE_END_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
+    table: bytes
+    key: bytes
+    range_end: bytes
+    keys: _containers.RepeatedScalarFieldContainer[bytes]
+    dry_run: bool
+    forwarded_for: bytes
+    forwarded_by: bytes
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., keys: _Optional[_Iterable[bytes]] = ..., dry_run: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+
+class ProtectResponse(_message.Message):
+    __slots__ = ("header", "duration_ms")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    DURATION_MS_FIELD_NUMBER: _ClassVar[int]
+    header: ResponseHeader
+    duration_ms: int
+    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., duration_ms: _Optional[int] = ...) -> None: ...
 
 class HistoryStatusRequest(_message.Message):
     __slots__ = ("name",)
@@ -781,12 +809,13 @@ class StagingWriteResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., position: _Optional[int] = ...) -> None: ...
 
 class StagingCommitRequest(_message.Message):
-    __slots__ = ("table", "id", "position", "max_deleted", "dry_run", "forwarded_for", "forwarded_by")
+    __slots__ = ("table", "id", "position", "max_deleted", "dry_run", "require_undo", "forwarded_for", "forwarded_by")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     MAX_DELETED_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    REQUIRE_UNDO_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
     table: bytes
@@ -794,9 +823,10 @@ class StagingCommitRequest(_message.Message):
     position: int
     max_deleted: float
     dry_run: bool
+    require_undo: bool
     forwarded_for: bytes
     forwarded_by: bytes
-    def __init__(self, table: _Optional[bytes] = ..., id: _Optional[bytes] = ..., position: _Optional[int] = ..., max_deleted: _Optional[float] = ..., dry_run: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, table: _Optional[bytes] = ..., id: _Optional[bytes] = ..., position: _Optional[int] = ..., max_deleted: _Optional[float] = ..., dry_run: _Optional[bool] = ..., require_undo: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
 
 class StagingCommitResponse(_message.Message):
     __slots__ = ("header", "previous_revision", "created", "changed", "deleted", "unchanged", "is_swapped", "drops_history")

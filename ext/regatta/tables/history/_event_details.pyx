@@ -63,7 +63,10 @@ cdef uint64_t oldest_revision(Details *details) noexcept nogil:
     if _need_group(details):
         return 0
     cdef Slice name = Slice(&details.group.name[0], details.group.name_size)
-    if ended_from(details.txn, details.meta, name, 0, &ended) == 0:
+    cdef int code = ended_from(details.txn, details.meta, name, 0, &ended)
+    while code == 0 and ended.is_detached:
+        code = ended_from(details.txn, details.meta, name, ended.last + 1, &ended)
+    if code == 0:
         return ended.era.floor or 1
     return details.group.local.era.floor or 1
 
