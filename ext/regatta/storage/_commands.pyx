@@ -74,6 +74,7 @@ from regatta.storage._staging cimport (
     staging_check, staging_copy, staging_drop_expired, staging_load, staging_write,
 )
 from regatta.storage._txn cimport transact
+from regatta.storage._undo_points cimport UNDO_POINTS_KEY, undo_points_key
 from regatta.storage._writer_thread cimport ITEM_UNDONE
 
 from regatta.base import errors
@@ -197,6 +198,9 @@ cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Comman
         return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
     if first == LAST_BACKUP_KEY:
         last_backup_key(&key)
+        return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
+    if first == UNDO_POINTS_KEY:
+        undo_points_key(&key)
         return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
     if first == CLUSTER_ID_KEY:     # the value is the old id and the new one
         if (command.kv.value.size == 2 * INCARNATION_SIZE
@@ -706,7 +710,7 @@ cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
     if command.type == COMMAND_FINISH_RESTORE:
         if found.purpose:
             code = staging_check(txn, run.tables.meta, group, &found, &is_behind)
-            if is_behind or command.previous_revision not in (0, revision - 1):
+            if is_behind or command.is_replacement and command.previous_revision not in (0, revision - 1):
                 status.code, status.text = CONFLICT, b"another entry was applied first"
                 return code
         return code or finish_restore(run, txn, group, message, command, &found, status)

@@ -13,6 +13,7 @@ from regatta.base.wire._writer cimport message_begin, message_end, write_bytes, 
 from regatta.storage._env cimport cursor_close, cursor_open
 from regatta.storage._leases cimport lease_load
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor
+from regatta.storage._pairs cimport logical_size
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
 from regatta.storage._record cimport Record, is_lease_key, record_open
 from regatta.storage._scan cimport (
@@ -205,7 +206,10 @@ cdef class DiffScan:
         self.created += before == NULL and not is_lease_key(key)
         self.deleted += after == NULL
         self.changed += before != NULL and after != NULL
-        self.added_bytes += quota_size(after) - quota_size(before)
+        if after != NULL:
+            self.added_bytes += <int64_t>logical_size(key.size, new.value.size)
+        if before != NULL:
+            self.added_bytes -= <int64_t>logical_size(key.size, old.value.size)
         self.changes_left -= 1
         self.last_key = key
         if self.first_key.data == NULL:
@@ -291,10 +295,6 @@ cdef inline bint is_lock(Slice key, const Record *record) noexcept nogil:
     if is_negative and size and key.data[size - 1] == c'-':
         size -= 1
     return record.lease != 0 and rest == 0 and size > 0 and key.data[size - 1] == c'/'
-
-
-cdef inline int64_t quota_size(const Scan *side) noexcept nogil:
-    return 0 if side == NULL else side.key.mv_size + side.value.mv_size
 
 
 cdef int write_change(Buffer *out, Slice key, uint64_t mod_revision, const Record *record) noexcept nogil:

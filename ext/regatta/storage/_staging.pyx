@@ -12,7 +12,7 @@ from regatta.storage._catalogue cimport CATALOGUE_DAMAGED
 from regatta.storage._env cimport cursor_get, cursor_put, delete, get, put
 from regatta.storage._leases cimport lease_find, lease_of, lease_release
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_val
-from regatta.storage._pairs cimport Step, Table, pair_index, pair_put_at
+from regatta.storage._pairs cimport Step, Table, count_added, pair_index, pair_put_at
 from regatta.storage._rebase cimport (
     Rebase, rebase_close, rebase_delete, rebase_find, rebase_load, rebase_open, rebase_put, rebase_range,
     step_weight,
@@ -274,8 +274,7 @@ cdef int _copy_record(MDB_cursor *target, Table *staged, const MDB_val *key, con
     else:
         checksum = stored_checksum(&stored, &copy) ^ (not checksum_matches(key, value))
         memcpy(copy.mv_data, &checksum, CHECKSUM_SIZE)
-    staged.key_count += 1
-    staged.byte_count += stored.mv_size + copy.mv_size
+    count_added(staged, &stored, &copy)
     return cursor_put(target, &stored, &copy, 0) or pair_index(target, staged.id, user_key(&stored), &record)
 
 

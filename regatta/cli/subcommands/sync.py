@@ -59,7 +59,7 @@ def run(arguments: Sequence[str]) -> int:
                     check_write(client, table, sync.plans[0])
             finally:
                 if sync.plans:
-                    report(table, sync, options)
+                    report(sync, options)
     return CONDITION_FALSE if options.exit_code and sync.plans[0].write_count else SUCCESS
 
 

@@ -4,7 +4,7 @@ If the differences fit into that entry, it contains them, so that watchers and f
 receive nothing else. Otherwise it swaps the two tables, and they read the table again.
 """
 
-from collections.abc import Hashable
+from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass, field
 
 from regatta.base import limits
@@ -12,7 +12,9 @@ from regatta.base.errors import Aborted, FailedPrecondition, InvalidArgument, Re
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.regatta_pb2 import StagingCommitResponse
 from regatta.storage import ReadSnapshot, TableState
+from regatta.storage._quotas import check_quota
 from regatta.tables.engine import DiffScan
+from regatta.tables.engine.undo_protection import WHOLE_TABLE, ChangedKeys, protect_undo
 from regatta.tables.staging.policy import Purpose
 from regatta.tables.staging.staged_table import ALL_KEYS, StagedTable, limited_to
 
@@ -44,34 +46,50 @@ class Differences:
 
 
 async def commit(
-    staged: StagedTable, client: Hashable, max_deleted: float, *, dry_run: bool
+    staged: StagedTable,
+    client: Hashable,
+    max_deleted: float,
+    *,
+    dry_run: bool,
+    require_undo: bool = False,
 ) -> StagingCommitResponse:
     """Replace the table. The header of the response has only the revision."""
+
+    async def protect(keys: ChangedKeys, *, only_checks: bool = dry_run) -> bool:
+        return await protect_undo(
+            *(staged.engine, client, staged.name, keys, staged.author),
+            is_required=require_undo,
+            dry_run=only_checks,
+        )
+
     await staged.engine.catch_up(staged.name)
     staged.attach()
     if staged.purpose == Purpose.DRY_RUN and not dry_run:
         raise InvalidArgument("dry_run must be set, since the keys were staged for a dry run")
     for left in reversed(range(comparisons_max)):
-        found = await compare(staged, client)
+        found = await compare(staged, client, lambda: protect(WHOLE_TABLE, only_checks=True))
         response = found.response
         check_deleted(response, max_deleted)
+        if dry_run:  # otherwise the replicas do
+            check_quota(found.table, response.created - response.deleted, found.added_bytes)
+        if found.change_count:
+            keys = WHOLE_TABLE if response.is_swapped else found.deletes + found.puts
+            response.drops_history = not await protect(keys)
         revision = 0 if dry_run else await write_differences(staged, found)
         if revision is None and (response.is_swapped or not left):
-            response.is_swapped = True
+            if not response.is_swapped:
+                response.is_swapped, response.drops_history = True, not await protect(WHOLE_TABLE)
             revision = await swap(staged, found)
         if revision is not None:
             break
     response.header.revision = revision or 0
     response.previous_revision = revision - 1 if revision else found.table.local_revision
-    history = staged.engine.history
-    response.drops_history = bool(found.change_count) and (
-        history.is_off(found.table)
-        or (response.is_swapped and found.table.byte_count > history.budget)
-    )
     return response
 
 
-async def compare(staged: StagedTable, client: Hashable) -> Differences:
+async def compare(
+    staged: StagedTable, client: Hashable, check_swap: Callable[[], Awaitable[object]]
+) -> Differences:
     """Count the differences, and collect them for as long as they fit into one entry."""
     with staged.engine.snapshot() as snapshot:
         found = Differences(staged.find(snapshot)[0])
@@ -100,10 +118,12 @@ async def compare(staged: StagedTable, client: Hashable) -> Differences:
             setattr(response, name, getattr(response, name) + getattr(scan, name))
         found.puts += puts
         found.deletes += deletes
-        response.is_swapped = (
+        if not response.is_swapped and (
             found.change_count > limits.replacement_changes_max
             or len(found.puts) + len(found.deletes) > limits.replacement_changes_bytes_max
-        )
+        ):
+            response.is_swapped = True
+            await check_swap()  # a refusal must not cost a whole comparison
     return found
 
 

@@ -22,8 +22,10 @@ from regatta.base.printable import client_name, table_name
 from regatta.pb.members_pb2 import STAGING_PURPOSES
 from regatta.pb.regatta_pb2 import RollbackResponse
 from regatta.storage import TableState
+from regatta.storage._quotas import check_quota
 from regatta.storage.table_meta import TableRole
 from regatta.tables.engine import Engine, readable
+from regatta.tables.engine.undo_protection import WHOLE_TABLE, ChangedKeys, protect_undo
 from regatta.tables.history.change_pages import KeySelection
 from regatta.tables.history.timeline import Moment, Timeline
 from regatta.tables.rollback.planning import (
@@ -57,6 +59,7 @@ class RollbackSurvey(NamedTuple):
     table: TableState
     added_bytes: int
     command: bytes  # its transaction, unless the response says that it is staged
+    changed: ChangedKeys
 
 
 async def roll_back(
@@ -70,6 +73,7 @@ async def roll_back(
     dry_run: bool = False,
     may_stage: bool = True,
     force: bool = False,
+    require_undo: bool = False,
 ) -> RollbackResponse:
     """Return the selected keys to their state at *to*. The header has only the revision.
 
@@ -88,6 +92,11 @@ async def roll_back(
             found = await survey(plan, force=force, must_stage=must_stage)
             response = found.response
             check(plan, found, may_stage=may_stage, force=force)
+            response.drops_history = bool(change_count(response)) and not await protect_undo(
+                *(engine, requester.client, name, found.changed, requester.author),
+                is_required=require_undo,
+                dry_run=dry_run,
+            )
             if dry_run or not change_count(response):
                 return response
             if revision := await apply(plan, found, requester.author, force=force):
@@ -142,12 +151,15 @@ async def survey(plan: RollbackPlan, *, force: bool, must_stage: bool) -> Rollba
         )
     with plan.engine.snapshot() as snapshot:
         table = readable(snapshot.find(plan.name))
-    response.drops_history = response.is_staged and table.byte_count > plan.engine.history.budget
-    return RollbackSurvey(response, table, added_bytes, command)
+    if response.is_staged:
+        return RollbackSurvey(response, table, added_bytes, b"", WHOLE_TABLE)
+    changed = b"".join(one.deletes + one.puts for one in kept)
+    return RollbackSurvey(response, table, added_bytes, command, changed)
 
 
 def check(plan: RollbackPlan, found: RollbackSurvey, *, may_stage: bool, force: bool) -> None:
     """Raise the errors that a dry run and the rollback itself can foresee."""
+    check_quota(found.table, found.response.created - found.response.deleted, found.added_bytes)
     if not found.response.is_staged:
         return
     if not may_stage:

@@ -66,7 +66,9 @@ async def undelete(engine: Engine, requester: Requester, name: bytes) -> Undelet
         writes = StagedRollback(plan, staged)
         try:
             await staged.begin()
-            await restore_options(staged, TableOptions(deleted.retention_ms))
+            # Without the purpose, the replicas would apply the quotas to the undelete itself.
+            retention = TableOptions(deleted.options.history_retention_ms)
+            await restore_options(staged, deleted.options if staged.is_stated else retention)
             revision = await writes.run()
         except RegattaError as error:
             raise explained(engine, plan, error) from None

@@ -67,7 +67,7 @@ class StagedTable:
         self.position = 0  # after the last step that was proposed
         self.is_stated = engine.peers.all_have(STAGING_PURPOSES)  # the replicas know the purpose
         self.ignores_conflicts = False  # writes to the keys of `copy` do not discard it
-        self._author, self._slot = author, 0
+        self.author, self._slot = author, 0
         self._displaces = 1 | sum(1 << one for one in Purpose if not outranks(one, purpose))
         self._pending: deque[tuple[StagingStep, asyncio.Future[Applied]]] = deque()
 
@@ -243,7 +243,7 @@ class StagedTable:
         """Return a future that also has the error if the command cannot be proposed."""
         try:
             applied = self.engine.propose(
-                self.replica, command, adds_data=adds_data, author=self._author
+                self.replica, command, adds_data=adds_data, author=self.author
             )
         except RegattaError as error:
             applied = asyncio.get_running_loop().create_future()
