@@ -1,7 +1,8 @@
 """The services v3lockpb.Lock and v3electionpb.Election.
 
 Both keep a queue of keys under a name, in the order of their create revisions. The keys are those
-that Go's client makes by itself, so both kinds of clients exclude each other.
+that Go's client makes by itself, so both kinds of clients exclude each other. Keys that one
+revision has created, such as a rollback, are in the order of their names.
 """
 
 import asyncio
@@ -86,19 +87,32 @@ class KeyQueues:
             raise
 
     async def _until_first(self, name: bytes, own: LeaderKey, caller: Caller) -> ResponseHeader:
+        while True:
+            header, predecessor = await self._predecessor(name, own, caller)
+            if predecessor is None:
+                return header
+            awaited = WatchCreateRequest(key=predecessor, filters=[WatchCreateRequest.NOPUT])
+            async with aclosing(self.events(awaited, header.revision, caller)) as events:
+                await anext(events, None)
+
+    async def _predecessor(
+        self, name: bytes, own: LeaderKey, caller: Caller
+    ) -> tuple[ResponseHeader, bytes | None]:
+        """Return a key that is ahead of *own*, if any. Raises RegattaError if *own* has left."""
         request = queue_of(name)
         request.sort_order, request.limit = RangeRequest.DESCEND, 2
         request.max_create_revision, request.keys_only = own.rev, True
-        while True:
+        found = await self.kv.read(request, caller)
+        if sum(one.create_revision == own.rev for one in found.kvs) > 1:
+            request.max_create_revision = own.rev - 1
+            if (older := await self.kv.read(request, caller)).kvs:
+                return older.header, older.kvs[0].key
+            request.max_create_revision = own.rev
+            request.range_end, request.sort_target = own.key + b"\0", RangeRequest.KEY
             found = await self.kv.read(request, caller)
-            others = [one for one in found.kvs if one.create_revision < own.rev]
-            if not any(one.key == own.key for one in found.kvs):
-                raise RegattaError(SESSION_EXPIRED)
-            if not others:
-                return found.header
-            awaited = WatchCreateRequest(key=others[0].key, filters=[WatchCreateRequest.NOPUT])
-            async with aclosing(self.events(awaited, found.header.revision, caller)) as events:
-                await anext(events, None)
+        if not found.kvs or (found.kvs[0].key, found.kvs[0].create_revision) != (own.key, own.rev):
+            raise RegattaError(SESSION_EXPIRED)
+        return found.header, found.kvs[1].key if len(found.kvs) > 1 else None
 
     async def _leave(
         self, joining: asyncio.Future[TxnResponse], own: LeaderKey, caller: Caller

@@ -1,60 +1,26 @@
 """The services Lock and Election."""
 
 from collections.abc import Iterator
-from typing import Any
 
 import pytest
 
-from regatta.etcd.pb import election_pb2, lock_pb2
-from regatta.etcd.pb.election_pb2 import LeaderKey, LeaderRequest, LeaderResponse
+from regatta.etcd.pb import lock_pb2
+from regatta.etcd.pb.election_pb2 import LeaderKey
 from testing.daemon import unary
 from testing.etcd import Client
-from testing.waiting import TIMEOUT_S, wait_until
+from testing.waiting import wait_until
 from tests.integration.etcd.calls import (
     LEASE_NOT_FOUND,
     SHORT_TTL_S,
     get,
     grant,
     once_available,
+    op_put,
     refusal,
     under,
 )
 from tests.integration.etcd.nodes import EtcdSite
-
-
-class Queue:
-    """The lock, or the election, with one name."""
-
-    def __init__(self, client: Client, name: bytes) -> None:
-        self.client, self.name = client, name
-
-    def start(self, method: str, **fields: Any) -> Any:
-        """Start a call, and return its future."""
-        is_lock = method in ("Lock", "Unlock")
-        messages = lock_pb2 if is_lock else election_pb2
-        service = "v3lockpb.Lock" if is_lock else "v3electionpb.Election"
-        call = unary(self.client.channel, service, method, getattr(messages, f"{method}Response"))
-        return call.future(getattr(messages, f"{method}Request")(**fields), timeout=TIMEOUT_S)
-
-    def call(self, method: str, **fields: Any) -> Any:
-        return self.start(method, **fields).result()
-
-    def key_of(self, lease: int) -> bytes:
-        return b"%b/%x" % (self.name, lease)
-
-    def join(self, method: str, lease: int, **fields: Any) -> Any:
-        """Start a call of Lock or Campaign, and return its future once it is in the queue."""
-        future = self.start(method, name=self.name, lease=lease, **fields)
-        wait_until(lambda: future.done() or get(self.client, self.key_of(lease)), "the key")
-        return future
-
-    def observe(self) -> Any:
-        call = self.client.channel.unary_stream(
-            "/v3electionpb.Election/Observe",
-            request_serializer=LeaderRequest.SerializeToString,
-            response_deserializer=LeaderResponse.FromString,
-        )
-        return call(LeaderRequest(name=self.name), timeout=TIMEOUT_S)
+from tests.integration.etcd.queues import Queue
 
 
 @pytest.fixture
@@ -213,3 +179,16 @@ def test_lock_excludes_across_clusters(site: EtcdSite, flags: tuple[str, ...]) -
         released = holder.call("Unlock", key=held.key).header.revision
         held = waiter.result()
         assert held.header.revision >= released
+
+
+def test_keys_of_one_revision_hold_lock_in_turn(etcd: Client, prefix: bytes) -> None:
+    queue = Queue(etcd, prefix + b"lock")
+    *tied, holder = sorted((grant(etcd) for _ in range(4)), key=queue.key_of)
+    queue.join("Lock", holder).result()
+    etcd.txn(success=[op_put(queue.key_of(lease), lease=lease) for lease in tied])
+    waiters = {lease: queue.join("Lock", lease) for lease in tied}
+    for lease, waiter in waiters.items():
+        released = etcd.lease_revoke(ID=holder).header.revision
+        assert waiter.result().header.revision >= released
+        assert queue.call("Leader", name=queue.name).kv.lease == lease
+        holder = lease
