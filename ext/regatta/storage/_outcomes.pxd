@@ -7,7 +7,8 @@ With the marks, a node that has received only part of a table can apply later en
 - ``o`` + group id + index: the marks, up to the last one that is not MARK_DONE.
 - ``d`` + group id + index: the deleted keys (`storage._deletions`).
 - ``n`` + group id + index: notes on the puts of the entries up to it (`storage._put_notes`).
-- ``h`` + group id: the indexes from which marks and deleted keys are known.
+- ``w`` + group id + index: the line of history that a swap has ended (`storage._swaps`).
+- ``h`` + group id: the indexes from which marks and deleted keys are known, and the last compaction.
 
 Functions return 0 or an LMDB code.
 """
@@ -52,6 +53,7 @@ cdef enum:                      # kinds of records for an entry: the first lette
     MARKS = 0x6F                # "o"
     DELETED_KEYS = 0x64         # "d"
     PUT_NOTES = 0x6E            # "n"
+    SWAP = 0x77                 # "w"
 
 cdef enum:
     OUTCOME_KEY_SIZE = 17       # a letter, the group's id and the index
@@ -66,6 +68,7 @@ cdef inline void outcome_key(uint8_t *room, uint8_t letter, uint64_t group, uint
 cdef struct History:            # which entries of a group's log have known effects; zeroes for all
     uint64_t outcomes_after     # the marks of entries up to this index are unknown
     uint64_t changes_after      # the key changes of entries up to this index are unknown
+    uint64_t compacted_revision  # a command has dropped the history before it; only stored unless 0
 
 cdef struct RecordCursor:       # iterates over the records of one letter and group
     MDB_cursor *cursor
@@ -94,6 +97,8 @@ cdef int outcome_store(MDB_txn *txn, MDB_dbi meta, uint8_t letter, uint64_t grou
 cdef int outcomes_drop(MDB_txn *txn, MDB_dbi meta, uint64_t group, uint64_t last,
                        size_t *left) noexcept nogil
 cdef int history_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, History *history) noexcept nogil
+cdef int history_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const History *history) noexcept nogil
+cdef int history_note_compaction(MDB_txn *txn, MDB_dbi meta, uint64_t group, uint64_t revision) noexcept nogil
 # Record that the changes up to *index* are unknown, and unless *keeps_marks* the marks, too.
 cdef int history_begin(MDB_txn *txn, MDB_dbi meta, uint64_t group, uint64_t index,
                        bint keeps_marks) noexcept nogil

@@ -21,6 +21,7 @@ from regatta.base.errors import DataLoss
 cdef enum:
     KEY_SIZE = OUTCOME_KEY_SIZE
     HISTORY_KEY_SIZE = 9
+    SHORT_HISTORY_SIZE = 16     # without the compacted revision
 
 
 # Marks.
@@ -101,7 +102,7 @@ cdef int _store(MDB_txn *txn, MDB_dbi meta, MDB_val *key, const void *content,
 cdef int outcomes_drop(MDB_txn *txn, MDB_dbi meta, uint64_t group, uint64_t last,
                        size_t *left) noexcept nogil:
     return (_drop(txn, meta, MARKS, group, last, left) or _drop(txn, meta, DELETED_KEYS, group, last, left)
-            or _drop(txn, meta, PUT_NOTES, group, last, left))
+            or _drop(txn, meta, PUT_NOTES, group, last, left) or _drop(txn, meta, SWAP, group, last, left))
 
 
 cdef int _drop(MDB_txn *txn, MDB_dbi meta, uint8_t letter, uint64_t group, uint64_t last,
@@ -227,25 +228,41 @@ cdef int history_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, History *histo
     code = get(txn, meta, &key, &value)
     if code != 0:
         return 0 if code == MDB_NOTFOUND else code
-    if value.mv_size != CHECKSUM_SIZE + sizeof(History) or not checksum_matches(&key, &value):
+    cdef size_t size = value.mv_size - CHECKSUM_SIZE
+    if size != sizeof(History) and size != SHORT_HISTORY_SIZE or not checksum_matches(&key, &value):
         return CATALOGUE_DAMAGED
-    memcpy(history, <const uint8_t *>value.mv_data + CHECKSUM_SIZE, sizeof(History))
+    memcpy(history, <const uint8_t *>value.mv_data + CHECKSUM_SIZE, size)
     return 0
+
+
+cdef int history_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const History *history) noexcept nogil:
+    cdef uint8_t[HISTORY_KEY_SIZE] room
+    cdef MDB_val key
+    _history_key(room, group, &key)
+    return _store(txn, meta, &key, history,
+                  sizeof(History) if history.compacted_revision else <size_t>SHORT_HISTORY_SIZE)
+
+
+cdef int history_note_compaction(MDB_txn *txn, MDB_dbi meta, uint64_t group, uint64_t revision) noexcept nogil:
+    cdef History history
+    cdef int code = history_load(txn, meta, group, &history)
+    if code != 0 or revision <= history.compacted_revision:
+        return code
+    history.compacted_revision = revision
+    return history_store(txn, meta, group, &history)
 
 
 cdef int history_begin(MDB_txn *txn, MDB_dbi meta, uint64_t group, uint64_t index,
                        bint keeps_marks) noexcept nogil:
-    cdef uint8_t[HISTORY_KEY_SIZE] room
-    cdef MDB_val key
     cdef History history
     cdef int code = history_load(txn, meta, group, &history)
     if code != 0:
         return code
-    history.changes_after = max(history.changes_after, index)
+    if index > history.changes_after:   # after a rewind, the compacted revisions are used again
+        history.changes_after, history.compacted_revision = index, 0
     if not keeps_marks:
         history.outcomes_after = max(history.outcomes_after, index)
-    _history_key(room, group, &key)
-    return _store(txn, meta, &key, &history, sizeof(history))
+    return history_store(txn, meta, group, &history)
 
 
 cdef int history_remove(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil:
