@@ -46,8 +46,9 @@ class WatchHub:
         self._on_sent: set[Callable[[], None]] = set()
         self._catching_up = asyncio.Semaphore(limits.etcd_catch_ups_max)
 
-    def join(self, watcher: EtcdWatcher, newest: int) -> bool:
+    def join(self, watcher: "LaggingWatcher", newest: int) -> bool:
         """Add a watcher unless it is behind; *newest* is a revision that the table has reached."""
+        watcher.is_running = True
         if self._watchers is None:
             self._watchers = EtcdWatchers(min(watcher.revision, newest))
             self._task = asyncio.get_running_loop().create_task(self._run(self._watchers))
@@ -76,7 +77,9 @@ class WatchHub:
 
     async def _run(self, watchers: EtcdWatchers) -> None:
         try:
-            watch = await self._watch(watchers.revision, NO_END, NO_END, prev_kv=True)
+            watch = await self._watch(
+                watchers.revision, NO_END, NO_END, prev_kv=True, is_running=True
+            )
             while watchers.count:
                 if watch.is_current and not watch.replica.failure:
                     await wait_for_revision(watch.replica, watch.replica.done + 1)
@@ -97,12 +100,13 @@ class WatchHub:
             self._on_sent.pop()()
 
     async def _watch(
-        self, revision: int, key: bytes, range_end: bytes, *, prev_kv: bool
+        self, revision: int, key: bytes, range_end: bytes, *, prev_kv: bool, is_running: bool
     ) -> TableWatch:
         request = WatchRequest(table=self._space.name, key=key, range_end=range_end)
         request.since_revision, request.prev_kv, request.every_key = revision, prev_kv, True
         await self._space.open()
         watch = await self._space.engine.watch(request)
+        watch.is_running = is_running
         watch.begin()
         return watch
 
@@ -151,7 +155,9 @@ class WatchHub:
         try:
             async with self._catching_up:
                 watch = watcher.watch = watcher.watch or await self._watch(
-                    watcher.revision, watcher.key, watcher.range_end, prev_kv=watcher.prev_kv
+                    *(watcher.revision, watcher.key, watcher.range_end),
+                    prev_kv=watcher.prev_kv,
+                    is_running=watcher.is_running,
                 )
                 alone.add(watcher)
                 if not await self._step(watch, alone):
@@ -172,7 +178,7 @@ class WatchHub:
         with space.engine.snapshot() as snapshot:
             table: TableState = space.state(snapshot)
             assert space.replica is not None
-            begin = history_begin(snapshot, space.replica)
+            begin = history_begin(snapshot, space.replica, table)
             floor = Timeline(snapshot, space.name).oldest.floor
             segment = segment_after(snapshot, table, begin)
         changed, compacted = table.meta.key_space
@@ -184,9 +190,10 @@ class WatchHub:
 class LaggingWatcher(EtcdWatcher):
     """A watcher with the state that it needs whenever it is behind."""
 
-    __slots__ = ("compacted", "index", "start", "watch")
+    __slots__ = ("compacted", "index", "is_running", "start", "watch")
 
     start: int  # as in its request
     compacted: int  # as of its creation
     index: int  # the table's, when the watcher was created or last behind
+    is_running: bool  # it has been up to date
     watch: TableWatch | None  # its own reader of the log

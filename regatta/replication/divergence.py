@@ -24,6 +24,7 @@ from regatta.replication.roles.events import DeletionsSaved
 from regatta.replication.roles.settling import UNKNOWN_REVISION, unless_deleted
 from regatta.storage.table_meta import TableOptions
 from regatta.tables.engine import Engine, readable
+from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.entry_batches import BatchCursor, position_in
 
 log = logging.getLogger("regatta.following")
@@ -104,7 +105,9 @@ async def has_no_write_after(engine: Engine, shared: TablePosition) -> bool:
         while shared.revision and (replica := engine.tables.intact.get(shared.table)):
             with engine.snapshot() as snapshot:
                 table = readable(snapshot.find(shared.table))
-                cursor = cursor or BatchCursor(snapshot, replica, table, position_in(shared))
+                cursor = cursor or BatchCursor(
+                    snapshot, replica, table, position_in(shared), Clearance.ALL
+                )
                 if cursor.index >= table.applied_index:
                     return True
                 batches = cursor.read(snapshot, table, table.applied_index)

@@ -11,7 +11,7 @@ from functools import partial
 from itertools import islice
 
 from regatta.base import clock, limits
-from regatta.base.errors import OutOfRange, RegattaError
+from regatta.base.errors import OutOfRange, Reason, RegattaError
 from regatta.pb.following_pb2 import FollowRequest, FollowResponse, TablePosition
 from regatta.replication.downgrade import CannotAddTtl, CannotHaveKeySpace, without_added_ttls
 from regatta.replication.lag import Shortfall, relative_ms
@@ -19,12 +19,14 @@ from regatta.replication.offers import Offer, Offers
 from regatta.replication.selection import TablePatterns
 from regatta.storage import ReadSnapshot
 from regatta.tables.engine import Engine, Replica
+from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.continuation import DifferentWrite, Diverged
 from regatta.tables.history.entry_batches import BatchCursor, position_in
 from regatta.tables.history.log_reader import ENDLESS
 
 Listener = Callable[..., None]
 NEEDS_COPY = "it was restored or reset, or the leader's log no longer has its changes"
+WAS_COMPACTED = "its history was compacted, and those changes need the admin permission"
 busy_revisions = 4  # after a response with this many, pause so that the next batch is larger
 
 
@@ -47,8 +49,10 @@ class ChangeStream:
         offers: Offers,
         request: FollowRequest,
         may_read: Callable[[bytes], bool],
+        clearance: Callable[[bytes], Clearance],
     ) -> None:
-        """*may_read* returns whether the follower has permission to read a table."""
+        """*may_read* and *clearance* return the follower's permissions on a table."""
+        self._clearance = clearance
         self._engine, self._offers, self._may_read = engine, offers, may_read
         self._cluster, self._origin = request.cluster, request.origin
         self._knows_added_ttls = request.knows_added_ttls
@@ -233,6 +237,8 @@ class ChangeStream:
                         error, CannotAddTtl | CannotHaveKeySpace
                     )
                     reason = str(error) if is_explained else NEEDS_COPY
+                    if error.reason == Reason.REVISION_COMPACTED:
+                        reason = WAS_COMPACTED
                     response.ends.add(table=name, has_diverged=has_diverged, reason=reason)
                     self._end(name)
                 if size >= limits.follower_batch_bytes:
@@ -271,8 +277,9 @@ class ChangeStream:
             if self._is_confirmed(wanted) or self._is_lost_upstream(wanted):
                 raise Diverged(f"the leader has only revision {offer.revision}")
             return False
+        start, clearance = position_in(position), self._clearance(position.table)
         try:
-            wanted.cursor = BatchCursor(snapshot, offer.replica, offer.table, position_in(position))
+            wanted.cursor = BatchCursor(snapshot, offer.replica, offer.table, start, clearance)
         except DifferentWrite:
             problem = f"the leader has a different write at revision {position.revision}, or before"
             raise Diverged(problem) from None

@@ -26,10 +26,10 @@ from regatta.storage import ReadSnapshot, leases
 from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.taking import chunk_of
 from regatta.tables.engine import Engine
+from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.continuation import PositionAhead, RevisionPosition, open_log
 from regatta.tables.history.epochs import block_of
-
-ALL_KEYS = b"\0", b"\0"
+from regatta.tables.history.key_ranges import ALL_KEYS
 
 
 class TableServer:
@@ -81,11 +81,11 @@ class TableServer:
         await asyncio.to_thread(add_pairs, chunk, snapshot, offer.table)
         return offer.revision
 
-    async def entries(self, after: int) -> AsyncGenerator[ReplicateResponse]:
+    async def entries(self, after: int, clearance: Clearance) -> AsyncGenerator[ReplicateResponse]:
         """Yield the table's entries after a revision, or an error response."""
         await self._catch_up()
         try:
-            last = self._begin(after)
+            last = self._begin(after, clearance)
             while self._revision < last:
                 before, changes = self._revision, self._read()
                 if block_of(self._revision) != block_of(before):
@@ -103,12 +103,12 @@ class TableServer:
         else:
             yield ReplicateResponse(leader_index=self._revision)
 
-    def _begin(self, after: int) -> int:
+    def _begin(self, after: int, clearance: Clearance) -> int:
         """Seek to a revision, and return the table's last revision. Raises OutOfRange."""
         with self._engine.snapshot() as snapshot:
             offer = self._find(snapshot)
             position = RevisionPosition(b"", after)
-            self._index = open_log(snapshot, offer.replica, offer.table, position).index
+            self._index = open_log(snapshot, offer.replica, offer.table, position, clearance).index
         if self._index < offer.table.first_index and after:
             raise OutOfRange  # the follower is at the last entry of a deleted table
         self._revision = after

@@ -107,7 +107,7 @@ class Backups:
         """Stream a backup of a table in chunks."""
         await self._check_cluster(request.cluster)
         with self._slot():
-            async for chunk in take(self._engine, request):
+            async for chunk in take(self._engine, request, context.clearance(request.table)):
                 yield chunk
 
     async def _check_cluster(self, expected: bytes) -> None:

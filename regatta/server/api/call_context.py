@@ -9,6 +9,7 @@ from regatta.base.http2 import Call
 from regatta.base.printable import client_name
 from regatta.base.wire._stamps import author_of
 from regatta.server.net.client_identity import Peer
+from regatta.tables.engine import Clearance
 from regatta.tables.kv._permissions import RIGHTS, Rights
 
 NOBODY = Peer()  # a client with no address and no certificate
@@ -139,6 +140,13 @@ class Context:
         if rights is None or self.may_read(table):
             return True
         return rights.allows(RIGHTS["admin"], table, b"\0", b"\0")
+
+    def clearance(self, table: bytes) -> Clearance:
+        """Return which compacted changes of *table* the caller may replicate or back up."""
+        may_compact = self.rights is None or self.rights.allows(
+            RIGHTS["admin"], table, b"\0", b"\0"
+        )
+        return Clearance.ALL if may_compact else Clearance.NONE
 
     def expired(self) -> DeadlineExceeded:
         """Return the deadline-exceeded error, which says if a write may still take effect."""

@@ -109,7 +109,7 @@ class LogService(Handlers):
         if not request.leader_index:
             raise InvalidArgument("invalid leaderIndex: leaderIndex must be greater than 0")
         server = TableServer(self._engine, self._offers, request.table)
-        return server.entries(request.leader_index - 1)
+        return server.entries(request.leader_index - 1, context.clearance(request.table))
 
 
 def original_services(engine: Engine, offers: Offers) -> list[Service]:

@@ -108,7 +108,9 @@ class Leader:
         await self._note(claim, context)
         if request.successor:
             await self._switchovers.wait_for_takeover(request.successor, request.origin)
-        stream = ChangeStream(self._engine, self.offers, request, context.may_read)
+        stream = ChangeStream(
+            self._engine, self.offers, request, context.may_read, context.clearance
+        )
         self.stream_count += 1
         try:
             async with aclosing(stream.responses()) as responses:
@@ -121,7 +123,9 @@ class Leader:
         """Send a table in chunks."""
         check(request)
         with self.offers.copy_slot(context.subject, may_take_all=context.reads_everything):
-            async with aclosing(TableSender(self._engine, self.offers, request).pieces()) as found:
+            clearance = context.clearance(request.position.table)
+            sender = TableSender(self._engine, self.offers, request, clearance)
+            async with aclosing(sender.pieces()) as found:
                 async for piece in found:
                     yield piece
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from regatta.base import clock, limits
 from regatta.base.errors import Reason, Unavailable
 from regatta.pb.regatta_pb2 import WatchRequest
-from regatta.tables.engine import Engine, WatchPosition, patience_s
+from regatta.tables.engine import Engine, WatchPosition, patience_s, swaps_of
 
 if TYPE_CHECKING:
     from regatta.replication.follower_node import Follower
@@ -49,7 +49,7 @@ class Resuming:
         revision, incarnation = self._engine.revision_of(name)
         if not revision:
             return "this node does not have the table yet"
-        if position.incarnation not in (b"", incarnation):
+        if position.incarnation not in (b"", incarnation) and not self._had(name, position):
             return "this node has a different incarnation of the table and may be behind"
         if revision < position.revision:
             return (
@@ -57,6 +57,13 @@ class Resuming:
                 "requested"
             )
         return ""
+
+    def _had(self, name: bytes, position: WatchPosition) -> bool:
+        """Return whether the table is known to have had a position's incarnation before a swap."""
+        with self._engine.snapshot() as snapshot:
+            table = snapshot.find(name)
+            swaps = swaps_of(snapshot, table) if table else ()
+            return any(swap.old_incarnation == position.incarnation for swap in swaps)
 
     def _is_superseded(self, name: bytes, position: WatchPosition) -> bool:
         """Return whether a position comes from a cluster that was promoted to replace this one."""

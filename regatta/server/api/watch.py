@@ -62,7 +62,7 @@ class Watch:
         request.key, request.range_end = selected(request)
         if isinstance(context, ContinuedContext):
             watch, told_s = await self._engine.watch(request), context.told_s
-            watch.line = context.line
+            watch.line, watch.is_running = context.line, True
         else:
             await self._catch_up(request, context)
             watch = await self._engine.watch(request)

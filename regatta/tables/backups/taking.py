@@ -30,6 +30,7 @@ from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.positions import Unverifiable, end_of, position_in
 from regatta.tables.backups.restored_revisions import revision_record
 from regatta.tables.engine import Engine, ReadSnapshot, Replica, newest_revision, readable
+from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.continuation import Diverged, TableReplaced, open_log
 from regatta.tables.snapshots.chunks import HEAD
 
@@ -37,7 +38,9 @@ retry_s = 0.1
 every_key = b"\xff" * limits.key_bytes_max  # no key is greater
 
 
-async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[SnapshotChunk]:
+async def take(
+    engine: Engine, request: BackupRequest, clearance: Clearance = Clearance.NONE
+) -> AsyncGenerator[SnapshotChunk]:
     """Yield a backup of a table in chunks; the last chunk has the revision of the backup.
 
     For a followed table, its index belongs to this cluster's log, and its revision to the leader's.
@@ -45,7 +48,7 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
     Raises NotFound if the table does not exist or is deleted during the backup, FailedPrecondition
     if the earlier backup cannot be continued, and Aborted if the backup must be restarted.
     """
-    piece_request, table = await begin(engine, request)
+    piece_request, table = await begin(engine, request, clearance)
     record, was_restoring = revision_record(table), awaits_restore(engine, table)
     yield chunk_of(snappy_frames.stream_identifier)
     for data in snappy_frames.pack(record, limits.backup_chunk_bytes) if record else ():
@@ -125,7 +128,9 @@ async def next_pieces(
     return packed, table if answer.is_last else None
 
 
-async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, TableState]:
+async def begin(
+    engine: Engine, request: BackupRequest, clearance: Clearance
+) -> tuple[PieceRequest, TableState]:
     """Return the request for the first chunk, and the table's state.
 
     The backup will include all writes acknowledged so far.
@@ -141,25 +146,28 @@ async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, T
         table = readable(snapshot.find(request.table))
     piece_request = PieceRequest(group=table.group, table=request.table, for_backup=True)
     if request.since_index:
-        piece_request.index = await continued_index(engine, table, request)
+        piece_request.index = await continued_index(engine, table, request, clearance)
         piece_request.incarnation, piece_request.last_key = table.incarnation, every_key
     return piece_request, table
 
 
-async def continued_index(engine: Engine, table: TableState, request: BackupRequest) -> int:
+async def continued_index(
+    engine: Engine, table: TableState, request: BackupRequest, clearance: Clearance
+) -> int:
     """Return the index after which an incremental backup begins. Raises FailedPrecondition."""
     replica = replica_of(engine, table)
     try:
         position = await position_in(engine, replica, table, request)
         with engine.snapshot() as snapshot:
-            return open_log(snapshot, replica, table, position).index
+            return open_log(snapshot, replica, table, position, clearance).index
     except TableReplaced:
         cause = "the table was restored, reset or copied, or has begun or ceased to follow"
         raise cannot_continue(request, cause) from None
     except (Diverged, Unverifiable) as error:
         raise cannot_continue(request, str(error)) from None
-    except OutOfRange:  # its message is meant for watches
-        raise cannot_continue(request) from None
+    except OutOfRange as error:  # its message is meant for watches
+        cause = "the history was compacted" if error.reason == Reason.REVISION_COMPACTED else ""
+        raise cannot_continue(request, cause) from None
 
 
 def cannot_continue(request: BackupRequest, cause: str = "") -> FailedPrecondition:

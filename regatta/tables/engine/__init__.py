@@ -11,7 +11,8 @@ from regatta.tables.engine.engine import Engine, NativeParts, patience_s
 from regatta.tables.engine.local_tables import check_table_name, is_table_name
 from regatta.tables.engine.status import TableFigures
 from regatta.tables.history.change_pages import ChangeCursor, ChangePage, KeySelection
-from regatta.tables.history.revisions import newest_revision, readable
+from regatta.tables.history.compacted import Clearance, revision_logged_by
+from regatta.tables.history.revisions import newest_revision, readable, swaps_of
 from regatta.tables.history.timeline import Moment, Timeline
 from regatta.tables.history.trimmer import HistoryBounds
 from regatta.tables.kv._node_handler import NodeHandler
@@ -29,6 +30,7 @@ __all__ = [
     "Applied",
     "ChangeCursor",
     "ChangePage",
+    "Clearance",
     "DiffScan",
     "Engine",
     "HistoryBounds",
@@ -62,5 +64,7 @@ __all__ = [
     "patience_s",
     "position_of",
     "readable",
+    "revision_logged_by",
+    "swaps_of",
     "txn_answer",
 ]

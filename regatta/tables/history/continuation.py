@@ -13,14 +13,21 @@ A reset, a restore and a recovery give the table a new incarnation. They, a foll
 rewind, an installed snapshot and a raised revision also move `history_begin` to their own index. A
 promotion leaves a gap in the revisions. A node that goes back to a copy of its directories records
 nothing, so a position that outlives a process must identify its last entry (see `lineage`).
+
+A swap that names the keys that it changes links two lines for readers of other keys (see `swaps`).
+A compaction of the history ends no line, but hides its earlier changes (see `compacted`).
 """
 
+from itertools import takewhile
 from typing import NamedTuple
 
 from regatta.base.errors import OutOfRange, Reason
 from regatta.cluster.replica.replica import Replica
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._history_reads import era_before
+from regatta.tables.history.compacted import Clearance, check_clearance
+from regatta.tables.history.epochs import block_of
+from regatta.tables.history.key_ranges import Keys, Span
 from regatta.tables.history.lineage import (
     Fingerprint,
     LastChange,
@@ -40,7 +47,10 @@ from regatta.tables.history.revisions import (
     index_of,
     line_of,
     newest_revision,
+    revision_at_index,
+    swaps_of,
 )
+from regatta.tables.history.swaps import Swap
 
 WAS_REPLACED = "the table was restored or reset"
 
@@ -98,15 +108,78 @@ def open_log(
     replica: Replica,
     table: TableState,
     position: IndexPosition | RevisionPosition,
+    clearance: Clearance = Clearance.ALL,
+    keys: Keys | None = None,
 ) -> LogReader:
     """Return a reader of the changes after *position*; *table* is the state in *snapshot*.
 
+    A caller that reads only the changes to *keys* crosses the swaps that have left them alone. Its
+    reader stops before the next swap, and has the position and the incarnation to continue from.
+
     Raises OutOfRange or one of its subclasses in this module. Call it on the event loop's thread,
-    unless the position is an IndexPosition without a fingerprint.
+    unless the position is an IndexPosition without a fingerprint, and has all clearance.
     """
     if isinstance(position, IndexPosition):
         check_index(snapshot, replica, table, position)
-        return LogReader(snapshot, replica, table, position.log_index, position.revision)
+        index, revision = position.log_index, position.revision
+        if clearance is not Clearance.ALL:
+            revision = revision_at_index(snapshot, replica, table, index)
+        reader = LogReader(snapshot, replica, table, index, revision)
+    elif keys is None or not may_precede_swap(snapshot, table, position):
+        reader = open_line(snapshot, replica, table, position)
+    else:
+        reader = open_across_swaps(snapshot, replica, table, position, Span.of(*keys))
+    check_clearance(snapshot, replica, reader, clearance, keys)
+    return reader
+
+
+def may_precede_swap(snapshot: ReadSnapshot, table: TableState, position: RevisionPosition) -> bool:
+    """Return False if a position is known to be later than the table's last swap."""
+    return position.log_index is None or position.log_index < line_of(snapshot, table)
+
+
+def open_across_swaps(
+    snapshot: ReadSnapshot,
+    replica: Replica,
+    table: TableState,
+    position: RevisionPosition,
+    keys: Span,
+) -> LogReader:
+    """Return a reader on the line of a position, or on the next line if it is at the end."""
+    line, following, ahead = table, table, None
+    for swap in takewhile(lambda one: not one.changes(keys), swaps_of(snapshot, table)):
+        if position.revision < swap.revision:
+            line, following, ahead = swap.table_before(table), line, swap
+        elif position.incarnation in (b"", line.incarnation):
+            break
+        elif position.incarnation == swap.old_incarnation:  # the client has kept its first one
+            position = position._replace(incarnation=line.incarnation)
+    if ahead is None:
+        return open_line(snapshot, replica, table, position)
+    if position.revision <= ahead.last_revision:
+        reader = open_line(snapshot, replica, line, position)
+        if reader.revision < ahead.last_revision:
+            return reader
+    elif not is_within_copy(position, ahead):
+        return open_line(snapshot, replica, table, position)  # raises
+    start = RevisionPosition(ahead.incarnation, ahead.revision, log_index=ahead.log_index)
+    return open_line(snapshot, replica, following, start)
+
+
+def is_within_copy(position: RevisionPosition, swap: Swap) -> bool:
+    """Return whether a revision that a swap has skipped can be trusted to be the leader's."""
+    return (
+        swap.was_followed
+        and position.incarnation in (b"", swap.old_incarnation, swap.incarnation)
+        and block_of(swap.last_revision) == block_of(swap.revision)  # no promotion has lost it
+        and not (position.needs_proof or position.checksum)
+    )
+
+
+def open_line(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, position: RevisionPosition
+) -> LogReader:
+    """Return a reader of the line that *table* is on. Raises the errors of `open_log`."""
     index = position.log_index
     if index is None or not is_on_line(snapshot, replica, table, position.incarnation, index):
         check_revision(snapshot, replica, table, position)
@@ -119,7 +192,9 @@ def is_on_line(
     snapshot: ReadSnapshot, replica: Replica, table: TableState, incarnation: bytes, index: int
 ) -> bool:
     """Return whether the log has everything that has changed the table since an index."""
-    return incarnation in (b"", table.incarnation) and index >= history_begin(snapshot, replica)
+    return incarnation in (b"", table.incarnation) and index >= history_begin(
+        snapshot, replica, table
+    )
 
 
 def check_index(
@@ -130,7 +205,7 @@ def check_index(
         raise TableReplaced
     if position.log_index > table.applied_index:
         raise PositionAhead(f"the table has only entry {table.applied_index}")
-    check_known(position.log_index, history_begin(snapshot, replica))
+    check_known(position.log_index, history_begin(snapshot, replica, table))
     if (theirs := position.fingerprint) is None:
         return
     own = fingerprint_of(replica, table, position.log_index)
@@ -183,7 +258,9 @@ def check_line(
 
 def has_line_ended(snapshot: ReadSnapshot, table: TableState, index: int) -> bool:
     """Return whether a table may have been rewound since an index, and use revisions again."""
-    if not has_upstream_revisions(table) or index >= line_of(snapshot, table.group):
+    if not has_upstream_revisions(table) or index >= line_of(snapshot, table):
+        return False
+    if any(index >= swap.begin for swap in swaps_of(snapshot, table)):
         return False
     return era_before(snapshot, table.name) is None  # other copies keep the history
 

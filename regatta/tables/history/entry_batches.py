@@ -3,6 +3,7 @@
 from regatta.cluster.replica.replica import Replica
 from regatta.pb.following_pb2 import TablePosition
 from regatta.storage import ReadSnapshot, TableState
+from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.continuation import RevisionPosition, open_log
 from regatta.tables.history.lineage import LastChange, LastWrite, checksum_of, last_write
 from regatta.tables.history.log_reader import ENDLESS, EntryBatch, LogReader
@@ -40,11 +41,12 @@ class BatchCursor:
         replica: Replica,
         table: TableState,
         position: RevisionPosition,
+        clearance: Clearance,
     ) -> None:
         """Start after *position*. Raises the errors of `open_log`."""
         self._replica, self._incarnation = replica, table.incarnation
         self.revision = position.revision
-        self.index = open_log(snapshot, replica, table, position).index
+        self.index = open_log(snapshot, replica, table, position, clearance).index
         self.withheld_ms = 0  # the time of the write before which the last `read` stopped, if any
 
     def open(self, snapshot: ReadSnapshot, table: TableState) -> LogReader:

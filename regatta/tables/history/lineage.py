@@ -115,7 +115,7 @@ def last_write(
     is_newest = revision == newest_revision(table)
     if index < table.applied_index and segment_after(snapshot, table, index).is_followed:
         index += 1  # the revision may lie within this batch
-    begin, (cached_index, cached_ms) = history_begin(snapshot, replica), replica.last_write
+    begin, (cached_index, cached_ms) = history_begin(snapshot, replica, table), replica.last_write
     is_cached = is_newest and begin <= cached_index <= index
     reached = index
     for entry in entries_back(replica, index, cached_index if is_cached else begin):
@@ -126,14 +126,14 @@ def last_write(
         written_ms = cached_ms if is_cached and reached == cached_index else 0
         if not written_ms and reached == begin:
             written_ms = first_write_ms(snapshot, replica, table)
-    if is_newest and index <= replica.log.last_index():
+    if is_newest and cached_index <= index <= replica.log.last_index():
         replica.last_write = index, written_ms
     return LastWrite(revision, written_ms) if written_ms else LastWrite()
 
 
 def first_write_ms(snapshot: ReadSnapshot, replica: Replica, table: TableState) -> int:
     """Return the time of the write with which the known changes begin, or 0 if it is unknown."""
-    begin = history_begin(snapshot, replica)
+    begin = history_begin(snapshot, replica, table)
     entry = next(entries_back(replica, begin, replica.log.compacted_index), None)
     if entry is None or entry.kind:
         return 0
@@ -156,7 +156,7 @@ def has_no_write(
     """Return whether the log shows that a table had no write from its creation to a revision."""
     with suppress(OutOfRange):
         index = index_of(snapshot, replica, table, revision)
-        for entry in entries_back(replica, index, history_begin(snapshot, replica)):
+        for entry in entries_back(replica, index, history_begin(snapshot, replica, table)):
             if write_time(snapshot, replica.id, entry, revision) is not None:
                 break
             if entry.index == table.first_index:

@@ -51,30 +51,37 @@ class LogReader:
         self, snapshot: ReadSnapshot, replica: Replica, table: TableState, index: int, revision: int
     ) -> None:
         """*revision* is the reader's, which may lie within the next entry of a followed table."""
-        self._snapshot, self._replica, self._table = snapshot, replica, table
-        self.index, self._revision = index, revision
+        self._snapshot, self._replica, self.table = snapshot, replica, table
+        self.index, self.revision = index, revision
 
     @cached_property
     def _segment(self) -> Segment:
-        return segment_after(self._snapshot, self._table, self.index)
+        return segment_after(self._snapshot, self.table, self.index)
+
+    def _reach(self, last_index: int) -> int:
+        # An entry may be applied a moment before this thread knows that the log has it.
+        return min(last_index, self._segment.last_index, self._replica.log.last_index())
 
     def _entries(self, last_index: int, bytes_max: int) -> list[Entry]:
-        log = self._replica.log
-        # An entry may be applied a moment before this thread knows that the log has it.
-        end = min(last_index, self._segment.last_index, log.last_index()) + 1
-        return log.entries(self.index + 1, end, bytes_max)
+        log, end = self._replica.log, self._reach(last_index) + 1
+        return log.entries(self.index + 1, end, bytes_max) if self.index + 1 < end else []
+
+    def is_within(self, last_index: int, bytes_max: int) -> bool:
+        """Return whether one read of *bytes_max* gets as near to an index as any read does."""
+        entries = self._entries(last_index, bytes_max)
+        return not entries or entries[-1].index == self._reach(last_index)
 
     def batches(self, last_index: int, last: int = ENDLESS, until_ms: int = ENDLESS) -> Batches:
         """Return the next batches, up to an index, the revision *last* and the time *until_ms*."""
         entries = self._entries(last_index, limits.follower_batch_bytes)
         found, index, withheld_ms = encode_batches(
-            *(self._snapshot, self._replica.id, entries, self._revision),
+            *(self._snapshot, self._replica.id, entries, self.revision),
             is_followed=self._segment.is_followed,
             revision_offset=self._segment.offset,
             last=last,
             until_ms=until_ms,
         )
-        batches, previous = [], self._revision
+        batches, previous = [], self.revision
         for encoded, revision, checksum in found:
             batches.append(EntryBatch(encoded, previous, revision, checksum))
             previous = revision
@@ -85,23 +92,23 @@ class LogReader:
     ) -> Changes:
         """Return the next changes to the *selected* keys. See `encode_changes` for *options*."""
         if not (entries := self._entries(last_index, bytes_max)):
-            return Changes([], self.index, self._revision)
-        table, options = self._segment.limit(self._table), options | self._upstream_option()
+            return Changes([], self.index, self.revision)
+        table, options = self._segment.limit(self.table), options | self._upstream_option()
         return Changes(*encode_changes(self._snapshot, table, entries, *selected, **options))
 
     def stored_changes(
         self, log: RaftLog, bytes_max: int, selected: tuple[bytes, bytes], **options: Any
     ) -> Changes:
         """Return the same as `changes`, up to the table's applied index."""
-        table, options = self._segment.limit(self._table), options | self._upstream_option()
+        table, options = self._segment.limit(self.table), options | self._upstream_option()
         return Changes(
             *read_changes(self._snapshot, log, table, self.index, bytes_max, *selected, **options)
         )
 
     def _upstream_option(self) -> dict[str, int]:
-        return {"leader_revision": self._revision if self._segment.is_followed else 0}
+        return {"leader_revision": self.revision if self._segment.is_followed else 0}
 
     def stored_entries(self, log: RaftLog) -> tuple[bytes, int, int]:
         """Return the next entries for a snapshot chunk, and the index and term of the last one."""
-        table = self._segment.limit(self._table)
+        table = self._segment.limit(self.table)
         return read_entries(self._snapshot, log, table, self.index, limits.copy_entries_bytes_max)

@@ -19,6 +19,7 @@ from regatta.storage._env import Environment
 from regatta.storage.table_meta import Promotion
 from regatta.tables.history._entry_batches import first_batch
 from regatta.tables.history.reading import check_known
+from regatta.tables.history.swaps import Swap, swaps_back
 from regatta.tables.history.waiting import wait_for_revision
 
 probed_entries = 16  # entries read at once when searching for a revision
@@ -87,7 +88,7 @@ def index_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revisi
 
     Raises OutOfRange if they are no longer known.
     """
-    low = history_begin(snapshot, replica)
+    low = history_begin(snapshot, replica, table)
     segment = next(
         one
         for one in segments(snapshot, table)
@@ -152,15 +153,36 @@ async def wait_for_origin(data: Environment, replica: Replica, name: bytes, revi
         await wait_for_revision(replica, replica.done + 1)
 
 
-def line_of(snapshot: ReadSnapshot, group: int) -> int:
-    """Return the index at which a table's line of history begins on this node."""
-    return snapshot.history(group).changes_after
+def line_of(snapshot: ReadSnapshot, table: TableState) -> int:
+    """Return the index at which a line of history begins on this node; see also `lines_of`."""
+    begin = snapshot.history(table.group).changes_after
+    if begin <= table.applied_index:
+        return begin
+    earlier = (swap.begin for swap in swaps_back(snapshot, table.group, begin))
+    return next((one for one in earlier if one <= table.applied_index), begin)
 
 
-def history_begin(snapshot: ReadSnapshot, replica: Replica) -> int:
+def swaps_of(snapshot: ReadSnapshot, table: TableState) -> Iterator[Swap]:
+    """Yield the swaps that link a table's line to earlier ones, newest first."""
+    incarnation = table.incarnation
+    for swap in swaps_back(snapshot, table.group, line_of(snapshot, table)):
+        if swap.incarnation != incarnation:  # the table was reset after it
+            return
+        yield swap
+        incarnation = swap.old_incarnation
+
+
+def lines_of(snapshot: ReadSnapshot, table: TableState) -> Iterator[TableState]:
+    """Yield *table*, and then its state at the end of each earlier line that is linked to it."""
+    yield table
+    for swap in swaps_of(snapshot, table):
+        yield swap.table_before(table)
+
+
+def history_begin(snapshot: ReadSnapshot, replica: Replica, table: TableState) -> int:
     """Return the log index after which the changes made by entries are still known."""
     # The log is compacted before the outcomes, so the snapshot has the outcome of every entry.
-    return max(replica.log.compacted_index, line_of(snapshot, replica.id))
+    return max(replica.log.compacted_index, line_of(snapshot, table))
 
 
 def next_batch(

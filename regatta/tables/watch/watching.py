@@ -16,6 +16,7 @@ from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._env import Environment
 from regatta.storage._raftlog import RaftLog
 from regatta.tables.history._changes import DeleteListing
+from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.continuation import (
     Diverged,
     IndexPosition,
@@ -26,8 +27,8 @@ from regatta.tables.history.continuation import (
 )
 from regatta.tables.history.lineage import LastWrite, last_write
 from regatta.tables.history.log_reader import Changes, LogReader
-from regatta.tables.history.reading import ReadCursor, next_part, pairs_from
-from regatta.tables.history.revisions import line_of, newest_revision, readable
+from regatta.tables.history.reading import ReadCursor, next_part, pairs_from, wait_for_log
+from regatta.tables.history.revisions import line_of, newest_revision, readable, swaps_of
 from regatta.tables.watch.resume_tokens import WatchPosition, position_of
 
 PAIRS_FIELD = WatchResponse.DESCRIPTOR.fields_by_name["pairs"].number
@@ -41,7 +42,9 @@ class TableWatch:
     ) -> None:
         self.replica, self._data, self._log = replica, data, log
         self._request, self._start = request, position_of(request)
-        self.incarnation = self._start.incarnation
+        self.incarnation = self._told_incarnation = self._start.incarnation
+        # Whether the client's position has been accepted, by this watch or one that it continues.
+        self.is_running = False
         # The revision of which the client has only the first changes, and their number; or zeroes.
         self._resumed = (0, 0)
         self._revision = self._start.revision  # all changes up to it are sent
@@ -63,11 +66,17 @@ class TableWatch:
         Raises OutOfRange if the changes are no longer known and the request does not set `state`.
         """
         try:
-            return await self._next()
+            found = await self._next()
         except OutOfRange:
             if not self._request.state:
                 raise
             return [self._begin_state()]
+        if self.incarnation != self._told_incarnation:  # it has crossed a swap
+            if not found and self._last_key is None:
+                found = [self.progress(None)]
+            if found:
+                found[0] += self._greeting()
+        return found
 
     @property
     def revision(self) -> int:
@@ -108,7 +117,7 @@ class TableWatch:
             return 0
         if self._last_write.revision != self._revision:
             with suppress(RegattaError), ReadSnapshot(self._data) as snapshot:
-                table = self._find(snapshot)
+                table = line_at(snapshot, self._find(snapshot), index)
                 if is_on_line(snapshot, self.replica, table, self.incarnation, index):
                     self._last_write = last_write(snapshot, self.replica, table, self._revision)
         return self._last_write.written_ms if self._last_write.revision == self._revision else 0
@@ -142,11 +151,11 @@ class TableWatch:
                 if not self._request.state:
                     raise
                 return self._begin_state(table)
-        self.incarnation = table.incarnation
         return self.progress(None) + self._greeting()
 
     def _greeting(self) -> bytes:
-        """Return the extra encoded fields of the first response, and of one that begins a state."""
+        """Return the extra encoded fields of the first response of a call, a state or a line."""
+        self._told_incarnation = self.incarnation
         greeting = WatchResponse(incarnation=self.incarnation, clock_ms=clock_ms())
         greeting.uses_history = self._request.prev_kv or self._request.every_key
         return greeting.SerializeToString()
@@ -154,7 +163,7 @@ class TableWatch:
     def _begin_at(self, table: TableState) -> None:
         """Position the watch at the applied index of *table*."""
         self._index, self._revision = table.applied_index, newest_revision(table)
-        self._last_write = LastWrite()
+        self.incarnation, self.is_running, self._last_write = table.incarnation, True, LastWrite()
 
     def _begin_state(self, table: TableState | None = None) -> bytes:
         """Start sending the table's state, and return the response that announces it."""
@@ -185,7 +194,7 @@ class TableWatch:
             table = self._find(snapshot)
             if not is_on_line(snapshot, self.replica, table, self.incarnation, index):
                 return None
-            self.line = line_of(snapshot, table.group)
+            self.line = line_of(snapshot, table)
         return table, index, self._revision, self._written_ms()
 
     def skip_to(self, index: int, revision: int) -> None:
@@ -212,8 +221,10 @@ class TableWatch:
             log_index=self._index,
             line=self.line,
         )
+        clearance = Clearance.IN_FLIGHT if self.is_running else Clearance.NONE
+        keys = self._request.key, self._request.range_end
         try:
-            reader = open_log(snapshot, self.replica, table, position)
+            reader = open_log(snapshot, self.replica, table, position, clearance, keys)
         except TableReplaced as error:
             advice = "read it again, with state set or without since_revision"
             raise OutOfRange(f"{error}: {advice}", reason=Reason.TABLE_REPLACED) from None
@@ -221,7 +232,8 @@ class TableWatch:
             raise OutOfRange(
                 f"since_revision: {error}: read it again, with state set", reason=Reason.DIVERGED
             ) from None
-        self._index = reader.index
+        self._index, self._revision = reader.index, reader.revision
+        self.incarnation, self.is_running = reader.table.incarnation, True
         return reader
 
     # Reading changes and state.
@@ -235,13 +247,14 @@ class TableWatch:
             raise Unavailable(replica.failure, reason=Reason.REPLICA_FAILED)
         if self.is_current:
             return []
-        if self._last_key is None:
+        is_sending_state = self._last_key is not None
+        if self._revision or not is_sending_state:
             with ReadSnapshot(self._data) as snapshot:
                 reader = self._open(snapshot, self._find(snapshot))
-                if reader.index + 1 >= replica.log.recent_index:  # the entries are in memory
+                is_in_memory = reader.index + 1 >= replica.log.recent_index
+                if is_in_memory and not is_sending_state:
                     arguments = replica.done, limits.slice_bytes_max, self._selected()
                     return self._advance(reader.changes(*arguments, **self._options()))
-        is_sending_state = self._last_key is not None
         try:
             found = await asyncio.to_thread(self._read)
         except OutOfRange:
@@ -278,11 +291,15 @@ class TableWatch:
         with ReadSnapshot(self._data) as snapshot:
             table = self._find(snapshot)
             index = self._index if self._revision else table.applied_index
-            if not is_on_line(snapshot, self.replica, table, self.incarnation, index):
+            line = line_at(snapshot, table, index)
+            if not is_on_line(snapshot, self.replica, line, self.incarnation, index):
                 raise OutOfRange(
                     "the changes are no longer known: read the table again",
                     reason=Reason.CHANGES_UNAVAILABLE,
                 )
+            if line is not table:  # at its end, `_open` decides whether to cross the swap
+                wait_for_log(self._log, line)
+                return self._next_changes(snapshot, line)[0]
             part = next_part(
                 *(snapshot, self._log, table, ReadCursor(self._index, self._last_key)),
                 lambda: self._next_changes(snapshot, table),
@@ -327,6 +344,14 @@ class TableWatch:
         token = WatchPosition(revision, table.incarnation).token
         end = WatchResponse(revision=revision, state_end=True, resume_token=token)
         return pairs + end.SerializeToString(), False
+
+
+def line_at(snapshot: ReadSnapshot, table: TableState, index: int) -> TableState:
+    """Return *table*, or its state at the end of the earlier line that has an index."""
+    if index >= line_of(snapshot, table):
+        return table
+    ending = next((one for one in swaps_of(snapshot, table) if one.begin <= index), None)
+    return ending.table_before(table) if ending else table
 
 
 def clock_ms() -> int:

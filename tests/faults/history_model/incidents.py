@@ -116,7 +116,7 @@ def compact(run: Run) -> None:
     revision = run.any_moment(node, time_share=0).revision
     revision = min(revision, run.any_moment(node, time_share=0).revision)
     for one in run.nodes:
-        one.floor_max = max(one.floor_max, revision)
+        one.floor_max, one.log_floor = max(one.floor_max, revision), max(one.log_floor, revision)
     response = node.read("Tables/Compact", name=run.name, revision=revision)
     run.seen["trimmed: compaction"] += revision > node.floor
     run.settle()

@@ -6,6 +6,8 @@ import grpc
 import pytest
 
 from regatta.pb.regatta_pb2 import (
+    CompactRequest,
+    CompactResponse,
     DeleteTableRequest,
     DeleteTableResponse,
     ListTablesRequest,
@@ -199,6 +201,34 @@ def test_returning_node_learns_of_created_and_deleted_tables(
     wait_until(lambda: is_equal(nodes), "equal hashes")
     wait_until(lambda: tables_of(nodes[2]) == tables_of(nodes[0]), "the same tables")
     assert "copying group 1000 from" in nodes[2].stderr
+
+
+def test_returning_node_drops_deleted_table_that_was_compacted(nodes: list[Daemon]) -> None:
+    def count_at(revision: int) -> int:
+        with nodes[2].channel() as channel:
+            try:
+                request = RangeRequest(table=b"secrets", key=b"key", revision=revision)
+                return KV(channel).range(request, timeout=TIMEOUT_S).count
+            except grpc.RpcError as error:
+                if error.code() != grpc.StatusCode.NOT_FOUND:
+                    raise
+                return 0
+
+    nodes[2].start()
+    with nodes[2].channel() as channel:
+        put = KV(channel).put(PutRequest(table=b"secrets", key=b"key"), timeout=TIMEOUT_S)
+        delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
+        delete(DeleteTableRequest(name="secrets"), timeout=TIMEOUT_S)
+    assert count_at(put.header.revision) == 1
+    nodes[2].stop()
+    with nodes[0].channel() as channel:
+        compact = unary(channel, "regatta.v1.Tables", "Compact", CompactResponse)
+        compact(CompactRequest(name="secrets"), timeout=TIMEOUT_S)
+    fill(nodes[1], 1000, 1000, tables=7)  # compacts that entry out of every log
+    nodes[2].start()
+    wait_until(lambda: is_equal(nodes), "equal hashes")
+    assert "copying group 1000 from" in nodes[2].stderr
+    assert count_at(put.header.revision) == 0
 
 
 def tables_of(node: Daemon) -> list[tuple[str, str]]:

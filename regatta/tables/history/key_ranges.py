@@ -1,0 +1,47 @@
+"""Compares and merges ranges of keys."""
+
+from collections.abc import Iterable
+from os.path import commonprefix
+from typing import NamedTuple
+
+from regatta.base import limits
+
+Keys = tuple[bytes, bytes]  # key and range_end, as in a RangeRequest
+NO_END = b"\0"
+ALL_KEYS = b"\0", NO_END
+ABOVE_ALL_KEYS = b"\xff" * (limits.key_bytes_max + 1)
+
+
+class Span(NamedTuple):
+    """The keys from `low` up to `high`, which is excluded."""
+
+    low: bytes
+    high: bytes
+
+    @classmethod
+    def of(cls, key: bytes, range_end: bytes) -> "Span":
+        """Return the keys that a request selects."""
+        return cls(key, ABOVE_ALL_KEYS if range_end == NO_END else range_end or key + b"\0")
+
+    @property
+    def range_end(self) -> bytes:
+        """The upper bound, as a request has it."""
+        return NO_END if self.high == ABOVE_ALL_KEYS else self.high
+
+    def overlaps(self, other: "Span") -> bool:
+        """Return whether a key can be in both spans."""
+        return max(self.low, other.low) < min(self.high, other.high)
+
+
+def covering(spans: Iterable[Span], count_max: int) -> list[Span]:
+    """Return up to *count_max* spans that include all *spans*, by joining the most similar keys."""
+    first, *others = sorted(spans)
+    high, gaps = first.high, []
+    for span in others:
+        if span.low > high:
+            gaps.append(Span(high, span.low))
+        high = max(high, span.high)
+    gaps.sort(key=lambda gap: len(commonprefix(gap)))  # noqa: RUF071
+    kept = sorted(gaps[: count_max - 1])
+    lows, highs = [first.low, *(gap.high for gap in kept)], [*(gap.low for gap in kept), high]
+    return list(map(Span, lows, highs))
