@@ -11,12 +11,14 @@ from regatta.base import limits
 from regatta.base.errors import FailedPrecondition, Reason, Unavailable
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse
 from regatta.pb.mvcc_pb2 import Command
+from regatta.replication.changed_keys import add_changed_keys
 from regatta.replication.downgrade import CannotHaveKeySpace, without_added_ttls
 from regatta.replication.known_values import PAIRS_FIELD, leave_out
 from regatta.replication.offers import Offer, Offers
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.engine import Engine, Timeline
 from regatta.tables.history import chunk_after
+from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.entry_batches import BatchCursor, position_in, position_message
 
 log_wait_s = 0.001  # until the event loop learns of an applied entry
@@ -25,8 +27,10 @@ log_wait_s = 0.001  # until the event loop learns of an applied entry
 class TableSender:
     """Sends one full copy. Use it only on the event loop's thread."""
 
-    def __init__(self, engine: Engine, offers: Offers, request: CopyRequest) -> None:
-        self._engine, self._offers = engine, offers
+    def __init__(
+        self, engine: Engine, offers: Offers, request: CopyRequest, clearance: Clearance
+    ) -> None:
+        self._engine, self._offers, self._clearance = engine, offers, clearance
         self._position, self._last_key = request.position, request.last_key
         self._origin, self._known = request.origin, request.known
         self._knows_added_ttls = request.knows_added_ttls
@@ -78,6 +82,7 @@ class TableSender:
                 chunk.unchanged_ms = max(self._offers.origin_time_ms() - changed_ms, 0)
             if key_space.changed:
                 chunk.key_space.changed, chunk.key_space.compacted = key_space
+            await add_changed_keys(chunk, snapshot, offer.replica, table, self._known)
         return chunk
 
     def _cursor_of(self, snapshot: ReadSnapshot, offer: Offer) -> BatchCursor:
@@ -86,7 +91,9 @@ class TableSender:
         if not position.revision:
             position.revision, position.incarnation = offer.revision, offer.table.incarnation
         if self._cursor is None:
-            self._cursor = BatchCursor(snapshot, offer.replica, offer.table, position_in(position))
+            self._cursor = BatchCursor(
+                snapshot, offer.replica, offer.table, position_in(position), self._clearance
+            )
         else:
             self._cursor.open(snapshot, offer.table)
         return self._cursor

@@ -12,7 +12,7 @@ from contextlib import aclosing
 from regatta.base.errors import Aborted, DataLoss, OutOfRange, RegattaError
 from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, LastWrite, TablePosition
-from regatta.pb.members_pb2 import ADDED_TTLS, COPIED_WRITES, HISTORY, KEY_SPACES
+from regatta.pb.members_pb2 import ADDED_TTLS, COPIED_WRITES, HISTORY, KEY_SPACES, STAGING_PURPOSES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.known_values import put_back
 from regatta.replication.proposals import Proposals, check_entries
@@ -20,6 +20,7 @@ from regatta.replication.throttle import Throttle
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.epochs import replaces
+from regatta.tables.history.lineage import last_write
 from regatta.tables.history.revisions import copied_revision
 
 # A position is revision * STEPS + a step number, so that consecutive positions always differ.
@@ -59,6 +60,7 @@ class TableCopy:
         self._errors: list[RegattaError] = []
         self._id, self._position, self._last_key = b"", 0, b""  # after the last proposal
         self._kept_id = b""  # if set, a copy of another incarnation may discard lost writes
+        self._known_revision = 0  # of the old table, as sent to the leader
         self.byte_count = 0  # received from the leader
 
     async def stage(self, source: Source, throttle: Throttle) -> CopyResponse:
@@ -99,6 +101,9 @@ class TableCopy:
                 self._id, self._position = begun.id, begun.position
                 self._last_key = snapshot.last_restored_key(self._replica.id)
             table, known = snapshot.find(self._name), copied_revision(snapshot, self._name)
+            written = (
+                last_write(snapshot, self._replica, table, known) if table and known else (0, 0)
+            )
         revision = self._position // STEPS
         position = TablePosition(table=self._name, incarnation=self._id, revision=revision)
         if revision:
@@ -108,6 +113,8 @@ class TableCopy:
         request.knows_key_spaces = self._engine.peers.all_have(KEY_SPACES)
         if table and table.meta.upstream and not table.meta.upstream.has_diverged:
             request.known.incarnation, request.known.revision = table.incarnation, known
+            request.known.checksum, self._known_revision = table.meta.upstream.checksum, known
+            request.known.last_write.revision, request.known.last_write.written_ms = written
         if table and predates(table.meta.upstream, self._cluster):
             self._kept_id = table.incarnation
         return request
@@ -157,6 +164,10 @@ class TableCopy:
         )
         if self._engine.peers.all_have(COPIED_WRITES):
             end.restore.last_write_ms = last.position.last_write.written_ms
+        if last.changed and self._engine.peers.all_have(STAGING_PURPOSES):
+            end.restore.purpose = Command.Restore.FOLLOWER_COPY
+            end.previous_revision = self._known_revision
+            end.restore.changed.extend(last.changed)
         if last.HasField("key_space"):
             end.meta.key_space.CopyFrom(last.key_space)
         changes = [self._engine.change(self._replica, end)]

@@ -125,6 +125,10 @@ class ReadSnapshot:
         """Return the record of the cluster's role, empty if there is none."""
     def last_backup(self) -> bytes:
         """Return the record of the last complete backup, empty if there is none."""
+    def compacted_revision(self, group_id: int) -> int:
+        """Return the revision up to which a compaction has dropped the changes; 0 for none."""
+    def swap(self, group_id: int, index: int) -> bytes:
+        """Return the record that links the lines of history at an entry, or b""."""
     def marks(self, group_id: int, index: int) -> bytes:
         """Return the marks of an applied log entry, empty if all are MARK_DONE."""
     def restoring(self, group_id: int, slot: int = 0) -> RestoreState | None:

@@ -13,8 +13,8 @@ from regatta.storage._catalogue cimport (
     name_lookup, name_next, name_remove, name_store, table_add, table_remove,
 )
 from regatta.storage._env cimport cursor_close, cursor_open, get, put
-from regatta.storage._era_commands cimport era_begin, era_end
-from regatta.storage._eras cimport END_DELETED, END_EMPTIED, END_UNRECORDED
+from regatta.storage._era_commands cimport era_begin, era_end, history_compact
+from regatta.storage._eras cimport END_DELETED, END_EMPTIED, END_UNRECORDED, ended_next_name
 from regatta.storage._groups cimport CachedGroup, group_add, group_changed, group_delete, group_find
 from regatta.storage._lanes cimport item_data
 from regatta.storage._last_backup cimport LAST_BACKUP_RECORD, last_backup_key
@@ -293,7 +293,7 @@ cdef int catalogue_replace(Tables *tables, MDB_txn *txn, const Item *item,
         status.code, status.text = INTERNAL, b"malformed catalogue snapshot"
         return 0
     memcpy(&head, at, sizeof(head))
-    code = drop_others(tables, txn, at + sizeof(head), size - sizeof(head))
+    code = drop_others(tables, txn, at + sizeof(head), size - sizeof(head)) or drop_deleted(tables, txn)
     if code == 0:
         code = add_tables(tables, txn, at + sizeof(head), size - sizeof(head), item)
     if code == 0:
@@ -340,6 +340,26 @@ cdef int drop_others(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t siz
             code = table_drop(tables, txn, slot, 0)
     buffer_free(&gone)
     return code
+
+
+cdef int drop_deleted(Tables *tables, MDB_txn *txn) noexcept nogil:
+    """Drop the history of deleted tables, since this node may have missed their compaction."""
+    cdef uint8_t[NAME_SIZE_MAX] room
+    cdef Slice name = Slice(&room[0], 0)
+    cdef MDB_cursor *cursor = NULL
+    cdef uint64_t group
+    cdef int code = cursor_open(txn, tables.meta, &cursor)
+    if code != 0:
+        return code
+    code = ended_next_name(cursor, &name)
+    while code == 0:
+        name.data = <uint8_t *>memcpy(room, name.data, name.size)
+        code = name_lookup(txn, tables.meta, name, &group)
+        if code == MDB_NOTFOUND:
+            code = history_compact(tables, txn, name, NULL, <uint64_t>-1)
+        code = code or ended_next_name(cursor, &name)
+    cursor_close(cursor)
+    return 0 if code == MDB_NOTFOUND else code
 
 
 cdef int add_tables(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size,

@@ -18,7 +18,7 @@ from regatta.base.wire._command cimport (
 from regatta.base.wire._format6 cimport creation_upgrade
 from regatta.base.wire._status cimport status_in_doubt
 from regatta.base.wire._table_meta cimport (
-    ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, KeySpace, Promotion, has_handed_over,
+    ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, Promotion, has_handed_over,
 )
 from regatta.base.wire._writer cimport message_begin, message_end, write_varint
 from regatta.storage._catalogue cimport (
@@ -48,7 +48,7 @@ from regatta.storage._meta_commands cimport (
     meta_change, revision_raise, role_update, upstream_advance,
 )
 from regatta.storage._outcomes cimport (
-    MARK_KEY_SPACE, MARK_NOTHING, MARK_OTHERWISE, MARK_REFUSED, history_begin, marks_add, marks_set,
+    MARK_KEY_SPACE, MARK_NOTHING, MARK_OTHERWISE, MARK_REFUSED, history_note_compaction, marks_add, marks_set,
     marks_set_part,
 )
 from regatta.storage._pairs cimport (
@@ -70,6 +70,7 @@ from regatta.storage._restoring cimport (
 )
 from regatta.storage._scan cimport Query, compare_bytes
 from regatta.storage._staging cimport staging_copy, staging_write
+from regatta.storage._swaps cimport line_end
 from regatta.storage._txn cimport transact
 from regatta.storage._writer_thread cimport ITEM_UNDONE
 
@@ -344,7 +345,8 @@ cdef int change_origin(Execution *run, MDB_txn *txn, Group *group, const Command
 
 
 cdef int compact(Tables *tables, MDB_txn *txn, Group *group, uint64_t revision) noexcept nogil:
-    return history_compact(tables, txn, Slice(&group.name[0], group.name_size), group, revision)
+    return (history_note_compaction(txn, tables.meta, group.id, revision)
+            or history_compact(tables, txn, Slice(&group.name[0], group.name_size), group, revision))
 
 
 cdef inline bint is_atomic(int type) noexcept nogil:
@@ -740,13 +742,13 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
     cdef bint is_rewind = group.meta.upstream.needs_copy and group.meta.upstream.has_diverged
     if 0 < command.meta.upstream.revision < group.meta.upstream.revision and not is_rewind:
         status.code, status.text = ABORTED, b"the table's upstream revision is newer than the copy"
+    if code == 0 and status.code == 0:
+        code = line_end(txn, run.tables.meta, group, message, command, restored.revision_floor)
     if code != 0 or status.code != 0:
         return code
     group.meta.role, group.meta.upstream = command.meta.role, command.meta.upstream
     group.meta.promotion = Promotion(0, 0, 0)
     code = restore_end(run.tables, txn, group, restored, command.restore.incarnation)
-    if code == 0:               # the log does not record which keys have changed
-        code = history_begin(txn, run.tables.meta, group.id, group.applied_index, True)
     if code == 0:
         code = revision_raise(txn, run.tables.meta, group, restored.revision_floor)
     if code == 0:
@@ -754,10 +756,6 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
     if code == 0:
         code = role_update(txn, run.tables.meta, group)
     end = group_revision(group)
-    if command.meta.role == ROLE_FOLLOWED:
-        group.meta.key_space = command.meta.key_space
-    elif group.meta.key_space.changed:      # no watch can continue, so earlier revisions are compacted
-        group.meta.key_space = KeySpace(end, end)
     if code == 0:
         code = era_end(run.tables, txn, group, &old, cause, last if cause == END_COPIED else end - 1, end)
     return code or era_begin(run.tables, txn, group, end, run.tables.recorder.time_ms)

@@ -20,7 +20,7 @@ from regatta.storage._lmdb_h cimport (
     MDB_LAST, MDB_NEXT, MDB_NOTFOUND, MDB_PAGE_NOTFOUND, MDB_PREV, MDB_READERS_FULL, MDB_SET_RANGE,
     MDB_cursor, MDB_val,
 )
-from regatta.storage._outcomes cimport DELETED_KEYS, MARKS, History, history_load, outcomes_between
+from regatta.storage._outcomes cimport DELETED_KEYS, MARKS, SWAP, History, history_load, outcomes_between
 from regatta.storage._positions cimport SourcePosition, position_parse, positions_first
 from regatta.storage._record cimport TABLE_ID_SIZE, number_write
 from regatta.storage._restoring cimport RESTORE_ID_SIZE, Restoring, in_slot, restoring_load
@@ -291,6 +291,16 @@ cdef class ReadSnapshot:
         self.check_open()
         check(history_load(self.txn, self.environment.meta, group_id, &found))
         return HistoryState(found.outcomes_after, found.changes_after)
+
+    def compacted_revision(self, uint64_t group_id):
+        cdef History found
+        self.check_open()
+        check(history_load(self.txn, self.environment.meta, group_id, &found))
+        return found.compacted_revision
+
+    def swap(self, uint64_t group_id, uint64_t index):
+        self.check_open()
+        return outcomes_between(self.txn, self.environment.meta, SWAP, group_id, index, index).get(index, b"")
 
     def check_intact(self, uint64_t table_id):
         check(TABLE_DAMAGED if damage_covers(self.environment.damage.words, table_id) else 0)

@@ -49,7 +49,14 @@ from regatta.pb.regatta_pb2 import (
 from regatta.server.api import response_sizes
 from regatta.server.api.call_context import Context
 from regatta.server.api.service import Policy
-from regatta.tables.engine import HISTORY_OFF, Engine, Moment, TableState, Timeline
+from regatta.tables.engine import (
+    HISTORY_OFF,
+    Engine,
+    Moment,
+    TableState,
+    Timeline,
+    revision_logged_by,
+)
 from regatta.tables.rollback.rolling_back import Requester, undelete
 
 if TYPE_CHECKING:
@@ -230,6 +237,9 @@ class TablesService:
             if timeline.table is None and timeline.deleted is None:
                 raise table_not_found()
             revision = timeline.bound(moment)
+            if not revision and timeline.current and (replica := engine.tables.intact.get(name)):
+                # The time is before the history, but watches could read the log from there.
+                revision = revision_logged_by(snapshot, replica, timeline.current, moment.time_ms)
         context.proposed = True
         async with self._before_hand_over(name):
             await engine.tables.compact(name, revision)

@@ -109,6 +109,14 @@ class TableMeta(_message.Message):
     has_logical_quota: bool
     def __init__(self, role: _Optional[_Union[TableMeta.Role, str]] = ..., upstream: _Optional[_Union[TableMeta.Upstream, _Mapping]] = ..., promotion: _Optional[_Union[TableMeta.Promotion, _Mapping]] = ..., revision_offset: _Optional[int] = ..., options: _Optional[_Union[TableMeta.Options, _Mapping]] = ..., key_space: _Optional[_Union[TableMeta.KeySpace, _Mapping]] = ..., is_hidden: _Optional[bool] = ..., has_logical_quota: _Optional[bool] = ...) -> None: ...
 
+class KeyRange(_message.Message):
+    __slots__ = ("key", "range_end")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    RANGE_END_FIELD_NUMBER: _ClassVar[int]
+    key: bytes
+    range_end: bytes
+    def __init__(self, key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ...) -> None: ...
+
 class Command(_message.Message):
     __slots__ = ("table", "type", "kv", "leader_index", "batch", "txn", "range_end", "prev_kvs", "sequence", "count", "source", "pairs_max", "closes_table", "waiter", "restore", "answer_bytes_max", "comparison", "time_ms", "by", "marks", "deleted_keys", "checksum", "meta", "previous_revision", "revision_floor", "positions", "author", "written_ms", "compact_revision", "etcd_txn", "has_leases", "is_replacement", "drops_positions", "change_id")
     class CommandType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
@@ -211,7 +219,7 @@ class Command(_message.Message):
         settings: int
         def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., skipped: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., complete_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., applied: _Optional[int] = ..., settings: _Optional[int] = ...) -> None: ...
     class Restore(_message.Message):
-        __slots__ = ("id", "previous", "next", "incarnation", "last_write_ms", "purpose", "displaces", "slot", "ignores_conflicts")
+        __slots__ = ("id", "previous", "next", "incarnation", "last_write_ms", "purpose", "displaces", "slot", "ignores_conflicts", "changed")
         class Purpose(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
             __slots__ = ()
             UNSTATED: _ClassVar[Command.Restore.Purpose]
@@ -241,6 +249,7 @@ class Command(_message.Message):
         DISPLACES_FIELD_NUMBER: _ClassVar[int]
         SLOT_FIELD_NUMBER: _ClassVar[int]
         IGNORES_CONFLICTS_FIELD_NUMBER: _ClassVar[int]
+        CHANGED_FIELD_NUMBER: _ClassVar[int]
         id: bytes
         previous: int
         next: int
@@ -250,7 +259,8 @@ class Command(_message.Message):
         displaces: int
         slot: int
         ignores_conflicts: bool
-        def __init__(self, id: _Optional[bytes] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., last_write_ms: _Optional[int] = ..., purpose: _Optional[_Union[Command.Restore.Purpose, str]] = ..., displaces: _Optional[int] = ..., slot: _Optional[int] = ..., ignores_conflicts: _Optional[bool] = ...) -> None: ...
+        changed: _containers.RepeatedCompositeFieldContainer[KeyRange]
+        def __init__(self, id: _Optional[bytes] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., last_write_ms: _Optional[int] = ..., purpose: _Optional[_Union[Command.Restore.Purpose, str]] = ..., displaces: _Optional[int] = ..., slot: _Optional[int] = ..., ignores_conflicts: _Optional[bool] = ..., changed: _Optional[_Iterable[_Union[KeyRange, _Mapping]]] = ...) -> None: ...
     class Comparison(_message.Message):
         __slots__ = ("behind", "size", "index", "node", "digest", "end")
         BEHIND_FIELD_NUMBER: _ClassVar[int]
