@@ -12,7 +12,7 @@ from contextlib import aclosing
 from regatta.base.errors import Aborted, DataLoss, OutOfRange
 from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, LastWrite, TablePosition
-from regatta.pb.members_pb2 import ADDED_TTLS, COPIED_WRITES, HISTORY, KEY_SPACES
+from regatta.pb.members_pb2 import ADDED_TTLS, COPIED_WRITES, HISTORY, KEY_SPACES, STAGING_PURPOSES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.known_values import put_back
 from regatta.replication.proposals import check_entries
@@ -20,6 +20,7 @@ from regatta.replication.throttle import Throttle
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.epochs import replaces
+from regatta.tables.history.lineage import last_write
 from regatta.tables.history.revisions import copied_revision
 from regatta.tables.staging.policy import Purpose
 from regatta.tables.staging.records import running_purpose
@@ -63,6 +64,7 @@ class TableCopy:
         self._staged = StagedTable(engine, replica, Purpose.FOLLOWER_COPY)
         self._last_key = b""  # after the last proposal
         self._kept_id = b""  # if set, a copy of another incarnation may discard lost writes
+        self._known_revision = 0  # of the old table, as sent to the leader
         self.byte_count = 0  # received from the leader
 
     async def stage(self, source: Source, throttle: Throttle) -> CopyResponse:
@@ -100,6 +102,9 @@ class TableCopy:
         incarnation = b""
         with self._engine.snapshot() as snapshot:
             table, known = snapshot.find(self._name), copied_revision(snapshot, self._name)
+            written = (
+                last_write(snapshot, self._replica, table, known) if table and known else (0, 0)
+            )
             begun = snapshot.restoring(self._replica.id)
             if begun and running_purpose(snapshot, table) == Purpose.FOLLOWER_COPY:
                 incarnation, self._staged.position = begun.id, begun.position
@@ -113,6 +118,8 @@ class TableCopy:
         request.knows_key_spaces = self._engine.peers.all_have(KEY_SPACES)
         if table and table.meta.upstream and not table.meta.upstream.has_diverged:
             request.known.incarnation, request.known.revision = table.incarnation, known
+            request.known.checksum, self._known_revision = table.meta.upstream.checksum, known
+            request.known.last_write.revision, request.known.last_write.written_ms = written
         if table and predates(table.meta.upstream, self._cluster):
             self._kept_id = table.incarnation
         return request
@@ -158,6 +165,10 @@ class TableCopy:
         end.restore.incarnation = self._staged.id
         if self._engine.peers.all_have(COPIED_WRITES):
             end.restore.last_write_ms = last.position.last_write.written_ms
+        if last.changed and self._engine.peers.all_have(STAGING_PURPOSES):
+            end.restore.purpose = Command.Restore.FOLLOWER_COPY
+            end.previous_revision = self._known_revision
+            end.restore.changed.extend(last.changed)
         if last.HasField("key_space"):
             end.meta.key_space.CopyFrom(last.key_space)
         changes: list[Awaitable[object]] = [self._staged.finish(end)]
