@@ -97,20 +97,21 @@ class ReadSnapshot:
         """End the transaction now, which frees its reader slot and its pages."""
     def cancel(self) -> None:
         """Cancel a long read on another thread; its result will be unusable."""
-    def find(self, name: bytes) -> TableState | None:
+    def find(self, name: bytes, *, hidden: bool = False) -> TableState | None:
         """Return the TableState of a table, or None if there is none of that name.
 
-        Raises DataLoss if damage was found in its pages.
+        A hidden table is only returned with *hidden*. Raises DataLoss if its pages are damaged.
         """
     def table_meta(self, group_id: int) -> TableMeta:
         """Return the metadata of a group's table, the default if there is no such table."""
 
     def was_created(self, group: int) -> bool:
         """Return whether a table with that group was ever created, even if it is deleted now."""
-    def groups(self, count_max: int | None = None) -> list[TableState]:
+    def groups(self, count_max: int | None = None, *, hidden: bool = False) -> list[TableState]:
         """Return the TableState of every group that has a record, the catalogue's included.
 
-        With *count_max*, return at most that many, starting with the lowest ids.
+        With *count_max*, return at most that many, starting with the lowest ids. Hidden tables are
+        only returned with *hidden*.
         """
     def positions(self, group_id: int) -> list[Position]:
         """Return the Positions of a table's group, sorted by topic and partition.

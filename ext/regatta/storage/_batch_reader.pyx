@@ -156,7 +156,7 @@ cdef class BatchReader:
             code = group_load(self.txn, self.environment.meta, id, &group)
             if code == 0 and group.table.id != table or code == MDB_NOTFOUND:
                 return CATALOGUE_DAMAGED
-            if code == 0 and names_set(&self.names, &group) == NULL:
+            if code == 0 and not group.meta.is_hidden and names_set(&self.names, &group) == NULL:
                 return ENOMEM
             if code != 0:
                 return code
@@ -175,5 +175,7 @@ cdef class BatchReader:
         code = table_load(self.txn, self.environment.meta, wanted, &group)
         if code != 0:
             return code
+        if group.meta.is_hidden:
+            return MDB_NOTFOUND
         table[0] = names_set(&self.names, &group)
         return 0 if table[0] != NULL else ENOMEM

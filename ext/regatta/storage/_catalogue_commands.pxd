@@ -4,7 +4,7 @@ Functions return 0, or an LMDB code.
 """
 from libc.stdint cimport uint64_t
 
-from regatta.base.wire._command cimport Command, Pair, Restore
+from regatta.base.wire._command cimport Command, Restore
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._catalogue cimport Group
 from regatta.storage._lanes cimport Item
@@ -21,7 +21,7 @@ cdef int record_replace(Tables *tables, MDB_txn *txn, MDB_val *key, Slice wanted
                         CommandStatus *status) noexcept nogil
 cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, const Command *command,
                       CommandStatus *status) noexcept nogil
-cdef int table_delete(Tables *tables, MDB_txn *txn, Pair deleted, CommandStatus *status) noexcept nogil
+cdef int table_delete(Tables *tables, MDB_txn *txn, const Command *command, CommandStatus *status) noexcept nogil
 # Empty a table at the recorder's revision.
 cdef int table_empty(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil
 # Remove a table id from the catalogue. The caller must end its era.

@@ -4,6 +4,7 @@ from libc.stdint cimport uint32_t, uint8_t
 from libc.string cimport memcmp, memcpy, memset
 
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
+from regatta.base.wire._command cimport Pair
 from regatta.base.wire._format6 cimport incarnation_upgrade
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._table_meta cimport ROLE_FOLLOWED
@@ -26,8 +27,8 @@ from regatta.storage._restoring cimport (
     RESTORE_ID_SIZE, restoring_drop, restoring_drop_all, restoring_load, restoring_remove,
 )
 from regatta.storage._snapshot_transfer cimport (
-    COPY_INSTALLED, MEMBERS_RECORD, ROLE_RECORD, TABLE_IS_AWAITED, CatalogueHead, Copy, TableHead,
-    catalogue_has, copy_store, table_next_in,
+    COPY_INSTALLED, MEMBERS_RECORD, ROLE_RECORD, TABLE_IS_AWAITED, TABLE_IS_HIDDEN, CatalogueHead, Copy,
+    TableHead, catalogue_has, copy_store, table_next_in,
 )
 from regatta.storage._staging cimport staging_end
 
@@ -120,6 +121,7 @@ cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, cons
     group.applied_term = group.applied_index > 0    # the term in which such a log begins
     if command.meta.role == ROLE_FOLLOWED:
         group.meta.role = ROLE_FOLLOWED
+    group.meta.is_hidden = command.meta.is_hidden
     if incarnation.size == INCARNATION_SIZE:
         memcpy(group.incarnation, incarnation.data, INCARNATION_SIZE)
         incarnation_upgrade(group.incarnation, &group.meta)
@@ -138,16 +140,17 @@ cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, cons
 
 
 cdef int first_era_begin(Tables *tables, MDB_txn *txn, Group *group, uint64_t time_ms) noexcept nogil:
-    if has_upstream_revisions(group):
-        return 0                # its history begins with its initial copy
+    if has_upstream_revisions(group) or group.meta.is_hidden:
+        return 0                # its history begins with its initial copy, or when it is revealed
     return era_begin(tables, txn, group, group_revision(group), time_ms)
 
 
-cdef int table_delete(Tables *tables, MDB_txn *txn, Pair deleted, CommandStatus *status) noexcept nogil:
-    """Delete a table. *deleted* holds its name (key), and its group id and last index (value).
+cdef int table_delete(Tables *tables, MDB_txn *txn, const Command *command, CommandStatus *status) noexcept nogil:
+    """Delete a table. The command holds its name (key), and its group id and last index (value).
 
     If it was deleted already, a new table of the same name is kept.
     """
+    cdef Pair deleted = command.kv
     cdef CachedGroup *slot = NULL
     cdef uint64_t existing, group, last
     cdef int code
@@ -160,6 +163,8 @@ cdef int table_delete(Tables *tables, MDB_txn *txn, Pair deleted, CommandStatus 
         return 0 if code == MDB_NOTFOUND else code
     code = group_find(&tables.groups, txn, tables.meta, group, &slot)
     if code == 0:
+        # This replica may lack the entry that has revealed the table.
+        slot.group.meta.is_hidden = command.meta.is_hidden
         code = table_drop(tables, txn, slot, last)
     # This counter tells readers to reload their cached tables.
     tables.counters.deleted_index = max(tables.counters.deleted_index + 1, last)
@@ -191,6 +196,9 @@ cdef int table_drop(Tables *tables, MDB_txn *txn, CachedGroup *slot, uint64_t cl
 
 cdef int deleted_era_end(Tables *tables, MDB_txn *txn, const Group *group, uint64_t closed) noexcept nogil:
     """Keep a deleted table as history, unless this replica may lack some of its writes."""
+    if group.meta.is_hidden:    # it has neither keys nor an era
+        tables.has_garbage = True
+        return 0
     cdef uint64_t end = group_revision(group) + 1 if has_upstream_revisions(group) else closed
     cdef bint is_complete = closed and not group.meta.upstream.has_diverged and end > 1 and (
         group.closed_index or group.applied_index + group.meta.revision_offset + 1 >= closed)
@@ -367,6 +375,7 @@ cdef int add_tables(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size
         incarnation_upgrade(group.incarnation, &group.meta)
         if head.flags & TABLE_IS_AWAITED:
             group.meta.role = ROLE_FOLLOWED
+        group.meta.is_hidden = head.flags & TABLE_IS_HIDDEN != 0
         group.applied_index, group.first_index = head.first_index - 1, head.first_index
         group.applied_term = group.applied_index > 0
         code = table_id_assign(tables, txn, &group) or first_era_begin(tables, txn, &group, wall_ms())

@@ -142,10 +142,10 @@ cdef class ReadSnapshot:
             raise ResourceExhausted("snapshot expired", reason=Reason.SNAPSHOT_EXPIRED)
         return 0
 
-    def find(self, bytes name not None):
+    def find(self, bytes name not None, *, bint hidden=False):
         """Return the TableState of a table, or None if there is none of that name.
 
-        Raises DataLoss if damage was found in its pages.
+        A hidden table is only returned with *hidden*. Raises DataLoss if its pages are damaged.
         """
         cdef Slice wanted
         cdef Group group
@@ -155,6 +155,8 @@ cdef class ReadSnapshot:
             return None
         wanted.data, wanted.size = <const uint8_t *><char *>name, len(name)
         code = table_load(self.txn, self.environment.meta, wanted, &group)
+        if code == 0 and group.meta.is_hidden and not hidden:
+            code = MDB_NOTFOUND
         if code == MDB_NOTFOUND:
             group.table.id = <uint64_t>-1   # as in BatchReader.find
         if ((code == 0 or code == MDB_NOTFOUND)
@@ -181,10 +183,11 @@ cdef class ReadSnapshot:
         check(counters_load(self.txn, self.environment.meta, &counters))
         return FIRST_TABLE_GROUP <= group < counters.next_group
 
-    def groups(self, count_max=None):
+    def groups(self, count_max=None, *, bint hidden=False):
         """Return the TableState of every group that has a record, the catalogue's included.
 
-        With *count_max*, return at most that many, starting with the lowest ids.
+        With *count_max*, return at most that many, starting with the lowest ids. Hidden tables are
+        only returned with *hidden*.
         """
         cdef MDB_cursor *cursor = NULL
         cdef MDB_val key, value
@@ -198,7 +201,8 @@ cdef class ReadSnapshot:
         while code == 0 and (count_max is None or len(found) < count_max):
             code = group_parse(&key, &value, &group)
             if code == 0:
-                found.append(_table_state(&group))
+                if hidden or not group.meta.is_hidden:
+                    found.append(_table_state(&group))
                 code = cursor_get(cursor, &key, &value, MDB_NEXT)
         cursor_close(cursor)
         if code != MDB_NOTFOUND:

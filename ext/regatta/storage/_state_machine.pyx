@@ -703,8 +703,10 @@ cdef class StateMachine(BatchWriter):
             return 0
         if code == 0:
             code = (pairs_detach(&self.tables, txn, &slot.group)
-                    or era_end(&self.tables, txn, &slot.group, &slot.group.table, END_UNRECORDED, 0, 0)
                     or staging_end(txn, self.environment.meta, &slot.group))
+        if code == 0 and not (meta.is_hidden and slot.group.meta.is_hidden):    # else no write was missed
+            code = era_end(&self.tables, txn, &slot.group, &slot.group.table, END_UNRECORDED, 0, 0)
+        self.tables.has_garbage = True
         if code == 0:
             code = table_add(txn, self.environment.meta, copy.table.id, item.group)
         if code == 0:
@@ -730,8 +732,9 @@ cdef class StateMachine(BatchWriter):
         memcpy(slot.group.membership, item_data(item), item.entry_kind)
         group_changed(&self.tables.groups, slot)
         copy.state = COPY_INSTALLED
-        code = (role_update(txn, self.environment.meta, &slot.group)
-                or era_begin(&self.tables, txn, &slot.group, group_revision(&slot.group), wall_ms()))
+        code = role_update(txn, self.environment.meta, &slot.group)
+        if code == 0 and not meta.is_hidden:
+            code = era_begin(&self.tables, txn, &slot.group, group_revision(&slot.group), wall_ms())
         return copy_store(txn, self.environment.meta, item.group, &copy) if code == 0 else code
 
     cdef int _end_copy(self, MDB_txn *txn, uint64_t group) noexcept nogil:

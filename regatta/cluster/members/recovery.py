@@ -55,7 +55,7 @@ def inspect_node(stores: Stores) -> NodeData:
     # this.
     apply_group_logs(stores, is_catalogue=True)
     with ReadSnapshot(stores.data) as snapshot:
-        tables += [table for table in snapshot.groups() if table.group != META_GROUP]
+        tables += [table for table in snapshot.groups(hidden=True) if table.group != META_GROUP]
     kept = [local_table(table, states.get(table.group, GroupState(0)), log) for table in tables]
     voters = (decode_conf_state(one.membership).voters for one in tables if not one.name)
     return NodeData(next(voters, ()), members, sorted(kept, key=lambda one: one.name))
@@ -106,7 +106,9 @@ def force_new_cluster(stores: Stores, node: int) -> list[bytes]:
 def skip_lost_revisions(stores: Stores) -> None:
     """Raise the revisions of all locally writable tables, and of tables created later."""
     with ReadSnapshot(stores.data) as snapshot:
-        tables = [one for one in snapshot.groups() if one.name and one.meta.upstream is None]
+        tables = [
+            one for one in snapshot.groups(hidden=True) if one.name and one.meta.upstream is None
+        ]
         _, deleted_revision = snapshot.counters()
     raised = []
     for table in tables:
@@ -137,7 +139,7 @@ def apply_group_logs(stores: Stores, *, is_catalogue: bool) -> list[bytes]:
     states = log.states()
     damaged = []
     with ReadSnapshot(stores.data) as snapshot:
-        tables = snapshot.groups()
+        tables = snapshot.groups(hidden=True)
     for table in tables:
         if (table.group == META_GROUP) == is_catalogue and table.group in states:
             check_log(table, log, states[table.group])

@@ -28,9 +28,8 @@ IS_LAST = 1
 HEAD = struct.Struct("<6Q16s2I")
 ENTRY_HEAD = struct.Struct("<Q2I")  # index, size of the command, size of its outcome
 CATALOGUE_HEAD = struct.Struct("<2Q")  # next group, last index of deleted tables
-TABLE_HEAD = struct.Struct(
-    "<2Q16s2I"
-)  # group, first index, incarnation, size of the name, is awaited
+TABLE_HEAD = struct.Struct("<2Q16s2I")  # group, first index, incarnation, size of the name, flags
+IS_AWAITED, IS_HIDDEN = 1, 2
 MEMBERS_FOLLOW = 1  # in place of a group: the membership record follows
 ROLE_FOLLOWS = 2  # likewise for the record of the cluster's role
 LAST_BACKUP_FOLLOWS = 3  # likewise for the record of the last backup
@@ -43,7 +42,7 @@ def make_piece(
 ) -> PieceAnswer:
     """Return the next chunk of the transfer that *request* describes. Runs in a thread."""
     try:
-        table = snapshot.find(request.table)
+        table = snapshot.find(request.table, hidden=not request.for_backup)
         if table is None or table.group != request.group:
             return PieceAnswer(problem="the table does not exist on this node")
         if not request.reads_table_meta:
@@ -98,14 +97,14 @@ def next_entries(reader: LogReader | None, log: RaftLog) -> tuple[tuple[bytes, i
 
 def make_catalogue(snapshot: ReadSnapshot, request: PieceRequest) -> PieceAnswer:
     """Return the whole catalogue: the members and the list of tables, without their keys."""
-    groups, members = snapshot.groups(), snapshot.members()
+    groups, members = snapshot.groups(hidden=True), snapshot.members()
     if not groups:
         return PieceAnswer(problem="this node has no catalogue yet")
     catalogue, *tables = groups if request.reads_table_meta else map(format6.marked, groups)
     content = CATALOGUE_HEAD.pack(*snapshot.counters()) + b"".join(
         [
             TABLE_HEAD.pack(
-                one.group, one.first_index, one.incarnation, len(one.name), one.meta.is_awaited
+                one.group, one.first_index, one.incarnation, len(one.name), flags_of(one)
             )
             + one.name
             for one in tables
@@ -125,6 +124,11 @@ def make_catalogue(snapshot: ReadSnapshot, request: PieceRequest) -> PieceAnswer
         membership=catalogue.membership,
         sources=content,
     )
+
+
+def flags_of(table: TableState) -> int:
+    """Return the flags of a table in a snapshot of the catalogue."""
+    return IS_AWAITED * table.meta.is_awaited | IS_HIDDEN * table.meta.is_hidden
 
 
 def is_catalogue(content: bytes) -> bool:
