@@ -50,7 +50,7 @@ class Recency:
         elif bounds := [bound for bound in (age_s, self._age_s_max) if bound is not None]:
             await self._catch_up(table, min(bounds), context)
         elif table not in self._engine.tables:
-            await self._engine.tables.refresh(limits.learn_tables_s_max)
+            await self._engine.tables.look_up(table, limits.learn_tables_s_max)
         if revision:
             await self._engine.wait_for_revision(table, revision, context.deadline_s)
 

@@ -25,13 +25,21 @@ from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.format6 import downgrade
 from regatta.cluster.replica.replica import Applied, Replica
 from regatta.cluster.replica.retention import LogBounds
-from regatta.pb.members_pb2 import ADDED_TTLS, DEADLINES, FOLLOWING, HISTORY, TABLE_META
+from regatta.pb.members_pb2 import (
+    ADDED_TTLS,
+    DEADLINES,
+    FOLLOWING,
+    HISTORY,
+    STAGING_PURPOSES,
+    TABLE_META,
+)
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.regatta_pb2 import WatchRequest
 from regatta.storage import BatchReader, Position, ReadSnapshot
 from regatta.storage._scrub import ScrubFinding
 from regatta.storage.opening import Stores
 from regatta.storage.scrubber import Scrubber
+from regatta.tables.engine.hidden_sweep import sweep_hidden
 from regatta.tables.engine.local_tables import Tables, incarnation_bytes
 from regatta.tables.engine.peer_messages import Peers
 from regatta.tables.engine.status import EngineStatus
@@ -102,6 +110,8 @@ class Engine:
             *(self._driver, stores.data, self.tables, node),
             *(self.encode, on_failure, on_removed or on_failure),
         )
+        self.tables.can_hide = lambda: self.peers.all_have(STAGING_PURPOSES)
+        self._sweeping: asyncio.Task[None] | None = None
         self.status = EngineStatus(stores, self._driver, self.tables, self.peers)
         self.snapshots = Snapshots(stores.data)
         self._hash = SharedHash(self.snapshots)
@@ -126,6 +136,7 @@ class Engine:
         self._driver.on_applied = self._on_applied
         self.expirer.start(loop)
         self.history.start(loop, list(self.tables.groups()))
+        self._sweeping = loop.create_task(sweep_hidden(self.tables, self.snapshot))
         self.scrubber.start()
 
     def _on_applied(self) -> None:
@@ -138,6 +149,8 @@ class Engine:
 
     async def close(self) -> bool:
         """Finish in-flight writes and stop the storage threads; return False if one is stuck."""
+        if self._sweeping is not None:
+            self._sweeping.cancel()
         await self.expirer.close()
         await self.history.close()
         await self.peers.close()
@@ -151,8 +164,8 @@ class Engine:
 
     async def catch_up(self, table: bytes, age_s: float = 0.0) -> None:
         """Wait until this node has all writes to *table* that any node acknowledged *age_s* ago."""
-        if table not in self.tables.intact:  # another node may have created it
-            await self.tables.refresh()
+        if table not in self.tables.intact:  # another node may have created or revealed it
+            await self.tables.look_up(table)
         if table in self.tables.intact:
             await self._driver.wait_until_latest(self.tables.intact[table], age_s)
 

@@ -1,4 +1,8 @@
-"""The tables of a node: creates and deletes them, and opens and closes them by the catalogue."""
+"""The tables of a node: creates and deletes them, and opens and closes them by the catalogue.
+
+A table that is created to be filled in one step is hidden until an entry of its own log reveals it.
+Lookups leave out hidden tables unless they say otherwise.
+"""
 
 import asyncio
 import gc
@@ -6,8 +10,8 @@ import logging
 import re
 import secrets
 import struct
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 
 from regatta.base import effects, limits
@@ -35,6 +39,7 @@ from regatta.pb.members_pb2 import ClusterRole
 from regatta.pb.mvcc_pb2 import Command, KeyValue, TableMeta
 from regatta.raft import Entry
 from regatta.storage import META_GROUP, ReadSnapshot, TableState
+from regatta.storage._hidden import check_not_undeleting
 from regatta.storage._scrub import ScrubFinding
 from regatta.storage._snapshot_transfer import copies
 from regatta.storage.opening import Stores
@@ -50,6 +55,9 @@ NOT_IN_A_NAME = re.compile(rb"[\x00-\x1f/\x7f]")
 damaged_named_max = 20  # damaged tables logged at once; each line takes 0.1 ms
 reopen_s = 0.02  # delay before retrying to open a new table
 incarnation_bytes = 16
+creation_attempts_max = 10  # while other requests delete the table
+# Without an id, this would be the CANCEL_RESTORE of format 6.
+DISPLACES_ALL = Command.Restore(id=bytes(16), displaces=0xFFFF_FFFF)
 cluster_id_key = b"\x02id"  # used in the catalogue's log instead of a table name
 Deletion = struct.Struct(">QQ")  # a deleted table in the catalogue's log: group and last revision
 
@@ -69,16 +77,19 @@ class Tables:
         self._encode = encode
         self.intact: dict[bytes, Replica] = {}
         self.damaged: dict[bytes, Replica] = {}  # tables with damaged pages
+        self.hidden: dict[bytes, Replica] = {}  # neither intact nor damaged includes these
+        self.can_hide: Callable[[], bool] = bool  # whether all members support hidden tables
         self.followed: set[bytes] = set()  # tables replicated from a leader cluster
         self.surrendered: set[bytes] = set()  # those of them that may not have that role yet
         self._policy = WritePolicy()
         self.role_record = role_record.RoleRecord()
         self.cluster_id = b""  # identifies this cluster to others; empty until it is needed
-        self._names: dict[int, bytes] = {}  # names of intact and damaged tables, by group
+        self._names: dict[int, bytes] = {}  # by group, including hidden tables
         self._unopened: dict[bytes, None] = {}  # created in the catalogue, but not opened yet
         self._frozen_count = 0  # of tables, at the last gc.freeze()
         self._reopening: asyncio.TimerHandle | None = None
         self._creating: dict[bytes, asyncio.Future[Replica]] = {}
+        self._creating_hidden: dict[bytes, asyncio.Future[Replica]] = {}
         self._creations = asyncio.Semaphore(limits.tables_made_together_max)
         self.emptied_log = PacedLog(log, limits.emptied_lines_max, limits.emptied_lines_s)
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -137,23 +148,45 @@ class Tables:
 
     def groups(self) -> dict[bytes, int]:
         """Return the group of every table by name, in no particular order."""
-        return {name: group for group, name in self._names.items()}
+        return {name: group for group, name in self._names.items() if name not in self.hidden}
 
     def name_of(self, group: int) -> bytes:
-        """Return the name of a group's table, empty for the catalogue."""
+        """Return the name of a group's table, even if it is hidden; empty for the catalogue."""
         return self._names.get(group, b"")
 
     async def refresh(self, wait_s: float | None = None) -> None:
         """Wait until this node has opened all tables that any node has created so far.
 
         If no leader responds within *wait_s*, continue with the tables that are already known.
+        A table may still be hidden on this node only: `look_up` and `look_up_all` rule that out.
         """
+        async with at_most(wait_s):
+            await self._driver.wait_until_latest(self.catalogue)
+
+    async def look_up(self, name: bytes, wait_s: float | None = None) -> None:
+        """Like `refresh`, but also catch up with the log of the table *name* if it is hidden."""
+        async with at_most(wait_s):
+            await self.refresh()
+            await self._catch_up_hidden(name)
+
+    async def look_up_all(self, wait_s: float | None = None) -> None:
+        """Like `look_up`, for a list of all tables."""
+        async with at_most(wait_s):
+            await self.refresh()
+            names = list(self.hidden)
+            for begin in range(0, len(names), limits.slice_groups_max):
+                some = names[begin : begin + limits.slice_groups_max]
+                await asyncio.gather(*map(self._catch_up_hidden, some))
+
+    async def _catch_up_hidden(self, name: bytes) -> None:
+        if (replica := self.hidden.get(name)) is None:
+            return
         try:
-            async with asyncio.timeout(wait_s):
-                await self._driver.wait_until_latest(self.catalogue)
-        except (TimeoutError, Unavailable):
-            if wait_s is None:
+            await self._driver.wait_until_latest(replica)
+        except Unavailable:
+            if not replica.is_deleted:
                 raise
+        self._note_revealed(replica)
 
     # Following the catalogue.
 
@@ -161,7 +194,7 @@ class Tables:
         """Open all tables that are stored; return the catalogue, whose log may create more."""
         log_states = self._log_states = self._driver.storage.log.states()
         with ReadSnapshot(self._stores.data) as snapshot:
-            stored = {table.group: table for table in snapshot.groups()}
+            stored = {table.group: table for table in snapshot.groups(hidden=True)}
             deleted = [group for group in log_states.keys() - stored if snapshot.was_created(group)]
             self.role_record = role_record.read(snapshot.cluster_role())
         empty = TableState(b"", META_GROUP, 0, 0, 0, 0, 0)
@@ -185,12 +218,50 @@ class Tables:
         return self._driver.open(table, self._log_states.pop(table.group, None))
 
     def _add(self, table: TableState) -> Replica:
-        replica = self.intact[table.name] = self._open(table)
+        replica = self._open(table)
+        if table.meta.is_hidden:
+            self._add_hidden(table.name, replica)
+        else:
+            self.intact[table.name] = replica
         self._names[table.group] = table.name
         self.note_origin(table.name)
         if not replica.has_members:  # whether it is followed is unknown until its snapshot arrives
             replica.listeners.append(partial(self._note_copy, table.name))
         return replica
+
+    def _add_hidden(self, name: bytes, replica: Replica) -> None:
+        def on_applied(*_: object) -> None:
+            try:
+                self._note_revealed(replica)
+            except ResourceExhausted:  # all reader slots may be in use for a moment
+                if self._loop is None:
+                    raise
+                self._loop.call_later(reopen_s, on_applied)
+            if self.hidden.get(name) is not replica and self._loop is not None:
+                self._loop.call_soon(stop_listening)  # the list is being iterated
+
+        def stop_listening() -> None:
+            with suppress(ValueError):
+                replica.listeners.remove(on_applied)
+
+        self.hidden[name] = replica
+        replica.listeners.append(on_applied)
+
+    def _note_revealed(self, replica: Replica) -> None:
+        """List a hidden table if its log has revealed it. Raises ResourceExhausted."""
+        name = self.name_of(replica.id)
+        if name not in self.hidden:
+            return
+        try:
+            with ReadSnapshot(self._stores.data) as snapshot:
+                table = snapshot.find(name)
+        except DataLoss:
+            self.intact[name] = self.hidden.pop(name)
+            self._mark_damaged([name])
+            return
+        if table is not None and table.group == replica.id:
+            self.intact[name] = self.hidden.pop(name)
+            self.note_origin(name)
 
     def _note_copy(self, name: bytes, entries: list[Entry], _: object) -> None:
         if not entries and name in self:
@@ -211,7 +282,7 @@ class Tables:
 
     def note_surrendered(self) -> None:
         """Stop the writes to all tables that must follow under the cluster's role."""
-        names = set(filter(self._policy.is_surrendered, self._names.values())) - self.followed
+        names = set(filter(self._policy.is_surrendered, self.groups())) - self.followed
         self.surrendered |= names
         self.followed |= names
 
@@ -245,17 +316,17 @@ class Tables:
     def _match_catalogue(self) -> None:
         """Open and close tables after a snapshot has replaced the catalogue."""
         with ReadSnapshot(self._stores.data) as snapshot:
-            groups = snapshot.groups()
+            groups = snapshot.groups(hidden=True)
             self.role_record = role_record.read(snapshot.cluster_role())
         stored = {table.name: table.group for table in groups if table.name}
         self._note_cluster_id(b"".join(table.incarnation for table in groups if not table.name))
-        for name, group in self.groups().items():
+        for group, name in list(self._names.items()):
             if stored.get(name) != group:
                 self._close(name, group)
         self._unopened.update(dict.fromkeys(stored))
 
     def _close(self, name: bytes, group: int) -> None:
-        for tables in (self.intact, self.damaged):
+        for tables in (self.intact, self.damaged, self.hidden):
             if name in tables and tables[name].id == group:
                 self._driver.close_table(tables.pop(name))
                 del self._names[group]
@@ -277,10 +348,10 @@ class Tables:
 
     def _open_new(self) -> None:
         """Open newly created tables. Raises ResourceExhausted if all reader slots are taken."""
-        new = [name for name in self._unopened if name not in self]
+        new = [name for name in self._unopened if name not in self and name not in self.hidden]
         if new:
             with ReadSnapshot(self._stores.data) as snapshot:
-                for table in filter(None, map(snapshot.find, new)):
+                for table in filter(None, (snapshot.find(name, hidden=True) for name in new)):
                     replica = self._add(table)
                     if self.on_opened is not None:
                         self.on_opened(replica)
@@ -314,9 +385,12 @@ class Tables:
         the write adds no data, or if only *is_explicit* requests may create tables. Raises
         ResourceExhausted if clients may not create more tables; Kafka tables are exempt. Raises
         DataLoss for a damaged table, unless the write *empties* it, which repairs it.
+
+        A hidden table counts as missing, and is revealed instead of created. That raises
+        Unavailable while it is being undeleted.
         """
         if not self.has(name):
-            await self.refresh()
+            await self.look_up(name)
         if empties and name in self:
             self.emptied_log.info("%s is emptying table %s", client_name(client), table_name(name))
         if name in self.damaged and not empties:
@@ -325,18 +399,30 @@ class Tables:
             if name in self.followed:
                 await self._wait_for_takeover(name, group)
             return group
-        creation = self._creating.get(name)
+        creates = adds_data and (is_topic or is_explicit or self._table_limit.by_writes)
+        if not (creates or name in self._creating):
+            raise table_not_found()
+        if name in self.hidden:  # the log decides, but a rejected write must not change locality
+            with ReadSnapshot(self._stores.data) as snapshot:
+                check_not_undeleting(snapshot, self.hidden[name].id)
+        command = table_creation(name, secrets.token_bytes(incarnation_bytes))
+        return await self._share_creation(command, client, kind, is_topic=is_topic)
+
+    async def _share_creation(
+        self, command: Command, client: str, kind: Creation, *, is_topic: bool = False
+    ) -> Replica:
+        """Create a table within the limits, or wait for the request that is creating it."""
+        name = command.kv.key
+        running = self._creating_hidden if command.meta.is_hidden else self._creating
+        creation = running.get(name)
         if creation is None:
-            if not (adds_data and (is_topic or is_explicit or self._table_limit.by_writes)):
-                raise table_not_found()
             check_table_name(name)
-            if not is_topic:
+            if not (is_topic or self._is_hidden_soon(name)):
                 self._table_limit.take(self._expected_count)
             creator = "its topic" if is_topic else client_name(client)
-            command = table_creation(name, secrets.token_bytes(incarnation_bytes))
             creation = asyncio.ensure_future(self._create(command, creator, kind))
-            self._creating[name] = creation
-            creation.add_done_callback(lambda _: self._creating.pop(name))
+            running[name] = creation
+            creation.add_done_callback(lambda _: running.pop(name))
             creation.add_done_callback(lambda done: done.cancelled() or done.exception())
         effects.current().is_writing = True  # the creation outlives a request that times out
         # Shielded, since other requests may be waiting for the same table.
@@ -350,27 +436,69 @@ class Tables:
                     while self.is_followed(name) and not replica.failure:
                         await wait_for_revision(replica, replica.done + 1)
 
-    async def for_restore(self, name: bytes, client: str) -> Replica:
-        """Return the replica of a table that is to be restored or refilled, even if it is damaged.
+    async def for_staging(
+        self,
+        name: bytes,
+        *,
+        creates: bool,
+        is_explicit: bool = False,
+        client: str = "",
+        kind: Creation = Creation.NEW,
+        revision_floor: int = 0,
+    ) -> Replica:
+        """Return the replica of a table, hidden or not, for which keys are to be staged.
 
-        Raises FailedPrecondition if another cluster accepts its writes: it would stop following.
+        If the request *creates* a missing table, that is hidden, provided that all members support
+        this, and its log begins after *revision_floor*. It can be discarded until it has a restore
+        record: call this again if the first command fails with TABLE_GONE. An *is_explicit* request
+        may also replace a damaged table.
+
+        Raises the errors of `for_write`, and FailedPrecondition if another cluster accepts the
+        table's writes: it would stop following.
         """
-        if not self._policy.accepts_writes(name):
+        if not self.has(name):
+            await self.look_up(name)
+        # A deleted table may have been local. Its creation checks that.
+        may_be_local = kind is Creation.UNDELETED and name not in self
+        if not (may_be_local or self._policy.accepts_writes(name)):
             raise FailedPrecondition(
                 "the table follows a leader cluster: replace it there; nothing was written",
                 reason=Reason.NOT_LEADER_CLUSTER,
                 outcome=Outcome.NOT_APPLIED,
             )
-        damaged = self.damaged.get(name)
-        return damaged or await self.for_write(name, is_explicit=True, client=client)
+        if is_explicit and name in self.damaged:
+            return self.damaged[name]
+        if name in self.hidden and not creates:
+            return self.hidden[name]
+        if self.has(name):
+            return await self.for_write(name, adds_data=False)
+        if not (creates and (is_explicit or self._table_limit.by_writes)):
+            raise table_not_found()
+        command = table_creation(name, secrets.token_bytes(incarnation_bytes))
+        command.revision_floor = revision_floor
+        if self.can_hide():
+            command.meta.is_hidden, kind = True, Creation.HIDDEN
+        return await self._share_creation(command, client, kind)
+
+    async def prepare_reveal(self, name: bytes, kind: Creation = Creation.NEW) -> None:
+        """Decide whether a hidden table becomes local. Call it before the entry that fills it.
+
+        Until then, its name keeps the locality of a deleted table, which may yet be undeleted.
+        """
+        if name in self.hidden:
+            await self._policy.prepare_creation(name, kind)
+
+    def _is_hidden_soon(self, name: bytes) -> bool:
+        return name in self.hidden or name in self._creating_hidden
 
     @property
     def _expected_count(self) -> int:
-        return len(self) + len(self._creating)
+        unopened = sum(name not in self.hidden for name in self._creating_hidden)
+        return len(self._names) + len(self._creating) + unopened
 
     def refuse_new(self, name: bytes, adds_data: bool) -> RegattaError | None:
         """Return the error for a native write to a missing table, None if Python handles it."""
-        if self.has(name) or not self._policy.accepts_writes(name):
+        if self.has(name) or self._is_hidden_soon(name) or not self._policy.accepts_writes(name):
             return None
         if not adds_data and self.is_created_by_put(name):
             return None
@@ -429,16 +557,41 @@ class Tables:
         await self._propose(self.catalogue, command)
 
     async def _create(self, command: Command, creator: str, kind: Creation) -> Replica:
+        with effects.single_step():  # only its last proposal can make the table appear
+            replica = await self._create_or_reuse(command, kind)
         name = command.kv.key
-        async with self._creations:
-            while not await self._propose_creation(command, kind):
-                await self.refresh()
-        self._open_new()
-        replica = self.intact.get(name)
-        if replica is None:
-            raise table_not_found()
-        log.info("created table %s as group %d for %s", table_name(name), replica.id, creator)
+        what = "hidden table" if name in self.hidden else "table"
+        log.info("created %s %s as group %d for %s", what, table_name(name), replica.id, creator)
         return replica
+
+    async def _create_or_reuse(self, command: Command, kind: Creation) -> Replica:
+        name = command.kv.key
+        for _ in range(creation_attempts_max):
+            async with self._creations:
+                while not await self._propose_creation(command, kind):
+                    await self.refresh()
+            self._open_new()
+            replica = self.intact.get(name) or self.hidden.get(name)
+            if replica is None:
+                continue
+            if name in self.hidden and kind is Creation.FOLLOWED:
+                await self.discard(replica, cancels=True)
+            elif name in self.intact or await self._reuse(replica, hides=command.meta.is_hidden):
+                return replica
+        raise table_not_found()
+
+    async def _reuse(self, replica: Replica, *, hides: bool) -> bool:
+        """Reveal a hidden table, or confirm that its log is open. Return False if it is gone."""
+        command = Command(type=Command.CREATE_TABLE, meta={"is_hidden": hides})
+        try:
+            await self._propose(replica, command)
+        except Unavailable as error:
+            if error.reason != Reason.TABLE_GONE:
+                raise
+            await self.discard(replica)  # the node that has closed its log may have crashed
+            return False
+        self._note_revealed(replica)
+        return True
 
     async def _propose_creation(self, command: Command, kind: Creation) -> bool:
         """Create a table in the catalogue; return False if the cluster's role has just changed."""
@@ -456,9 +609,14 @@ class Tables:
         One entry closes the table's log, so that all nodes agree on its last index. A catalogue
         entry then deletes the table. Raises NotFound if the table does not exist, and write errors.
         After a write error the table may still exist and reject writes until the delete is retried.
+
+        Deleting a hidden table cancels the operation that fills it.
         """
         if name not in self:
-            await self.refresh()
+            await self.look_up(name)
+        if name in self.hidden and await self.discard(self.hidden[name], cancels=True):
+            log.info("%s deleted hidden table %s", client_name(client), table_name(name))
+            return
         replica = self.intact.get(name) or self.damaged.get(name)
         if replica is None:
             raise table_not_found()
@@ -469,6 +627,34 @@ class Tables:
             "deleted table %s (group %d) for %s",
             *(table_name(name), replica.id, client_name(client)),
         )
+
+    async def discard_hidden(self, name: bytes) -> bool:
+        """Delete a table if it is hidden and has nothing staged, and return whether it was.
+
+        The history of its name is not changed. Raises write errors.
+        """
+        if name not in self and name not in self.hidden:
+            await self.refresh()
+        return name in self.hidden and await self.discard(self.hidden[name])
+
+    async def discard(self, replica: Replica, *, cancels: bool = False) -> bool:
+        """Like `discard_hidden`, for one group. With *cancels*, staged keys do not prevent it."""
+        name, hidden = self.name_of(replica.id), TableMeta(is_hidden=True)
+        restore = DISPLACES_ALL if cancels else None
+        close = Command(type=Command.CLOSE_TABLE, meta=hidden, restore=restore)
+        try:
+            closed = await self._propose(replica, close)
+        except Aborted:
+            self._note_revealed(replica)
+            return False
+        except Unavailable:
+            if not replica.is_deleted:
+                raise
+            return True
+        deleted = KeyValue(key=name, value=Deletion.pack(replica.id, closed.revision))
+        await self._propose(self.catalogue, Command(type=Command.DELETE, kv=deleted, meta=hidden))
+        log.info("discarded hidden table %s (group %d)", table_name(name), replica.id)
+        return True
 
     async def raise_revision(self, name: bytes, floor: int, client: str = "") -> int:
         """Make a table's revisions continue above *floor*, and return its revision.
@@ -550,6 +736,17 @@ class Tables:
         if name in self.damaged:
             with suppress(RegattaError):
                 self._check_repaired(name)
+
+
+@asynccontextmanager
+async def at_most(wait_s: float | None) -> AsyncIterator[None]:
+    """Give up a wait for a leader after *wait_s* without an error, unless that is None."""
+    try:
+        async with asyncio.timeout(wait_s):
+            yield
+    except (TimeoutError, Unavailable):
+        if wait_s is None:
+            raise
 
 
 def table_creation(name: bytes, incarnation: bytes) -> Command:

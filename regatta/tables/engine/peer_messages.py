@@ -165,6 +165,10 @@ class Peers:
 
     # Catching up.
 
+    def _replicas(self) -> list[Replica]:
+        """Return the undamaged tables. A table that is hidden here may be visible elsewhere."""
+        return [*self._tables.intact.values(), *self._tables.hidden.values()]
+
     async def wait_for_copies(
         self, report: Callable[[str], None], *, is_member: bool = False
     ) -> None:
@@ -181,7 +185,7 @@ class Peers:
                 "against another node"
             )
             await asyncio.sleep(copies_poll_s)
-        while missing := [one for one in self._tables.intact.values() if not one.has_members]:
+        while missing := [one for one in self._replicas() if not one.has_members]:
             report(f"tables being copied from other nodes: {len(missing)}")
             await asyncio.sleep(copies_poll_s)
 
@@ -197,7 +201,7 @@ class Peers:
                 await self._driver.catch_up(catalogue)
             async with asyncio.timeout(limits.catch_up_s_max):
                 await self._driver.catch_up(catalogue)
-                replicas = list(self._tables.intact.values())
+                replicas = self._replicas()
                 for begin in range(0, len(replicas), limits.slice_groups_max):
                     some = replicas[begin : begin + limits.slice_groups_max]
                     waits = [self._driver.catch_up(replica) for replica in some]
@@ -227,7 +231,7 @@ class Peers:
             raise Unavailable("no other node is available to copy tables from")
         what = table_name(only) if only else "all tables"
         log.info("%s requested a new copy of %s from other nodes", client_name(client), what)
-        tables = {**self._tables.intact, **self._tables.damaged}
+        tables = {**self._tables.intact, **self._tables.damaged, **self._tables.hidden}
         replicas = [one for name, one in tables.items() if name == only or not only]
         effects.current().begin_step()
         await asyncio.gather(*[asyncio.shield(self._copy(one)) for one in replicas])
@@ -246,6 +250,6 @@ class Peers:
     def transfer(self, node: int, table: bytes = b"") -> int:
         """Transfer leadership of one table, or all, to *node*; return how many transfers began."""
         tables = self._tables.intact
-        replicas = [tables[table]] if table in tables else tables.values()
+        replicas = [tables[table]] if table in tables else self._replicas()
         moving = [one for one in replicas if one.core.leader != node]
         return sum(self._driver.transfer(replica, node) for replica in moving)

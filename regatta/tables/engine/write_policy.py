@@ -16,6 +16,7 @@ class Creation(Enum):
 
     NEW = "new"
     UNDELETED = "undeleted"
+    HIDDEN = "hidden"  # it becomes NEW or UNDELETED when it is revealed
     FOLLOWED = "followed"
 
 

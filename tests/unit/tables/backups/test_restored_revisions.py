@@ -31,7 +31,7 @@ async def token(engine: Engine, table: bytes = TABLE, key: bytes = b"lock") -> i
 
 def revision_of(engine: Engine) -> int:
     with engine.snapshot() as snapshot:
-        return newest_revision(snapshot.find(TABLE))
+        return newest_revision(snapshot.find(TABLE, hidden=True))
 
 
 @pytest.mark.parametrize("begin", [1, 3 * REVISION_BLOCK, AHEAD], ids=["new", "promoted", "ahead"])
