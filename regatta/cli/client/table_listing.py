@@ -58,6 +58,15 @@ def show_deleted(client: "Client", form: str | None) -> None:
     print_facts(rows, form or "table")
 
 
+def show_hidden(client: "Client", form: str | None) -> None:
+    """Print the new tables that are still being filled. A pipe receives only their names."""
+    tables = client.tables.list(hidden=True)
+    if form in (None, "text") and not is_terminal():
+        write(one.name.encode() + b"\n" for one in tables)
+    else:
+        print_facts([one._asdict() for one in tables], form or "table")
+
+
 def histories_of(client: "Client") -> "list[TableHistory]":
     """Return the history of each table; none if the cluster cannot or may not report it."""
     from regatta_client import FailedPrecondition, PermissionDenied, Unauthenticated, Unimplemented

@@ -112,7 +112,7 @@ class TablesService:
             raise Unimplemented(
                 "method Create not implemented for follower", reason=Reason.NOT_LEADER_CLUSTER
             )
-        await self._engine.tables.refresh()
+        await self._engine.tables.look_up(name)
         if self._engine.tables.has(name):
             raise InvalidArgument("table already exists", reason=Reason.TABLE_EXISTS)
         context.proposed = True
@@ -191,7 +191,7 @@ class TablesService:
 
     async def quotas(self, request: QuotasRequest, context: Context) -> QuotasResponse:
         """Return the quotas of one table, or of all visible tables that have one."""
-        await self._engine.tables.refresh(limits.learn_tables_s_max)
+        await self._engine.tables.look_up_all(limits.learn_tables_s_max)
         found: Sequence[tuple[bytes, TableQuota]]
         if request.name:
             name = request.name.encode()
@@ -296,11 +296,15 @@ class TablesService:
 
     async def list(self, request: ListTablesRequest, context: Context) -> ListTablesResponse:
         """Return all tables that the caller may see, sorted by name."""
-        await self._engine.tables.refresh(limits.learn_tables_s_max)
+        await self._engine.tables.look_up_all(limits.learn_tables_s_max)
         tables = [
             table for table in self._engine.tables.groups().items() if context.may_see(table[0])
         ]
-        return await asyncio.to_thread(list_response, tables)
+        hidden = self._engine.tables.hidden if request.with_hidden else {}
+        seen = [(name, replica.id) for name, replica in hidden.items() if context.may_see(name)]
+        return await asyncio.to_thread(
+            lambda: ListTablesResponse(tables=infos_of(tables), hidden=infos_of(seen))
+        )
 
 
 def name_in(request: TableRequest) -> bytes:
@@ -321,15 +325,13 @@ def quota_of(table: TableState) -> TableQuota:
     )
 
 
-def list_response(tables: list[tuple[bytes, int]]) -> ListTablesResponse:
-    """Return the response with *tables*, given as name and group.
+def infos_of(tables: list[tuple[bytes, int]]) -> list[TableInfo]:
+    """Return the sorted messages for *tables*, given as name and group.
 
     Runs in a thread, since it is slow with many tables. Names are text in the response: bytes that
     are not UTF-8 are shown as ``\\\\xff``.
     """
-    return ListTablesResponse(
-        tables=[
-            TableInfo(name=name.decode(errors="backslashreplace"), id=str(group))
-            for name, group in sorted(tables)
-        ]
-    )
+    return [
+        TableInfo(name=name.decode(errors="backslashreplace"), id=str(group))
+        for name, group in sorted(tables)
+    ]
