@@ -244,6 +244,8 @@ class Follower:
 
     def may_delete(self, name: bytes) -> bool:
         """Return whether clients may delete a table here: it is local, or not being followed."""
+        if name in self._engine.tables.hidden:
+            return True
         table = self.tables.get(name)
         if table is None or self.is_local(name):
             return self.is_local(name)

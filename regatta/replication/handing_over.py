@@ -70,6 +70,9 @@ class HandOvers:
         await engine.tables.refresh()
         if self._roles.role is role:
             self._check_tables(set(request.tables))
+            if engine.tables.hidden:  # none may appear after the last check
+                await self._roles.discard_hidden_tables()
+                self._check_tables(set(request.tables))
         return SuccessorChecked(role.generation, request.cluster, tuple(addresses), first_id())
 
     def _check_tables(self, followed: set[bytes]) -> None:

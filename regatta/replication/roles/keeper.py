@@ -86,12 +86,25 @@ class RoleKeeper(WritePolicy):
             await tables.refresh()
             if (role := self.role).is_settled:
                 return
+            if not role.leads:
+                await self.discard_hidden_tables()
             if role.state is RoleState.HANDING_OVER and not engine.peers.is_alone:
                 await asyncio.sleep(limits.switchover_drain_s)
             names = sorted(tables.groups().keys() - self.local_names)
             is_done = await settle_tables(engine, role, names, lambda: self.role is role)
             if is_done and self.role is role:
                 await self.handle(Settled(role))
+
+    async def discard_hidden_tables(self) -> None:
+        """Cancel the operations that would reveal a replicated table. Raises RegattaError.
+
+        Afterwards, each table that was hidden and not local is either gone or visible.
+        """
+        tables, local = self._engine.tables, self.local_names
+        replicas = [replica for name, replica in tables.hidden.items() if name not in local]
+        for first in range(0, len(replicas), limits.reset_tables_together_max):
+            some = replicas[first : first + limits.reset_tables_together_max]
+            await asyncio.gather(*(tables.discard(one, cancels=True) for one in some))
 
     async def _run(self) -> None:
         """Continue a change of role that has made no progress since the last check."""
@@ -261,7 +274,7 @@ class RoleKeeper(WritePolicy):
             if role.leads:
                 raise handed_over()
             return False
-        inherits = kind is Creation.UNDELETED or name in self.flags.topics | self.flags.created
+        inherits = kind is not Creation.NEW or name in self.flags.topics | self.flags.created
         if name in self.flags.listed or (inherits and name in self.local_names):
             return True
         if role.leads:
