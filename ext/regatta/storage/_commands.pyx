@@ -37,6 +37,7 @@ from regatta.storage._env cimport cursor_close, cursor_open
 from regatta.storage._era_commands cimport era_begin, era_end, history_compact
 from regatta.storage._eras cimport END_COPIED, END_REPLACED, END_RESTORED, END_ROLLED_BACK, END_UNRECORDED
 from regatta.storage._expiry_index cimport deadline_first
+from regatta.storage._hidden cimport reveal_for_write, table_close, table_reveal
 from regatta.storage._increments cimport (
     DEADLINE_SIZE, NOT_A_NUMBER, NUMBER_SIZE_MAX, number_format, number_load, sum_fits,
 )
@@ -103,6 +104,7 @@ cdef const char *HANDED_OVER_TEXT = handed_over
 cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, uint64_t revision,
                      CommandStatus *status) noexcept nogil:
     cdef Command command
+    cdef int code = 0
     if marks_add(&run.marks) < 0:
         return ENOMEM
     if command_decode(message, &command) < 0:
@@ -117,11 +119,12 @@ cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, 
     if command.type == COMMAND_COMPARE:
         run.comparison = command.comparison
     if command.type == COMMAND_CLOSE_TABLE:
-        group.closed_index = group.closed_index or group.applied_index
-        return 0
-    if not is_allowed(run, group, &command, status):
+        return table_close(run.tables, txn, group, &command, status)
+    if is_allowed(run, group, &command, status) and group.meta.is_hidden:
+        code = reveal_for_write(run.tables, txn, group, &command, status)
+    if code != 0 or status.code != 0:
         marks_set(&run.marks, MARK_NOTHING)
-        return 0
+        return code
     if run.depth == 0 and has_quota(&group.meta) and is_limited(group, &command):
         return run_within_quota(run, txn, group, message, &command, revision, status)
     return dispatch(run, txn, group, message, &command, revision, status)
@@ -197,7 +200,7 @@ cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Comman
             status.code, status.text = CONFLICT, b"the cluster id was changed concurrently"
         return 0
     if command.type == COMMAND_DELETE:
-        return table_delete(run.tables, txn, command.kv, status)
+        return table_delete(run.tables, txn, command, status)
     if command.type == COMMAND_RAISE_REVISION:
         return raise_new_tables(run.tables, txn, command.revision_floor)
     if command.type == COMMAND_COMPACT_HISTORY:
@@ -473,6 +476,7 @@ cdef int touch(Execution *run, MDB_txn *txn, Group *group, Slice message,
                const Command *command) noexcept nogil:
     """Extend or set the expiry times of keys; for a range, up to the limit of one step."""
     cdef bint adds_ttl = command.type == COMMAND_ADD_TTL
+    cdef Recorder *recorder = NULL if group.meta.is_hidden or command.restore.purpose else &run.tables.recorder
     cdef Touched touched
     cdef Query query
     cdef Slice rest
@@ -487,7 +491,7 @@ cdef int touch(Execution *run, MDB_txn *txn, Group *group, Slice message,
     else:
         memset(&query, 0, sizeof(query))
         query.key, query.range_end = command.kv.key, command.range_end
-        code = pairs_touch(txn, run.data, &group.table, &run.tables.recorder, &query, &command.kv,
+        code = pairs_touch(txn, run.data, &group.table, recorder, &query, &command.kv,
                            adds_ttl, &step, &touched)
     if code == 0 and write_varint(&run.results, RESULT_NUMBER_FIELD, touched.count) < 0:
         return ENOMEM
@@ -664,7 +668,8 @@ cdef int write_differences(Execution *run, MDB_txn *txn, Group *group, Slice mes
         status.code, status.text = CONFLICT, b"another entry was applied first"
         marks_set(&run.marks, MARK_NOTHING)
         return 0
-    return cancel_restore(run, txn, group) or execute(run, txn, group, message, command, revision, status)
+    return (cancel_restore(run, txn, group) or table_reveal(run.tables, txn, group)
+            or execute(run, txn, group, message, command, revision, status))
 
 
 cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
@@ -683,6 +688,7 @@ cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
     if code != 0 or status.code != 0:
         return code
     found.revision_floor = max(found.revision_floor, min(command.revision_floor, REVISION_FLOOR_MAX))
+    found.purpose = <uint8_t>part.purpose
     if is_last:
         return finish_restore(run, txn, group, message, command, &found, status)
     if command.type == COMMAND_STAGE_KEYS:
@@ -744,7 +750,8 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
         return code
     group.meta.role, group.meta.upstream = command.meta.role, command.meta.upstream
     group.meta.promotion = Promotion(0, 0, 0)
-    code = restore_end(run.tables, txn, group, restored, command.restore.incarnation)
+    code = (table_reveal(run.tables, txn, group)
+            or restore_end(run.tables, txn, group, restored, command.restore.incarnation))
     if code == 0:               # the log does not record which keys have changed
         code = history_begin(txn, run.tables.meta, group.id, group.applied_index, True)
     if code == 0:

@@ -31,6 +31,7 @@ cdef enum:
     MEMBERS_RECORD = 1          # in place of a group id: the members record follows
     ROLE_RECORD = 2             # likewise: the record of the cluster's role follows
     TABLE_IS_AWAITED = 1        # a TableHead flag: the table is followed and lacks its initial copy
+    TABLE_IS_HIDDEN = 2         # another one
 
 cdef struct PieceHead:          # little-endian; followed by the entries, then the KeyValues
     uint64_t after_index        # snapshot index before this chunk; 0 for the first chunk

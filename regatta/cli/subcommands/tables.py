@@ -28,7 +28,7 @@ RETAIN, RAISE = "set-retention", "raise-revision"
 REFILL = "refill"
 DEFAULT = "default"
 
-USAGE = "[list [--deleted] | ACTION NAME...] [flags]"
+USAGE = "[list [--deleted | --hidden] | ACTION NAME...] [flags]"
 DESCRIPTION = """\
 List tables, create empty tables, or delete tables with all their keys.
 
@@ -56,6 +56,8 @@ def run(arguments: Sequence[str]) -> int:
     with connected(options) as client:
         if options.deleted:
             table_listing.show_deleted(client, options.format)
+        elif options.hidden:
+            table_listing.show_hidden(client, options.format)
         elif options.action == LIST:
             table_listing.show(client, options.format)
         elif options.action == CREATE:
@@ -105,6 +107,8 @@ def check(options: argparse.Namespace) -> None:
         )
     if options.deleted and options.action != LIST:
         raise StartError("--deleted applies only to list", "Omit it.", usage=True)
+    if options.hidden and (options.deleted or options.action != LIST):
+        raise StartError("--hidden applies only to list, without --deleted", "Omit it.", usage=True)
 
 
 def undelete(client: "Client", names: Sequence[str], form: str | None) -> None:
@@ -167,6 +171,9 @@ def parser() -> Parser:
     )
     found.add_argument(
         "--deleted", action="store_true", help="list the deleted tables that can be undeleted"
+    )
+    found.add_argument(
+        "--hidden", action="store_true", help="list the new tables that are still being filled"
     )
     found.add_argument(
         "--to",

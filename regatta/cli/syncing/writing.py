@@ -1,6 +1,7 @@
 """Writes the difference of a sync in one step: as a transaction, or else through a staged copy."""
 
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import NamedTuple
 
 from regatta.base import limits
@@ -14,6 +15,7 @@ from regatta_client import (
     Delete,
     Difference,
     InvalidArgument,
+    NotFound,
     PermissionDenied,
     Put,
     RegattaError,
@@ -105,10 +107,11 @@ def stage(table: Table, plan: SyncPlan) -> SyncStep:
 
 def check_is_still_empty(table: Table, plan: SyncPlan) -> None:
     """Raise Aborted if a table that was missing has a selected key by now."""
-    catch_up(table, plan.start)
-    found = table.scan(prefix=plan.scope.prefix, keys_only=True, linearizable=True)
-    if any(plan.selects(one.key) for one in found):
-        raise Aborted(CONFLICT)
+    with suppress(NotFound):  # the table is hidden until the commit, or until someone writes to it
+        catch_up(table, plan.start)
+        found = table.scan(prefix=plan.scope.prefix, keys_only=True, linearizable=True)
+        if any(plan.selects(one.key) for one in found):
+            raise Aborted(CONFLICT)
 
 
 def may_be_mixed(table: Table, plan: SyncPlan, step: SyncStep) -> bool:

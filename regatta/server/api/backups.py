@@ -83,7 +83,7 @@ class Backups:
     ) -> PrepareBackupResponse:
         """Identify the cluster, and list the tables that the caller may see."""
         engine, response = self._engine, PrepareBackupResponse()
-        await engine.tables.refresh()  # a node that lags may not know all tables
+        await engine.tables.look_up_all()  # a node that lags may not know all tables
         # A backup must also work with members of version 0.6, and on a full disk.
         with suppress(FailedPrecondition, ResourceExhausted):
             await engine.cluster_id()

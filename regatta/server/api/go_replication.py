@@ -65,7 +65,7 @@ class Metadata(Handlers):
         if lack := self._offers.lack:
             raise Unavailable(lack, reason=Reason.TABLE_NOT_READY)
         tables, response = self._engine.tables, MetadataResponse()
-        await tables.refresh()
+        await tables.look_up_all()
         for name in sorted(tables.intact.keys() | tables.damaged.keys()):
             if self._offers.is_listed(name) and context.may_read(name):
                 with suppress(UnicodeDecodeError):

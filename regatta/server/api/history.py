@@ -220,7 +220,7 @@ class HistoryService:
         """Return the retention, extent and size of the history of the caller's tables."""
         engine = self._engine
         engine.require_history()
-        await engine.tables.refresh(limits.learn_tables_s_max)
+        await engine.tables.look_up_all(limits.learn_tables_s_max)
         response = HistoryStatusResponse()
         if context.reads_everything or context.is_administrator:
             response.bytes, response.bytes_max = engine.history.byte_count, engine.history.budget

@@ -157,7 +157,7 @@ class Leader:
     async def locate(self, request: TablePosition, context: Context) -> TablePosition:
         """Return the last position of a table's history up to a revision; 0 if that is unknown."""
         engine, offers, name = self._engine, self.offers, request.table
-        await engine.tables.refresh()
+        await engine.tables.look_up(name)
         is_expected = name in self._follower.tables and not self._follower.is_gone(name)
         if not (is_expected or (name in engine.tables and offers.is_listed(name))):
             raise table_not_found()

@@ -103,7 +103,7 @@ class Maintenance:
         if request.HasField("table") and not request.table:
             raise InvalidArgument("table must not be empty: omit it to reset all tables")
         if request.table:
-            await self._engine.tables.refresh()
+            await self._engine.tables.look_up(request.table)
             if request.table not in self._engine.tables:
                 raise table_not_found()
         if request.operation == ResetRequest.NODE and not self._engine.peers.is_alone:

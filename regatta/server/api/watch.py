@@ -98,7 +98,7 @@ class Watch:
         elif request.linearizable:
             await self._engine.catch_up(request.table)
         elif request.table not in self._engine.tables:
-            await self._engine.tables.refresh(limits.learn_tables_s_max)
+            await self._engine.tables.look_up(request.table, limits.learn_tables_s_max)
 
     def _hand_over(
         self, watch: TableWatch, request: WatchRequest, context: Context, told_s: float

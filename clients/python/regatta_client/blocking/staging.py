@@ -198,5 +198,5 @@ class Replaceable:
         first = pb.StagingWriteRequest(must_exist=must_exist)
         if copy:
             first.copy.key, first.copy.range_end = key_range(prefix, None, None)
-            first.copy.unchanged_since = unchanged_since
+            first.copy.unchanged_since, first.copy.hides_new_table = unchanged_since, True
         return Staging(self, first)

@@ -80,9 +80,14 @@ class Tables:
         )
         return Refilled(answer.previous_key_count, answer.key_count, answer.skipped_count)
 
-    def list(self) -> list[TableInfo]:
-        """Return all tables that the caller may see, sorted by name."""
+    def list(self, *, hidden: bool = False) -> list[TableInfo]:
+        """Return all tables that the caller may see, sorted by name.
+
+        With *hidden*, return the new tables that are still being filled instead.
+        """
+        request = pb.ListTablesRequest(with_hidden=hidden)
         answer = self._nodes.call(
-            "/regatta.v1.Tables/List", pb.ListTablesRequest(), pb.ListTablesResponse, is_read=True
+            "/regatta.v1.Tables/List", request, pb.ListTablesResponse, is_read=True
         )
-        return [TableInfo(table.name, table.id) for table in answer.tables]
+        tables = answer.hidden if hidden else answer.tables
+        return [TableInfo(table.name, table.id) for table in tables]

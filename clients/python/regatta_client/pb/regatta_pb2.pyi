@@ -746,14 +746,16 @@ class TableQuota(_message.Message):
 class StagingWriteRequest(_message.Message):
     __slots__ = ("table", "operations", "id", "position", "copy", "must_exist", "forwarded_for", "forwarded_by")
     class Copy(_message.Message):
-        __slots__ = ("key", "range_end", "unchanged_since")
+        __slots__ = ("key", "range_end", "unchanged_since", "hides_new_table")
         KEY_FIELD_NUMBER: _ClassVar[int]
         RANGE_END_FIELD_NUMBER: _ClassVar[int]
         UNCHANGED_SINCE_FIELD_NUMBER: _ClassVar[int]
+        HIDES_NEW_TABLE_FIELD_NUMBER: _ClassVar[int]
         key: bytes
         range_end: bytes
         unchanged_since: int
-        def __init__(self, key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., unchanged_since: _Optional[int] = ...) -> None: ...
+        hides_new_table: bool
+        def __init__(self, key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., unchanged_since: _Optional[int] = ..., hides_new_table: _Optional[bool] = ...) -> None: ...
     TABLE_FIELD_NUMBER: _ClassVar[int]
     OPERATIONS_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
@@ -837,8 +839,10 @@ class StagingCancelResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ...) -> None: ...
 
 class ListTablesRequest(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("with_hidden",)
+    WITH_HIDDEN_FIELD_NUMBER: _ClassVar[int]
+    with_hidden: bool
+    def __init__(self, with_hidden: _Optional[bool] = ...) -> None: ...
 
 class TableInfo(_message.Message):
     __slots__ = ("name", "id", "config")
@@ -851,10 +855,12 @@ class TableInfo(_message.Message):
     def __init__(self, name: _Optional[str] = ..., id: _Optional[str] = ..., config: _Optional[_Union[_struct_pb2.Struct, _Mapping]] = ...) -> None: ...
 
 class ListTablesResponse(_message.Message):
-    __slots__ = ("tables",)
+    __slots__ = ("tables", "hidden")
     TABLES_FIELD_NUMBER: _ClassVar[int]
+    HIDDEN_FIELD_NUMBER: _ClassVar[int]
     tables: _containers.RepeatedCompositeFieldContainer[TableInfo]
-    def __init__(self, tables: _Optional[_Iterable[_Union[TableInfo, _Mapping]]] = ...) -> None: ...
+    hidden: _containers.RepeatedCompositeFieldContainer[TableInfo]
+    def __init__(self, tables: _Optional[_Iterable[_Union[TableInfo, _Mapping]]] = ..., hidden: _Optional[_Iterable[_Union[TableInfo, _Mapping]]] = ...) -> None: ...
 
 class PromoteRequest(_message.Message):
     __slots__ = ("force",)

@@ -44,7 +44,7 @@ async def test_random_replacements_match_a_model_and_roll_back(engine, swaps):
             }
             await staged.write(some)
             new = {key: value for key, value in (new | some).items() if value is not None}
-            assert pairs(engine) == old
+            assert (pairs(engine) if engine.tables else {}) == old
         done = await staged.commit(max_deleted=1)
         same = len(old.items() & new.items())
         shared = len(old.keys() & new.keys())
