@@ -165,7 +165,7 @@ class Refill:
 
     def _restored(self) -> object:
         with self._engine.snapshot() as snapshot:
-            table = snapshot.find(self._table)
+            table = snapshot.find(self._table, hidden=True)
             return table and snapshot.restoring(table.group)
 
     def _fill(self) -> Refilled:
@@ -292,7 +292,7 @@ class Refill:
     async def _begin(self) -> StagedTable:
         if self._ttl_ms:
             self._engine.time_ms()  # raises unless all nodes support TTLs
-        replica = await self._engine.tables.for_restore(self._table, "")
+        replica = await self._engine.tables.for_staging(self._table, creates=True, is_explicit=True)
         self._incoming = StagedTable(self._engine, replica, Purpose.REFILL)
         return self._incoming
 

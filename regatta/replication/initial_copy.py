@@ -12,7 +12,7 @@ from contextlib import aclosing
 from regatta.base.errors import Aborted, DataLoss, OutOfRange
 from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, LastWrite, TablePosition
-from regatta.pb.members_pb2 import ADDED_TTLS, COPIED_WRITES, HISTORY, KEY_SPACES, STAGING_PURPOSES
+from regatta.pb.members_pb2 import ADDED_TTLS, COPIED_WRITES, HISTORY, KEY_SPACES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.known_values import put_back
 from regatta.replication.proposals import check_entries
@@ -165,8 +165,7 @@ class TableCopy:
         end.restore.incarnation = self._staged.id
         if self._engine.peers.all_have(COPIED_WRITES):
             end.restore.last_write_ms = last.position.last_write.written_ms
-        if last.changed and self._engine.peers.all_have(STAGING_PURPOSES):
-            end.restore.purpose = Command.Restore.FOLLOWER_COPY
+        if last.changed and self._staged.is_stated:
             end.previous_revision = self._known_revision
             end.restore.changed.extend(last.changed)
         if last.HasField("key_space"):

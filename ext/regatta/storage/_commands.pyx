@@ -38,6 +38,7 @@ from regatta.storage._env cimport cursor_close, cursor_open
 from regatta.storage._era_commands cimport era_begin, era_end, history_compact
 from regatta.storage._eras cimport END_COPIED, END_REPLACED, END_RESTORED, END_ROLLED_BACK, END_UNRECORDED
 from regatta.storage._expiry_index cimport deadline_first
+from regatta.storage._hidden cimport reveal_for_write, table_close, table_reveal
 from regatta.storage._increments cimport (
     DEADLINE_SIZE, NOT_A_NUMBER, NUMBER_SIZE_MAX, number_format, number_load, sum_fits,
 )
@@ -60,7 +61,7 @@ from regatta.storage._positions cimport (
     SourcePosition, position_advance, position_claim, positions_compare, positions_drop,
     positions_replace,
 )
-from regatta.storage._quotas cimport exceeds_quota, has_quota, hidden_exceeds_quota
+from regatta.storage._quotas cimport exceeds_quota, has_quota, staged_exceeds_quota
 from regatta.storage._record cimport USER_KEY_MAX, number_write
 from regatta.storage._recorder cimport Recorder, recorder_stamp
 from regatta.storage._replay cimport (
@@ -108,6 +109,7 @@ cdef const char *HANDED_OVER_TEXT = handed_over
 cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, uint64_t revision,
                      CommandStatus *status) noexcept nogil:
     cdef Command command
+    cdef int code = 0
     if marks_add(&run.marks) < 0:
         return ENOMEM
     if command_decode(message, &command) < 0:
@@ -122,11 +124,12 @@ cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, 
     if command.type == COMMAND_COMPARE:
         run.comparison = command.comparison
     if command.type == COMMAND_CLOSE_TABLE:
-        group.closed_index = group.closed_index or group.applied_index
-        return 0
-    if not is_allowed(run, group, &command, status):
+        return table_close(run.tables, txn, group, &command, status)
+    if is_allowed(run, group, &command, status) and group.meta.is_hidden:
+        code = reveal_for_write(run.tables, txn, group, &command, status)
+    if code != 0 or status.code != 0:
         marks_set(&run.marks, MARK_NOTHING)
-        return 0
+        return code
     if run.depth == 0 and has_quota(&group.meta) and is_limited(group, &command):
         return run_within_quota(run, txn, group, message, &command, revision, status)
     return dispatch(run, txn, group, message, &command, revision, status)
@@ -211,7 +214,7 @@ cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Comman
             status.code, status.text = CONFLICT, b"the cluster id was changed concurrently"
         return 0
     if command.type == COMMAND_DELETE:
-        return table_delete(run.tables, txn, command.kv, status)
+        return table_delete(run.tables, txn, command, status)
     if command.type == COMMAND_RAISE_REVISION:
         return raise_new_tables(run.tables, txn, command.revision_floor)
     if command.type == COMMAND_COMPACT_HISTORY:
@@ -494,6 +497,7 @@ cdef int touch(Execution *run, MDB_txn *txn, Group *group, Slice message,
                const Command *command) noexcept nogil:
     """Extend or set the expiry times of keys; for a range, up to the limit of one step."""
     cdef bint adds_ttl = command.type == COMMAND_ADD_TTL
+    cdef Recorder *recorder = NULL if command.has_restore else &run.tables.recorder
     cdef Touched touched
     cdef Query query
     cdef Slice rest
@@ -508,7 +512,7 @@ cdef int touch(Execution *run, MDB_txn *txn, Group *group, Slice message,
     else:
         memset(&query, 0, sizeof(query))
         query.key, query.range_end = command.kv.key, command.range_end
-        code = pairs_touch(txn, run.data, &group.table, &run.tables.recorder, &query, &command.kv,
+        code = pairs_touch(txn, run.data, &group.table, recorder, &query, &command.kv,
                            adds_ttl, &step, &touched)
     if code == 0 and write_varint(&run.results, RESULT_NUMBER_FIELD, touched.count) < 0:
         return ENOMEM
@@ -686,7 +690,8 @@ cdef int write_differences(Execution *run, MDB_txn *txn, Group *group, Slice mes
         status.code, status.text = CONFLICT, b"another entry was applied first"
         marks_set(&run.marks, MARK_NOTHING)
         return 0
-    return cancel_restore(run, txn, group) or execute(run, txn, group, message, command, revision, status)
+    return (cancel_restore(run, txn, group) or table_reveal(run.tables, txn, group)
+            or execute(run, txn, group, message, command, revision, status))
 
 
 cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
@@ -753,7 +758,7 @@ cdef int stage(Execution *run, MDB_txn *txn, Group *group, Slice message, const 
         found.table, group.table = group.table, table
     if code == 0 and is_copy and command.type == COMMAND_PUT_BATCH:
         code = staging_drop_expired(txn, run.data, group, found, message)
-    if code == 0 and command.is_replacement and hidden_exceeds_quota(
+    if code == 0 and command.is_replacement and staged_exceeds_quota(
             &group.meta, &table, &found.table, is_copy, run.quota_text, status):
         return ITEM_UNDONE
     return code
@@ -785,7 +790,8 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
         return code
     group.meta.role, group.meta.upstream = command.meta.role, command.meta.upstream
     group.meta.promotion = Promotion(0, 0, 0)
-    code = restore_end(run.tables, txn, group, restored, command.restore.incarnation)
+    code = (table_reveal(run.tables, txn, group)
+            or restore_end(run.tables, txn, group, restored, command.restore.incarnation))
     if code == 0:
         code = revision_raise(txn, run.tables.meta, group, restored.revision_floor)
     if code == 0:

@@ -14,7 +14,7 @@ cdef inline bint has_quota(const TableMeta *meta) noexcept nogil:
 # If so, set *status*, whose message is written to *text*.
 cdef bint exceeds_quota(const TableMeta *meta, const Table *before, const Table *after, char *text,
                         CommandStatus *status) noexcept nogil
-# The same for the *hidden* table of a replacement. A copy of *table* may get its new keys before the
+# The same for the *staged* table of a replacement. A copy of *table* may get its new keys before the
 # old ones are deleted, so it may be twice as large.
-cdef bint hidden_exceeds_quota(const TableMeta *meta, const Table *table, const Table *hidden, bint is_copy,
+cdef bint staged_exceeds_quota(const TableMeta *meta, const Table *table, const Table *staged, bint is_copy,
                                char *text, CommandStatus *status) noexcept nogil

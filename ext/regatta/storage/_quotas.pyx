@@ -21,11 +21,11 @@ cdef bint exceeds_quota(const TableMeta *meta, const Table *before, const Table 
     return True
 
 
-cdef bint hidden_exceeds_quota(const TableMeta *meta, const Table *table, const Table *hidden, bint is_copy,
+cdef bint staged_exceeds_quota(const TableMeta *meta, const Table *table, const Table *staged, bint is_copy,
                                char *text, CommandStatus *status) noexcept nogil:
     cdef uint64_t parts = 2 if is_copy else 1
-    cdef Table part = Table(0, (hidden.key_count + parts - 1) // parts, (hidden.byte_count + parts - 1) // parts,
-                            (hidden.logical_bytes + parts - 1) // parts, hidden.is_estimate)
+    cdef Table part = Table(0, (staged.key_count + parts - 1) // parts, (staged.byte_count + parts - 1) // parts,
+                            (staged.logical_bytes + parts - 1) // parts, staged.is_estimate)
     return exceeds_quota(meta, table, &part, text, status)
 
 

@@ -33,7 +33,7 @@ from regatta.tables.replacement import writing
 from regatta.tables.replacement.commit import commit
 from regatta.tables.staging.policy import Purpose
 from regatta.tables.staging.records import id_bytes, stored_id
-from regatta.tables.staging.staged_table import StagedTable
+from regatta.tables.staging.staged_table import StagedTable, discard_if_hidden
 
 if TYPE_CHECKING:
     from regatta.replication.follower_node import Follower
@@ -106,6 +106,12 @@ class StagingService:
         self, request: StagingWriteRequest, writes: TxnBytes, context: Context
     ) -> StagingWriteResponse:
         creates = not (request.position or request.must_exist or request.dry_run)
+        # An older `regatta sync` reads a new table before its commit.
+        may_hide = creates and (request.copy.hides_new_table or not request.HasField("copy"))
+        if not (request.position or may_hide):
+            await self._engine.tables.for_write(
+                request.table, adds_data=creates, client=context.peer
+            )
         staged = await self._staged(request, request.position, context, creates=creates)
         if request.HasField("copy"):
             copy = request.copy
@@ -173,6 +179,7 @@ class StagingService:
         staged = await self._staged(request, 0, context)
         await staged.resume()
         await staged.cancel()
+        await discard_if_hidden(self._engine, request.table)
         return StagingCancelResponse(header=header_of(self._engine, staged.replica.id))
 
     def _check(self, request: Request) -> None:
@@ -191,8 +198,8 @@ class StagingService:
             raise InvalidArgument("position must be that of the previous response")
         if not engine.peers.all_have(REPLACEMENTS):
             raise FailedPrecondition(NO_FEATURE, reason=Reason.UPGRADE_REQUIRED)
-        replica = await engine.tables.for_write(
-            request.table, adds_data=creates, client=context.peer
+        replica = await engine.tables.for_staging(
+            request.table, creates=creates, client=context.peer
         )
         purpose, author = requested_purpose(request), context.author(request)
         staged = StagedTable(engine, replica, purpose, stored_id(request.id), author=author)

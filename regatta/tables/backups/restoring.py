@@ -10,7 +10,13 @@ import hashlib
 import logging
 from collections.abc import AsyncIterator
 
-from regatta.base.errors import FailedPrecondition, InvalidArgument, Reason, ResourceExhausted
+from regatta.base.errors import (
+    FailedPrecondition,
+    InvalidArgument,
+    NotFound,
+    Reason,
+    ResourceExhausted,
+)
 from regatta.base.printable import client_name, table_name
 from regatta.pb.maintenance_pb2 import RestoreInfo, RestoreMessage, RestoreResponse
 from regatta.pb.members_pb2 import ADDED_TTLS, KEY_SPACES
@@ -19,11 +25,11 @@ from regatta.storage.table_meta import TableOptions
 from regatta.tables.backups.backup_stream import RecordReader, Support
 from regatta.tables.backups.restored_revisions import raise_new_tables, supports_floors
 from regatta.tables.backups.shifting import ExpiryShift, is_shift_position
-from regatta.tables.engine import Engine
+from regatta.tables.engine import Engine, Replica
 from regatta.tables.staging.options import restore_options
 from regatta.tables.staging.policy import Purpose
 from regatta.tables.staging.records import id_bytes
-from regatta.tables.staging.staged_table import StagedTable, cancel_any
+from regatta.tables.staging.staged_table import StagedTable, cancel_any, discard_if_hidden
 
 log = logging.getLogger("regatta.backups")
 
@@ -36,9 +42,30 @@ async def restore(
     Creates the table if it does not exist. Raises InvalidArgument for an invalid backup.
     """
     check(info)
-    if (info.asks or info.gives_up) and not engine.tables.has(info.table):
+    creates = not (info.asks or info.gives_up)
+    try:
+        group = await engine.tables.for_staging(
+            info.table, creates=creates, is_explicit=True, client=client
+        )
+    except NotFound:
+        if creates:
+            raise
         return RestoreResponse()
-    group = await engine.tables.for_restore(info.table, client)
+    try:
+        return await restore_into(engine, group, info, chunks, client)
+    finally:
+        if not info.asks:
+            await discard_if_hidden(engine, info.table)
+
+
+async def restore_into(
+    engine: Engine,
+    group: Replica,
+    info: RestoreInfo,
+    chunks: AsyncIterator[RestoreMessage],
+    client: str,
+) -> RestoreResponse:
+    """Run a request on the table *group*."""
     if info.gives_up:
         await cancel_any(engine, group)
         return RestoreResponse()

@@ -39,6 +39,7 @@ from regatta.storage import BatchReader, Position, ReadSnapshot
 from regatta.storage._scrub import ScrubFinding
 from regatta.storage.opening import Stores
 from regatta.storage.scrubber import Scrubber
+from regatta.tables.engine.hidden_sweep import sweep_hidden
 from regatta.tables.engine.local_tables import Tables, incarnation_bytes
 from regatta.tables.engine.peer_messages import Peers
 from regatta.tables.engine.status import EngineStatus
@@ -109,6 +110,8 @@ class Engine:
             *(self._driver, stores.data, self.tables, node),
             *(self.encode, on_failure, on_removed or on_failure),
         )
+        self.tables.can_hide = lambda: self.peers.all_have(STAGING_PURPOSES)
+        self._sweeping: asyncio.Task[None] | None = None
         self.status = EngineStatus(stores, self._driver, self.tables, self.peers)
         self.snapshots = Snapshots(stores.data)
         self._hash = SharedHash(self.snapshots)
@@ -134,6 +137,7 @@ class Engine:
         self.expirer.start(loop)
         self.tables.on_undo_points = self.history.load_points
         self.history.start(loop, list(self.tables.groups()), self.tables.refresh)
+        self._sweeping = loop.create_task(sweep_hidden(self.tables, self.snapshot))
         self.scrubber.start()
 
     def _on_applied(self) -> None:
@@ -146,6 +150,8 @@ class Engine:
 
     async def close(self) -> bool:
         """Finish in-flight writes and stop the storage threads; return False if one is stuck."""
+        if self._sweeping is not None:
+            self._sweeping.cancel()
         await self.expirer.close()
         await self.history.close()
         await self.peers.close()
@@ -159,8 +165,8 @@ class Engine:
 
     async def catch_up(self, table: bytes, age_s: float = 0.0) -> None:
         """Wait until this node has all writes to *table* that any node acknowledged *age_s* ago."""
-        if table not in self.tables.intact:  # another node may have created it
-            await self.tables.refresh()
+        if table not in self.tables.intact:  # another node may have created or revealed it
+            await self.tables.look_up(table)
         if table in self.tables.intact:
             await self._driver.wait_until_latest(self.tables.intact[table], age_s)
 

@@ -155,7 +155,7 @@ async def write_differences(staged: StagedTable, found: Differences) -> int | No
             table, _ = staged.find(snapshot)
         if not found.is_current(table):
             break
-        if not found.change_count:
+        if not (found.change_count or table.meta.is_hidden):
             await staged.cancel()
             return 0
         try:

@@ -19,7 +19,7 @@ from regatta.tables.rollback.rolling_back import Requester
 from regatta.tables.rollback.staging import StagedRollback
 from regatta.tables.staging.options import restore_options
 from regatta.tables.staging.policy import Purpose
-from regatta.tables.staging.staged_table import ALL_KEYS, StagedTable
+from regatta.tables.staging.staged_table import ALL_KEYS, StagedTable, discard_if_hidden
 
 log = logging.getLogger("regatta.history")
 
@@ -59,18 +59,23 @@ async def undelete(engine: Engine, requester: Requester, name: bytes) -> Undelet
             engine, requester.client, name, ALL_KEYS, deleted.end, deleted.last, engine.time_ms()
         )
         await plan.check_unchanged(plan.revision)
-        replica = await engine.tables.for_write(
-            name, is_explicit=True, client=requester.peer, kind=Creation.UNDELETED
+        replica = await engine.tables.for_staging(
+            name,
+            creates=True,
+            is_explicit=True,
+            client=requester.peer,
+            kind=Creation.UNDELETED,
+            revision_floor=deleted.end,
         )
         staged = StagedTable(engine, replica, Purpose.UNDELETE, author=requester.author)
         writes = StagedRollback(plan, staged)
+        options = deleted.options
+        if not staged.is_stated:  # the replicas would apply the quotas to the undelete itself
+            options = TableOptions(options.history_retention_ms)
         try:
-            await staged.begin()
-            # Without the purpose, the replicas would apply the quotas to the undelete itself.
-            retention = TableOptions(deleted.options.history_retention_ms)
-            await restore_options(staged, deleted.options if staged.is_stated else retention)
-            revision = await writes.run()
+            revision = await writes.run(lambda: restore_options(staged, options))
         except RegattaError as error:
+            await discard_if_hidden(engine, name)
             raise explained(engine, plan, error) from None
     log.info("undeleted table %s for %s", table_name(name), client_name(requester.peer))
     return UndeleteTableResponse(revision=revision, key_count=writes.created)
@@ -78,7 +83,8 @@ async def undelete(engine: Engine, requester: Requester, name: bytes) -> Undelet
 
 def explained(engine: Engine, plan: UndeletePlan, error: RegattaError) -> RegattaError:
     """Return the error of an undelete that has begun."""
-    if engine.tables.is_followed(plan.name):  # only this cluster has the deleted keys
+    if error.reason == Reason.HANDED_OVER or engine.tables.is_followed(plan.name):
+        # Only this cluster has the deleted keys.
         return error.replace(
             "the table was not undeleted, since the writes have moved to another cluster: switch "
             "back, and run `regatta tables undelete` again"

@@ -52,7 +52,8 @@ def unfinished(engine: Engine) -> list[StagingProgress]:
 
 def cancel_if_idle(engine: Engine, progress: StagingProgress, idle_s: float) -> None:
     """Discard a staged table if its purpose allows no more idle time. Does not wait."""
-    replica = engine.tables.intact.get(engine.tables.name_of(progress.group))
+    name = engine.tables.name_of(progress.group)
+    replica = engine.tables.intact.get(name) or engine.tables.hidden.get(name)
     if replica is None:
         return
     staged = StagedTable(engine, replica, Purpose.RESTORE, progress.id)
@@ -60,6 +61,5 @@ def cancel_if_idle(engine: Engine, progress: StagingProgress, idle_s: float) -> 
     if staged.attach() and (replica.leads or staged.purpose == Purpose.DRY_RUN):
         policy = POLICIES[staged.purpose]
         if policy.idle_s_max is not None and round(idle_s) >= policy.idle_s_max:
-            name = table_name(staged.name)
-            log.warning("cancelling an abandoned %s of table %s", policy.noun, name)
+            log.warning("cancelling an abandoned %s of table %s", policy.noun, table_name(name))
             staged.abandon()

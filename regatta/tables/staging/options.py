@@ -21,11 +21,13 @@ async def restore_options(staged: StagedTable, saved: TableOptions) -> bool:
     with engine.snapshot() as snapshot:
         table = staged.table(snapshot)
     if table is not None and is_new(table):
-        own = table.meta.options
-        if saved.history_retention_ms and not own.history_retention_ms:
-            await engine.change(replica, retention_command(saved.history_retention_ms))
-        if (saved.quota_bytes or saved.quota_keys) and not any(own.quotas):
-            await engine.change(replica, quota_command(saved.quota_bytes, saved.quota_keys))
+        # The options of a hidden table are those of another operation, rather than of an operator.
+        own, is_hidden = table.meta.options, table.meta.is_hidden
+        retention_ms = saved.history_retention_ms
+        if retention_ms != own.history_retention_ms and (is_hidden or not own.history_retention_ms):
+            await engine.change(replica, retention_command(retention_ms))
+        if saved.quotas != own.quotas and (is_hidden or not any(own.quotas)):
+            await engine.change(replica, quota_command(*saved.quotas))
     return True
 
 

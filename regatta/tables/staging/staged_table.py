@@ -26,6 +26,7 @@ from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._read_snapshot import RestoreState
 from regatta.tables.engine import Applied, Engine, KeySelection, Replica
+from regatta.tables.engine.write_policy import Creation
 from regatta.tables.history.revisions import line_of
 from regatta.tables.staging.policy import POLICIES, Purpose, outranks
 from regatta.tables.staging.records import (
@@ -75,7 +76,7 @@ class StagedTable:
 
     def table(self, snapshot: ReadSnapshot) -> TableState | None:
         """Return the table that is to be replaced, unless it has been deleted."""
-        table = snapshot.find(self.name)
+        table = snapshot.find(self.name, hidden=True)
         return table if table and table.group == self.replica.id else None
 
     def record(self, snapshot: ReadSnapshot) -> RestoreState:
@@ -262,6 +263,7 @@ class StagedTable:
         Aborted with another reason than STAGING_DISCARDED if a condition in *fields* is false.
         """
         await self.append([])
+        await self._prepare_reveal()
         incarnation = fields.restore.incarnation or new_id()
         doubt: RegattaError | None = None  # of an attempt that may still be applied
         failed_s = None
@@ -301,7 +303,12 @@ class StagedTable:
 
     async def write_instead(self, command: bytes) -> int:
         """Propose a command that changes the table itself, and return its revision."""
+        await self._prepare_reveal()
         return (await wait_for(self._propose(command))).revision
+
+    async def _prepare_reveal(self) -> None:
+        kind = Creation.UNDELETED if self.purpose == Purpose.UNDELETE else Creation.NEW
+        await self.engine.tables.prepare_reveal(self.name, kind)
 
     async def cancel(self) -> None:
         """Discard the staged table, unless another one has taken its place."""
@@ -325,6 +332,14 @@ class StagedTable:
             with self.engine.snapshot() as snapshot:
                 return command if self._own_record(snapshot) else None
         return command
+
+
+async def discard_if_hidden(engine: Engine, name: bytes) -> None:
+    """Delete the table that a failed operation has created. If that fails, a sweep does it."""
+    if name in engine.tables.hidden:
+        with suppress(RegattaError, TimeoutError):
+            async with asyncio.timeout(limits.leader_wait_s):
+                await engine.tables.discard_hidden(name)
 
 
 async def cancel_any(engine: Engine, replica: Replica) -> None:
