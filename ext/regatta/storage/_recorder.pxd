@@ -36,6 +36,7 @@ cdef struct Recorder:           # initialize with zeroes, then set *history* and
     uint64_t revision
     uint64_t time_ms
     Slice author
+    uint64_t step               # as in Undo
     bint expires                # it deletes expired keys
     bint has_loss               # it has changed keys without undo records
 
@@ -82,7 +83,7 @@ cdef void recorder_reset(Recorder *recorder) noexcept nogil
 cdef void recorder_free(Recorder *recorder) noexcept nogil
 # Begin an entry. A *time_ms* of 0, from an older proposer, stands for the current time.
 cdef void recorder_stamp(Recorder *recorder, uint64_t revision, uint64_t time_ms,
-                         Slice author) noexcept nogil
+                         Slice author, uint64_t change_id) noexcept nogil
 # Record that the entry changes the stored *key*. *old* is its record, or NULL for none. *how* is
 # UNDO_DELETED, UNDO_TTL_ADDED, or 0 for a put.
 cdef int record_change(Recorder *recorder, const MDB_val *key, const MDB_val *old, int how) noexcept nogil

@@ -56,9 +56,10 @@ cdef void recorder_free(Recorder *recorder) noexcept nogil:
 
 
 cdef void recorder_stamp(Recorder *recorder, uint64_t revision, uint64_t time_ms,
-                         Slice author) noexcept nogil:
+                         Slice author, uint64_t change_id) noexcept nogil:
     recorder.revision, recorder.time_ms = revision, time_ms or wall_ms()
     recorder.author = Slice(author.data, min(author.size, <size_t>AUTHOR_SIZE_MAX))
+    recorder.step = revision - min(change_id, revision) + 1 if change_id else 0
     if recorder.time_ms < recorder.era.changed_ms <= recorder.time_ms + REORDERED_MS_MAX:
         recorder.time_ms = recorder.era.changed_ms
 
@@ -71,7 +72,7 @@ cdef void record_loss(Recorder *recorder) noexcept nogil:
 
 
 cdef int record_change(Recorder *recorder, const MDB_val *key, const MDB_val *old, int how) noexcept nogil:
-    cdef Undo undo = Undo(how, recorder.time_ms, 0, recorder.author, MDB_val(0, NULL))
+    cdef Undo undo = Undo(how, recorder.time_ms, 0, recorder.author, MDB_val(0, NULL), recorder.step)
     cdef int code = 0
     if is_lease_record(key):
         return 0

@@ -24,6 +24,7 @@ cdef enum:
     UNDO_EXPIRED = 2            # it did so because the key had expired
     UNDO_TTL_ADDED = 4          # it gave the key a TTL
     UNDO_AFTER_TTL = 8          # it replaced a record whose TTL was added
+    UNDO_HAS_STEP = 16          # only as stored: the step follows the link, as a varint; since format 16
     UNDO_IN_TOMBSTONE = UNDO_DELETED | UNDO_TTL_ADDED
     UNDO_LINKED = UNDO_IN_TOMBSTONE | UNDO_AFTER_TTL
 
@@ -47,6 +48,7 @@ cdef struct Undo:               # a parsed undo record; borrows its bytes
     uint64_t link               # with UNDO_LINKED: the revision that the tombstone had before, or 0
     Slice author
     MDB_val old                 # the replaced record as it was stored; empty for none
+    uint64_t step               # the revisions since its change began, counting both ends; 0 without a change id
 
 cdef struct Past:               # reads the keys of one table id as of a revision
     MDB_txn *txn

@@ -1,5 +1,6 @@
 from libc.stdint cimport uint32_t
 
+from regatta.base.wire._varint cimport varint_read, varint_size, varint_write
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, get
 from regatta.storage._lmdb_h cimport MDB_LAST, MDB_NOTFOUND, MDB_PREV, MDB_SET_RANGE, MDB_cursor
 from regatta.storage._recent_changes cimport recent_after, recent_hash
@@ -28,17 +29,20 @@ cdef inline void seal(const MDB_val *key, MDB_val *room) noexcept nogil:
 # Undo records.
 
 cdef size_t undo_size(const Undo *undo) noexcept nogil:
-    return UNDO_HEAD + (8 if undo.flags & UNDO_LINKED else 0) + undo.author.size + undo.old.mv_size
+    return (UNDO_HEAD + (8 if undo.flags & UNDO_LINKED else 0) + (varint_size(undo.step) if undo.step else 0)
+            + undo.author.size + undo.old.mv_size)
 
 
 cdef void undo_write(const MDB_val *key, MDB_val *room, const Undo *undo) noexcept nogil:
     cdef uint8_t *at = <uint8_t *>room.mv_data + CHECKSUM_SIZE
-    at[0], at[1] = <uint8_t>undo.flags, <uint8_t>undo.author.size
+    at[0], at[1] = <uint8_t>(undo.flags | (UNDO_HAS_STEP if undo.step else 0)), <uint8_t>undo.author.size
     memcpy(at + 2, &undo.time_ms, 8)
     at += UNDO_HEAD - CHECKSUM_SIZE
     if undo.flags & UNDO_LINKED:
         memcpy(at, &undo.link, 8)
         at += 8
+    if undo.step:
+        at = varint_write(at, undo.step)
     if undo.author.size:
         memcpy(at, undo.author.data, undo.author.size)
     if undo.old.mv_size:
@@ -51,8 +55,12 @@ cdef int undo_parse(const MDB_val *value, Undo *undo) noexcept nogil:
     cdef size_t head
     if value.mv_size < UNDO_HEAD:
         return UNDO_DAMAGED
-    undo.flags, undo.author.size = at[CHECKSUM_SIZE], at[CHECKSUM_SIZE + 1]
-    undo.link = undo.old.mv_size = 0
+    undo.flags, undo.author.size = at[CHECKSUM_SIZE] & ~UNDO_HAS_STEP, at[CHECKSUM_SIZE + 1]
+    undo.link = undo.step = undo.old.mv_size = 0
+    if at[CHECKSUM_SIZE] & UNDO_HAS_STEP:
+        head = min(undo_size(undo) - undo.author.size, value.mv_size)
+        if varint_read(at + head, at + value.mv_size, &undo.step) == NULL:
+            return UNDO_DAMAGED
     head = undo_size(undo)
     if value.mv_size < head:
         return UNDO_DAMAGED

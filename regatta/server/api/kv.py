@@ -58,6 +58,7 @@ from regatta.tables.engine import (
 )
 
 SingleRequest = PutRequest | DeleteRangeRequest | TouchRequest | IncrementRequest
+OWN_REVISION = 2**64 - 1  # as a change_id, which never counts as later than its command
 revision_filters = (
     "min_mod_revision",
     "max_mod_revision",
@@ -147,6 +148,8 @@ class KV:
 
     async def delete_range(self, request: DeleteRangeRequest, context: Context) -> bytes:
         """Delete a key or a range of keys."""
+        if request.range_end:
+            request.change_id = request.change_id or OWN_REVISION
         write = self._checked(request)
         try:
             group, applied = await self._write(request, write, context, empties=write.empties)
@@ -160,7 +163,7 @@ class KV:
         result = CommandResult.FromString(applied.result)
         head.deleted = deleted_by(result)
         while result.more:
-            applied = await self._next_step(group, write, "deleted", context.author(request))
+            applied = await self._next_step(group, request, applied, "deleted", context)
             result = CommandResult.FromString(applied.result)
             head.deleted += deleted_by(result)
             head.header.CopyFrom(self._header(group.id, applied.revision))
@@ -168,6 +171,8 @@ class KV:
 
     async def touch(self, request: TouchRequest, context: Context) -> TouchResponse:
         """Extend or add the TTL of a key or a range of keys."""
+        if request.range_end and request.add_ttl_ms:
+            request.change_id = request.change_id or OWN_REVISION
         write = self._checked(request)
         try:
             group, applied = await self._write(request, write, context)
@@ -179,9 +184,7 @@ class KV:
         touched = result.number
         while result.more:
             request.key = result.rest
-            applied = await self._next_step(
-                group, self._checked(request), "renewed", context.author(request)
-            )
+            applied = await self._next_step(group, request, applied, "renewed", context)
             result = CommandResult.FromString(applied.result)
             touched += result.number
         return TouchResponse(header=self._header(group.id, applied.revision), touched=touched)
@@ -213,9 +216,16 @@ class KV:
         return write
 
     async def _next_step(
-        self, group: Replica, write: SingleWrite, done: str, author: bytes
+        self,
+        group: Replica,
+        request: DeleteRangeRequest | TouchRequest,
+        previous: Applied,
+        done: str,
+        context: Context,
     ) -> Applied:
         """Propose the write for the rest of a range; *done* describes the completed part."""
+        request.change_id = min(request.change_id, previous.revision)
+        write, author = self._checked(request), context.author(request)
         try:
             return await self._engine.propose(
                 group, self._command(write), adds_data=write.adds_ttl, author=author

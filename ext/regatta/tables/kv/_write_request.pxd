@@ -57,6 +57,7 @@ cdef struct Write:              # a request; borrows the message's bytes
     uint64_t answer_bytes_max   # for a transaction: response size limit; 0 for the default
     uint64_t read_revision      # for a transaction: the revision or time to read, or 0
     int64_t read_time_ms
+    uint64_t change_id
     Slice forwarded_for
     Slice forwarded_by
     uint64_t written_ms         # the command's stamp; set by the caller

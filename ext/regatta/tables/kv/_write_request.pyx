@@ -5,7 +5,7 @@ from libc.stdint cimport uint8_t, uint32_t
 from libc.string cimport memcpy, memset
 
 from regatta.base.wire._command cimport (
-    COMMAND_ADD_TTL, COMMAND_ANSWER_BYTES_MAX_FIELD, COMMAND_BY_FIELD, COMMAND_DELETE,
+    COMMAND_ADD_TTL, COMMAND_ANSWER_BYTES_MAX_FIELD, COMMAND_BY_FIELD, COMMAND_CHANGE_ID_FIELD, COMMAND_DELETE,
     COMMAND_INCREMENT, COMMAND_INCREMENT_WITH_TTL, COMMAND_PAIRS_MAX_FIELD, COMMAND_PUT,
     COMMAND_TIME_FIELD, COMMAND_TOUCH, COMMAND_TXN, COMPARE_EQUAL, COMPARE_NOT_EQUAL,
     DEADLINE_FIELD, OP_DELETE, OP_NONE, OP_PUT, OP_RANGE, TARGET_CREATE_REVISION,
@@ -33,6 +33,7 @@ cdef enum:
     TIME_FIELD = 102
     FORWARDED_FOR_FIELD = 120
     FORWARDED_BY_FIELD = 121
+    CHANGE_ID_FIELD = 122       # in DeleteRangeRequest, TouchRequest and TxnRequest
 
 cdef size_t value_bytes_max = limits.value_bytes_max
 cdef uint64_t ttl_ms_max = limits.ttl_ms_max
@@ -90,6 +91,8 @@ cdef int _single_decode(Slice message, Write *write) noexcept nogil:
                 write.add_ttl_ms = field.value
             elif field.number == CREATE_REVISION_FIELD and write.kind == WRITE_TOUCH:
                 write.create_revision = field.value
+            elif field.number == CHANGE_ID_FIELD and write.kind == WRITE_TOUCH:
+                write.change_id = field.value
         elif field.kind == KIND_VARINT:
             if field.number == 4:
                 write.answers_pairs = field.value != 0
@@ -99,6 +102,8 @@ cdef int _single_decode(Slice message, Write *write) noexcept nogil:
                 write.ttl_ms = field.value
             elif field.number == KEEP_TTL_FIELD and not deletes:
                 write.keeps_ttl = field.value != 0
+            elif field.number == CHANGE_ID_FIELD and deletes:
+                write.change_id = field.value
 
 
 cdef inline void _take_forwarding(const Field *field, Write *write) noexcept nogil:
@@ -128,6 +133,8 @@ cdef int _txn_decode(Slice message, Write *write) noexcept nogil:
             write.read_revision = field.value
         elif field.kind == KIND_VARINT and field.number == TIME_FIELD:
             write.read_time_ms = <int64_t>field.value
+        elif field.kind == KIND_VARINT and field.number == CHANGE_ID_FIELD:
+            write.change_id = field.value
         if field.kind != KIND_BYTES:
             continue
         if field.number == 1:
@@ -301,7 +308,7 @@ cdef object error_of(Fault fault, int value):
 
 
 cdef bytes encode_command(const Write *write):
-    cdef size_t size = bytes_size(write.table.size)
+    cdef size_t size = bytes_size(write.table.size) + far_number_size(write.change_id)
     cdef bytes command
     cdef uint8_t *at
     if write.kind == WRITE_TXN:
@@ -319,7 +326,8 @@ cdef bytes encode_command(const Write *write):
         _txn_write(at, write.message)
         at = far_number_write(at + write.txn_size, COMMAND_ANSWER_BYTES_MAX_FIELD,
                               write.answer_bytes_max)
-        far_number_write(at, COMMAND_TIME_FIELD, txn_time(write))
+        at = far_number_write(at, COMMAND_TIME_FIELD, txn_time(write))
+        far_number_write(at, COMMAND_CHANGE_ID_FIELD, write.change_id)
     else:
         _single_write(at, write)
     return command
@@ -388,7 +396,8 @@ cdef void _single_write(uint8_t *at, const Write *write) noexcept nogil:
     at = number_write(at, 11, write.count)
     at = far_number_write(at, COMMAND_PAIRS_MAX_FIELD, write.pairs_max)
     at = far_number_write(at, COMMAND_TIME_FIELD, _counter_time(write))
-    far_number_write(at, COMMAND_BY_FIELD, <uint64_t>write.by)
+    at = far_number_write(at, COMMAND_BY_FIELD, <uint64_t>write.by)
+    far_number_write(at, COMMAND_CHANGE_ID_FIELD, write.change_id)
 
 
 cdef void _txn_write(uint8_t *at, Slice message) noexcept nogil:
