@@ -11,6 +11,7 @@ from regatta.base import limits
 from regatta.base.errors import FailedPrecondition, Reason, Unavailable
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse
 from regatta.pb.mvcc_pb2 import Command
+from regatta.replication.copy_gaps import copy_gap
 from regatta.replication.downgrade import CannotHaveKeySpace, without_added_ttls
 from regatta.replication.known_values import PAIRS_FIELD, leave_out
 from regatta.replication.offers import Offer, Offers
@@ -73,8 +74,10 @@ class TableSender:
             if known.incarnation == table.incarnation and 0 < known.revision <= offer.revision:
                 await asyncio.to_thread(leave_out, chunk, known.revision)
         if chunk.is_last:
-            chunk.oldest_revision = Timeline(snapshot, table.name).oldest.floor
-            if changed_ms := max(table.era.changed_ms, table.era.floor_ms):
+            timeline = Timeline(snapshot, table.name)
+            chunk.oldest_revision = timeline.oldest.floor
+            chunk.gap.CopyFrom(copy_gap(timeline, self._known.revision))
+            if changed_ms := chunk.gap.new_since_ms:
                 chunk.unchanged_ms = max(self._offers.origin_time_ms() - changed_ms, 0)
             if key_space.changed:
                 chunk.key_space.changed, chunk.key_space.compacted = key_space

@@ -118,7 +118,7 @@ class Timeline:
             return View.of(revision, self.current.table_id, self.current.era)
         ended = era_from(self.snapshot, self.name, revision)
         if ended is None or revision < ended.era.floor:
-            raise compacted(f"revision {revision}", self._era_of(ended))
+            raise self._compacted(f"revision {revision}", self._era_of(ended))
         self.snapshot.check_intact(ended.table_id)
         return View.of(revision, ended.table_id, ended.era)
 
@@ -147,13 +147,13 @@ class Timeline:
             # Revision 0, at which the first table of a cluster begins, would mean the newest.
             return revision_at(self.snapshot, table.table_id, table.era, time_ms) or 1
         ended = era_before(self.snapshot, self.name, time_ms=time_ms)
-        if ended is not None and covers(ended, time_ms):
+        if ended is not None and time_ms <= known_until_ms(ended):
             found = revision_at(self.snapshot, ended.table_id, ended.era, time_ms) or 1
             return min(found, ended.last)
         following = era_from(self.snapshot, self.name, ended.last + 1 if ended else 0)
-        oldest = self._era_of(following)
-        since = f", which can be read from time {oldest.floor_ms}" if oldest.floor_ms else ""
-        raise compacted(f"time {time_ms}", oldest, since)
+        era = self._era_of(following)
+        since = f", which can be read from time {era.floor_ms}" if era.floor_ms else ""
+        raise self._compacted(f"time {time_ms}", era, since)
 
     def ended_eras(self, revision: int) -> Iterator[EndedEra]:
         """Yield the ended eras that began before *revision*, newest first."""
@@ -184,18 +184,28 @@ class Timeline:
             raise table_not_found()
         return ended.era if ended else readable(self.table).era
 
+    def _compacted(self, what: str, following: Era, suffix: str = "") -> OutOfRange:
+        """Return the error for an unknown revision or time before the era *following*."""
+        available = "the oldest"
+        if before := era_before(self.snapshot, self.name, following.floor):
+            is_copy = before.cause == HistoryChange.TABLE_COPIED
+            event = "copied from the leader cluster" if is_copy else "deleted"
+            available = f"the table was {event} after revision {before.last}, and the next"
+        return OutOfRange(
+            f"{what} has been compacted: {available} available revision is "
+            f"{following.revision}{suffix}",
+            reason=Reason.REVISION_COMPACTED,
+            metadata={"oldest_revision": str(self.oldest.revision)},
+        )
 
-def covers(ended: EndedEra, time_ms: int) -> bool:
-    """Return whether an era that began by a time is known to have lasted until then."""
-    if ended.cause == HistoryChange.TABLE_COPIED:  # the leader's next change has an unknown time
-        return time_ms <= ended.era.changed_ms
-    return time_ms < ended.end_ms
+
+def known_until_ms(ended: EndedEra) -> int:
+    """Return the last time at which an era is known to have been current."""
+    if ended.cause == HistoryChange.TABLE_COPIED:  # the copy may have skipped later changes
+        return ended.era.changed_ms
+    return ended.end_ms - 1
 
 
-def compacted(what: str, oldest: Era, suffix: str = "") -> OutOfRange:
-    """Return the error for a revision or a time before the era *oldest*."""
-    return OutOfRange(
-        f"{what} has been compacted: the oldest available revision is {oldest.revision}{suffix}",
-        reason=Reason.REVISION_COMPACTED,
-        metadata={"oldest_revision": str(oldest.revision)},
-    )
+def has_gap(ended: EndedEra) -> bool:
+    """Return whether an era has ended with a follower's copy that has skipped revisions."""
+    return ended.cause == HistoryChange.TABLE_COPIED and ended.last + 1 < ended.end

@@ -1,0 +1,39 @@
+"""Tells a follower cluster which revisions and times it skips when it copies a table."""
+
+from bisect import bisect_right
+from contextlib import suppress
+
+from regatta.base.errors import DataLoss
+from regatta.pb.mvcc_pb2 import CopyGap
+from regatta.storage._history_reads import change_before, era_from
+from regatta.tables.engine import Timeline, readable
+from regatta.tables.history.timeline import known_until_ms
+
+
+def copy_gap(timeline: Timeline, known: int) -> CopyGap:
+    """Return the gap between a follower's revision *known* and the table's newest state."""
+    gap, era = CopyGap(), readable(timeline.table).era
+    if changed_ms := max(era.changed_ms, era.floor_ms):
+        gap.new_since, gap.new_since_ms = era.changed, changed_ms
+    if known:
+        with suppress(DataLoss):  # a damaged history must not prevent the copy
+            gap.old_until, gap.old_until_ms = unchanged_until(timeline, known)
+    return gap
+
+
+def unchanged_until(timeline: Timeline, revision: int) -> tuple[int, int]:
+    """Return the last revision and time before the next change after *revision*, or zeroes."""
+    ended = era_from(timeline.snapshot, timeline.name, revision)
+    table = ended or readable(timeline.table)
+    if revision < table.era.floor:
+        return 0, 0
+
+    def change_up_to(last: int) -> tuple[int, int]:
+        return change_before(timeline.snapshot, table.table_id, last + 1)
+
+    later = range(revision + 1, table.era.changed + 1)
+    place = bisect_right(later, revision, key=lambda one: change_up_to(one)[0])
+    if place < len(later):
+        changed, changed_ms = change_up_to(later[place])
+        return changed - 1, changed_ms - 1
+    return (ended.last, max(known_until_ms(ended), 0)) if ended else (0, 0)
