@@ -9,9 +9,10 @@ from regatta.base import limits
 from regatta.base.errors import OutOfRange
 from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.regatta_pb2 import HistoryChange
+from regatta.storage._client_writes import ClientWrites
 from regatta.storage._history_reads import ChangedKeys, undo_record, version_at
 from regatta.storage.eras import EndedEra
-from regatta.tables.history.timeline import Moment, Timeline
+from regatta.tables.history.timeline import Moment, Timeline, has_gap
 
 changes_per_slice = 50
 visits_per_step = 1000  # undo records of other keys that one step skips
@@ -81,10 +82,18 @@ class ChangePage:
     def _in_era(self, table_id: int, floor: int, start: ChangeCursor) -> Iterator[Found]:
         after = max(floor, self._after)
         if start.revision <= after:
-            return iter(())
+            return
         if self._keys.range_end:
-            return self._of_range(table_id, after, start)
-        return self._of_key(table_id, after, start.revision)
+            found = self._of_range(table_id, after, start)
+        else:
+            found = self._of_key(table_id, after, start.revision)
+        writes, revision, first = ClientWrites(self._timeline.snapshot, table_id), 0, 0
+        for cursor, change in found:
+            if change and cursor.revision != revision:
+                revision, first = cursor.revision, writes.describe(cursor.revision)[0]
+            if change and first < revision:
+                change.first_revision = first
+            yield cursor, change
 
     def _of_key(self, table_id: int, after: int, revision: int) -> Iterator[Found]:
         """Follow the chain of one key's versions."""
@@ -156,6 +165,7 @@ class ChangePage:
                 return None
         return HistoryChange(
             revision=ended.end,
+            first_revision=ended.last + 1 if has_gap(ended) else 0,
             time_ms=ended.end_ms,
             author=ended.author.decode(errors="replace"),
             kind=HistoryChange.Kind.Name(ended.cause),
