@@ -9,7 +9,7 @@ from typing import Self
 from regatta.base import clock
 from regatta.cli.formats._puts import Batch, Puts
 from regatta_client import InvalidArgument, ResourceExhausted, Table
-from regatta_client.blocking.bulk import put_encoded
+from regatta_client.blocking.bulk import as_one_change, put_encoded
 from regatta_client.blocking.staging import Staging, operations_max
 
 in_flight_max = 4  # requests
@@ -24,8 +24,8 @@ window_s = 5.0  # input that takes longer to fill a window is slow
 
 
 def table_writer(table: Table) -> "BulkWriter":
-    """Return a writer that sends concurrent transactions to a table."""
-    accepts_large = True
+    """Return a writer that sends concurrent transactions to a table, as one change."""
+    table, accepts_large = as_one_change(table), True
 
     def send(batch: Batch) -> None:
         nonlocal accepts_large
@@ -52,7 +52,10 @@ class BulkWriter:
     """Buffers writes. Errors are raised by a later write(), or when the block exits."""
 
     def __init__(self, send: Callable[[Batch], None], *, is_concurrent: bool) -> None:
-        """*send* stores a batch. Other threads call it, in order or concurrently."""
+        """*send* stores a batch. Other threads call it, in order or concurrently.
+
+        The first batch is stored before any other is sent.
+        """
         self._store, self._is_concurrent = send, is_concurrent
         self._threads = ThreadPoolExecutor(in_flight_max if is_concurrent else 1)
         self._in_flight: deque[tuple[Batch, Future[None], int]] = deque()
@@ -91,8 +94,9 @@ class BulkWriter:
                 self._wait()
         else:
             parts = [batch] if batch else []
+            count_max = 1 if self._is_concurrent and not self.stored else in_flight_max
             # Concurrent transactions may commit in any order, so they must not share a key.
-            while len(self._in_flight) >= in_flight_max or (
+            while len(self._in_flight) >= count_max or (
                 self._is_concurrent and any(batch.shares_key(one) for one, _, _ in self._in_flight)
             ):
                 self._wait()

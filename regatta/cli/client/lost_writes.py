@@ -86,7 +86,7 @@ def from_history(table: "Table", diverged: "DivergedTable") -> Iterator[Record]:
             raise Incomplete
         yield {
             name: one
-            for name, one in as_object(change, oldest=0, keys_only=False).items()
+            for name, one in as_object(change, undo_to=None, keys_only=False).items()
             if name != "undo_to"
         }
 

@@ -31,32 +31,25 @@ def event_of(change: "HistoryChange") -> str:
     return "expired" if change.kind == "expire" else change.kind
 
 
-def undo_revision(change: "HistoryChange", oldest: int) -> int | None:
-    """Return the revision just before a change, if a rollback to it undoes the change.
-
-    No rollback reaches a revision before *oldest*.
-    """
-    is_final = change.kind == "expire" or change.revision <= max(oldest, 1)
-    return None if is_final else change.revision - 1
-
-
-def undo_flag(change: "HistoryChange", oldest: int) -> str:
+def undo_flag(undo_to: int | None) -> str:
     """Return the flag of the rollback that undoes a change; empty if there is none."""
-    return f"--to={revision}" if (revision := undo_revision(change, oldest)) else ""
+    return f"--to={undo_to}" if undo_to else ""
 
 
-def as_columns(change: "HistoryChange", oldest: int, *, keys_only: bool) -> str:
+def as_columns(change: "HistoryChange", undo_to: int | None, *, keys_only: bool) -> str:
     """Return an escaped line with tabs between the columns."""
     author = escape(from_text(change.author))
-    head = str(change.revision), undo_flag(change, oldest), time_text(change.time_ms), author
+    head = str(change.revision), undo_flag(undo_to), time_text(change.time_ms), author
     return "\t".join([*head, event_of(change), *differences.columns(change, keys_only=keys_only)])
 
 
-def as_object(change: "HistoryChange", oldest: int, *, keys_only: bool) -> dict[str, object]:
+def as_object(
+    change: "HistoryChange", undo_to: int | None, *, keys_only: bool
+) -> dict[str, object]:
     """Return the JSON fields of a change."""
     return {
         "revision": change.revision,
-        "undo_to": undo_revision(change, oldest),
+        "undo_to": undo_to,
         "time_ms": change.time_ms,
         "author": change.author,
         "event": event_of(change),
@@ -70,13 +63,17 @@ def by_revision(changes: "Iterable[HistoryChange]") -> "Iterator[Iterator[Histor
 
 
 def for_people(
-    changes: "Iterator[HistoryChange]", count_max: int | None, oldest: int, *, keys_only: bool
+    changes: "Iterator[HistoryChange]",
+    count_max: int | None,
+    undo_to: int | None,
+    *,
+    keys_only: bool,
 ) -> Iterator[str]:
     """Yield a heading for one revision, and its first *count_max* changes. The rest are counted."""
     for place, change in enumerate(islice(changes, count_max)):
         event = event_of(change)
         if not place:
-            yield heading(change, oldest)
+            yield heading(change, undo_to)
         if event in TABLE_EVENTS:
             yield f"  {TABLE_EVENTS[event]}"
         if change.before is not None or change.after is not None:
@@ -86,8 +83,8 @@ def for_people(
         yield f"  and {counted(more_count, 'more key')}"
 
 
-def heading(change: "HistoryChange", oldest: int) -> str:
+def heading(change: "HistoryChange", undo_to: int | None) -> str:
     """Return the revision, time and author of a change, and how to undo it."""
     author = f"  by {printable(change.author)}" if change.author else ""
-    undo = f"  (undo: rollback {flag})" if (flag := undo_flag(change, oldest)) else ""
+    undo = f"  (undo: rollback {flag})" if (flag := undo_flag(undo_to)) else ""
     return f"revision {change.revision}  {time_text(change.time_ms)}{author}{undo}"

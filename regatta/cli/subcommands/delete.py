@@ -37,7 +37,9 @@ def run(arguments: Sequence[str]) -> int:
     with connected(options) as client:
         table = client.table(os.fsencode(options.table))
         if keys:
-            count = sum(table.delete(key) for key in keys)
+            from regatta_client.blocking.bulk import as_one_change
+
+            count = sum(map(as_one_change(table).delete, keys))
         elif options.yes or is_confirmed(prompt(table, options)):
             count = table.delete_range(**chosen, everything=options.all)
             if not count and not may_count_keys(table, chosen):

@@ -26,6 +26,7 @@ USAGE = "TABLE [KEY | --prefix P] [--from A] [--to B] [--limit N] [flags]"
 DESCRIPTION = f"""\
 Print the changes of a table, a key or a prefix, newest first. Each revision is shown with the --to
 flag that makes `regatta rollback` undo it, together with all later changes of the selected keys.
+All revisions of one load or range write have the same flag, which undoes the whole of it.
 
 A terminal shows {shown_revisions_max} revisions with up to {shown_keys_max} keys each, \
 unless --limit is given; - marks an old
@@ -51,7 +52,7 @@ def run(arguments: Sequence[str]) -> int:
         )
         if options.format != "text":
             objects = (
-                history_lines.as_object(one, changes.oldest_rollback_revision, keys_only=keys_only)
+                history_lines.as_object(one, changes.undo_revision, keys_only=keys_only)
                 for one in changes
             )
             differences.print_objects(objects, options.format)
@@ -59,7 +60,7 @@ def run(arguments: Sequence[str]) -> int:
             show(changes, options)
         else:
             lines = (
-                history_lines.as_columns(one, changes.oldest_rollback_revision, keys_only=keys_only)
+                history_lines.as_columns(one, changes.undo_revision, keys_only=keys_only)
                 for one in changes
             )
             differences.print_lines(lines)
@@ -74,7 +75,7 @@ def show(changes: "ChangeList", options: argparse.Namespace) -> None:
     for revision in islice(revisions, None if options.limit else shown_revisions_max):
         differences.print_lines(
             history_lines.for_people(
-                revision, keys_max, changes.oldest_rollback_revision, keys_only=options.keys
+                revision, keys_max, changes.undo_revision, keys_only=options.keys
             )
         )
     if rest := next(revisions, None):

@@ -50,6 +50,9 @@ def run(arguments: Sequence[str]) -> int:
 
 def touch_keys(table: "Table", keys: list[bytes], options: argparse.Namespace) -> int:
     """Renew *keys*, report why any were skipped, and return the number renewed."""
+    from regatta_client.blocking.bulk import as_one_change
+
+    table = as_one_change(table)
     skipped = [
         (key, name)
         for key, name in zip(keys, options.keys, strict=True)

@@ -12,6 +12,7 @@ from regatta.cli.syncing.directory import Directory, DirectoryChanged
 from regatta.cli.syncing.planning import Scope, SyncPlan
 from regatta.cli.syncing.writing import SyncStep
 from regatta_client import Aborted, Table
+from regatta_client.blocking.bulk import as_one_change
 
 attempts_max = 5
 first_pause_s = 0.1  # doubles with each attempt
@@ -73,8 +74,9 @@ class Sync:
         check(plan)
         if dry_run or not plan.write_count:
             return
+        table = as_one_change(self._table, self.steps[0].revision) if self.steps else self._table
         try:
-            self.steps.append(step := writing.write(self._table, plan))
+            self.steps.append(step := writing.write(table, plan))
         except BaseException as error:
             self._plans.pop().close()
             if isinstance(error, KeyboardInterrupt):

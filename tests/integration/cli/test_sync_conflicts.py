@@ -119,6 +119,9 @@ def test_mix_that_small_guard_misses_is_repaired(
     assert texts(table).items() >= {f"p/{key}": value for key, value in files.items()}.items()
     is_missed = how == "delete" or (how == "put" and other_count == 10)
     assert [step.is_staged for step in sync.steps] == [False] * (2 if is_missed else 1)
+    if has_history:
+        undo = table.rollback(last_change=True, prefix="p/", dry_run=True)
+        assert undo.to_revision == sync.steps[0].previous_revision
 
 
 @pytest.mark.parametrize("has_table", [True, False])

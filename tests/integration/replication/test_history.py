@@ -1,5 +1,7 @@
 """A follower cluster has its leader's history, under the leader's revisions."""
 
+from datetime import UTC, datetime, timedelta
+
 import pytest
 
 from regatta_client import Compacted, FailedPrecondition, Table
@@ -100,3 +102,72 @@ def test_follower_that_copies_table_again_learns_of_compaction(
         wait_until(lambda: here.table(NAME).history_status().oldest_revision > leaked)
     else:
         assert here.table(NAME).get("password", at=leaked).value == b"leaked"
+
+
+def test_batch_through_reader_process_of_follower_is_one_change(site: Site) -> None:
+    core = site.node("core")
+    follower = site.node("follower", "--api.workers=2", leaders=(core,))
+    site.start(core, follower)
+    site.client(core).table(NAME).put("a", "1")
+    wait_until_equal(site.client(core), site.client(follower), NAME)
+    for _ in range(5):  # the kernel chooses the process of each connection
+        table = site.client(follower).table(NAME)
+        before = table.put("a", "2").revision
+        table.update({str(number): "1" for number in range(600)})
+        listed = table.history(since=before)
+        assert {listed.undo_revision for _ in listed} == {before}
+        assert table.rollback(last_change=True).deleted == 600
+
+
+def moment(time_ms: int) -> datetime:
+    return datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=time_ms)
+
+
+@pytest.mark.parametrize("operation", ["replace", "rollback"])
+def test_every_level_reads_both_sides_of_a_swap(site: Site, operation: str) -> None:
+    core = site.node("core")
+    middle = site.node("middle", leaders=(core,))
+    edge = site.node("edge", leaders=(middle,))
+    site.start(core, middle, edge)
+    there, large = site.client(core), {str(number): bytes(2**20) for number in range(5)}
+    leader = there.table(NAME)
+    leader.update(large)
+    full = leader.put("tea", "new").revision
+    leader.delete_many(large)
+    old = leader.put("tea", "old").revision
+    wait_until_equal(there, site.client(edge), NAME)
+    if operation == "replace":
+        leader.replace(large | {"tea": b"new"})
+    else:
+        leader.rollback(full)
+    swap = next(leader.history())
+    before, after = moment(swap.time_ms - 1), moment(swap.time_ms)
+    for here in map(site.client, (middle, edge)):
+        wait_until_equal(there, here, NAME)
+        table = here.table(NAME)
+        points = old, swap.revision - 1, before, swap.revision, after
+        assert [table.get("tea", at=at).value for at in points] == [b"old"] * 3 + [b"new"] * 2
+        assert len(list(table.diff(before, after, keys_only=True))) == len(large) + 1
+        assert [one[:2] for one in table.history(since=before, until=after)] == [swap[:2]]
+
+
+def test_follower_refuses_only_what_it_has_skipped(site: Site) -> None:
+    core = site.node("core", "--txn.max-operations=1")
+    follower = site.node("follower", leaders=(core,))
+    site.start(core, follower)
+    there, here = site.client(core), site.client(follower)
+    leader, table = there.table(NAME), here.table(NAME)
+    known = leader.put("a", "1").revision
+    wait_until_equal(there, here, NAME)
+    assert follower.stop() == 0
+    leader.put("a", "2")
+    missed = next(leader.history())
+    leader.put("b", "2")
+    swap = leader.rollback(known).written_revision
+    site.start(follower)
+    wait_until_equal(there, here, NAME)
+    assert table.get("a", at=moment(missed.time_ms - 1)).value == b"1"
+    for at in missed.revision, moment(missed.time_ms):
+        with pytest.raises(Compacted, match=f"the next available revision is {swap}") as raised:
+            table.get("a", at=at)
+        assert raised.value.oldest_revision == table.history_status().oldest_revision <= known

@@ -12,7 +12,7 @@ from google.protobuf.message import Message
 
 from regatta_client import clock, compiled, features, pb
 from regatta_client.aio.batch import AsyncBatch
-from regatta_client.aio.bulk import scan_pages
+from regatta_client.aio.bulk import as_one_change, scan_pages
 from regatta_client.aio.history import AsyncPast
 from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.aio.staging import AsyncReplaceable
@@ -110,6 +110,7 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
     """A handle for a table. The first put creates the table if it does not exist."""
 
     _write_timeout_s: float | None = None  # overrides the client's timeout
+    _change_id: int | None = None  # see bulk.as_one_change(); 0 until the first write
 
     def __init__(
         self, nodes: AsyncNodes, settings: Settings, name: bytes, revisions: Revisions
@@ -615,6 +616,7 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
             range_end=range_end,
             ttl_ms=to_ttl_ms(ttl_s),
             create_revision=create_revision,
+            change_id=self._change_id,
         )
         feature = None
         if add_ttl and request.ttl_ms:
@@ -625,6 +627,7 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
             feature=feature,
             timeout_s=timeout_s,
         )
+        self._note_step(answer.header.revision)
         return answer.touched
 
     async def increment(self, key: Text, by: int = 1, *, ttl_s: float | None = None) -> int:
@@ -810,6 +813,8 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
         timeout_s: float | None = None,
     ) -> Answer:
         known = self.revision
+        if self._change_id and isinstance(request, pb.TxnRequest | pb.DeleteRangeRequest):
+            request.change_id = self._change_id
         found = await self._nodes.call(
             path,
             request,
@@ -820,11 +825,16 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
             timeout_s=self._write_timeout_s if timeout_s is None else timeout_s,
         )
         revision = found.header.revision
+        self._note_step(revision)
         self._revisions.note(self.name, revision, known)
         if self._settings.read_your_writes and revision:
             for mirror in self._revisions.mirrors(self.name):
                 await mirror.wait_for_write(written_ranges(request, found), revision)
         return found
+
+    def _note_step(self, revision: int) -> None:
+        if self._change_id == 0:
+            self._change_id = revision
 
     def _without_mirrors(self) -> AsyncTable:
         """Return a handle whose writes do not wait for mirrors, which could outlast a TTL."""
@@ -845,7 +855,7 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
 
     def batch(self, *, max_pending: int = 256) -> AsyncBatch:
         """Return a batch that collects writes and sends up to *max_pending* of them at once."""
-        return AsyncBatch(self, max_pending)
+        return AsyncBatch(as_one_change(self), max_pending)
 
     # The operators of a dict.
     __aiter__ = keys

@@ -16,6 +16,8 @@ pending_bytes_max = 1 << 20  # a request is limited to 4 MiB, and a value to hal
 class Writer(Protocol):
     """The part of a table that a batch uses."""
 
+    _change_id: int | None
+
     def _write_many(self, writes: Sequence[Write]) -> object:
         """Apply *writes* in one transaction. Raises RegattaError."""
 
@@ -24,7 +26,8 @@ class Batch:
     """Collects writes and sends them in order, as transactions.
 
     Pending writes are sent when the batch is full, and at the end of the `with` block. If the block
-    raises an exception, the pending writes are discarded.
+    raises an exception, the pending writes are discarded. The history has the writes of a block as
+    one change; without a block, those up to each call of flush().
     """
 
     def __init__(self, table: Writer, max_pending: int) -> None:
@@ -35,6 +38,7 @@ class Batch:
         self._max_pending = max_pending
         self._pending: list[Write] = []
         self._pending_bytes = 0
+        self._is_in_block = False
         self.count = 0  # completed writes
 
     def put(self, key: Text, value: Text) -> None:
@@ -49,6 +53,11 @@ class Batch:
 
     def flush(self) -> None:
         """Send the pending writes, and wait until they are stored."""
+        self._send()
+        if not self._is_in_block:
+            self._table._change_id = 0
+
+    def _send(self) -> None:
         pending, self._pending, self._pending_bytes = self._pending, [], 0
         if pending:
             try:
@@ -64,13 +73,14 @@ class Batch:
         self._pending_bytes += size_bytes
         if len(self._pending) >= self._max_pending or self._pending_bytes >= pending_bytes_max:
             try:
-                self.flush()
+                self._send()
             except RegattaError as error:
                 if error.outcome is Outcome.APPLIED:  # the rest of the batch is never sent
                     error.outcome = Outcome.UNKNOWN
                 raise
 
     def __enter__(self) -> Self:
+        self._is_in_block, self._table._change_id = True, 0
         return self
 
     def __exit__(
@@ -79,5 +89,6 @@ class Batch:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
+        self._is_in_block = False
         if error is None:
             self.flush()

@@ -3,9 +3,10 @@
 
 from __future__ import annotations
 
+import copy
 import math
 from collections.abc import Iterator
-from typing import Protocol
+from typing import Protocol, TypeVar
 
 from regatta_client import features, pb
 from regatta_client.blocking.nodes import Nodes
@@ -25,6 +26,7 @@ class BulkTable(Protocol):
 
     name: bytes
     _nodes: Nodes
+    _change_id: int | None
 
     def _recency(
         self, linearizable: bool | None, max_age_s: float | None, end_to_end: bool
@@ -33,6 +35,19 @@ class BulkTable(Protocol):
     def _look_for_revision(self, key: bytes, error: RegattaError) -> None: ...
 
     def _txn(self, request: pb.TxnRequest, *, is_read: bool) -> pb.TxnResponse: ...
+
+
+Handle = TypeVar("Handle", bound=BulkTable)
+
+
+def as_one_change(table: Handle, first_revision: int = 0) -> Handle:
+    """Return a handle whose transactions, deletes and touches are one change in the history.
+
+    Without a *first_revision*, its first write begins the change, and must not overlap with others.
+    """
+    handle = copy.copy(table)
+    handle._change_id = first_revision
+    return handle
 
 
 def scan_pages(
@@ -72,10 +87,11 @@ def encoded_pages(table: BulkTable, at: Snapshot | None) -> Iterator[bytes]:
 def put_encoded(table: BulkTable, puts: bytes, *, has_ttl: bool) -> None:
     """Run a transaction of *puts*, the encoded field `success` of a TxnRequest.
 
-    Later reads and mirrors of this client do not wait for it.
+    Later reads and mirrors of this client need not wait for it.
     """
-    request = pb.TxnRequest(table=table.name).SerializeToString() + puts
-    if has_ttl:  # only a node that supports TTLs may get it
+    request = pb.TxnRequest(table=table.name, change_id=table._change_id).SerializeToString() + puts
+    # Only a node that supports TTLs may get one, and a change needs its first revision.
+    if has_ttl or table._change_id == 0:
         table._txn(decode(request, pb.TxnRequest), is_read=False)
     else:
         table._nodes.exchange(TXN, request)

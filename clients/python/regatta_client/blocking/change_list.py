@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Protocol
+from typing import Any, Protocol
 
 from regatta_client import features, pb
 from regatta_client.blocking.nodes import Nodes
@@ -38,6 +38,9 @@ class ChangeList:
         self._is_at_beginning = False  # no node was found with older changes
         # Known once a change has been returned: the leader cluster cannot roll back further.
         self.oldest_rollback_revision = 0
+        # Of the change returned last: the revision to which a rollback must return to undo it,
+        # with the other revisions of its load or range write. None if no rollback can.
+        self.undo_revision: int | None = None
         self._changes = self._all(fresh_node)
 
     def __iter__(self) -> ChangeList:
@@ -70,7 +73,7 @@ class ChangeList:
             self.oldest_rollback_revision = page.oldest_rollback_revision
             for change in page.changes:
                 if (place := (-change.revision, change.key)) > last:
-                    last = place
+                    last, self.undo_revision = place, undo_revision(change, page)
                     yield to_history_change(change)
                     if (count := count + 1) == self._limit:
                         return
@@ -124,6 +127,13 @@ class ChangeList:
             feature=features.HISTORY,
             affinity=self._affinity,
         )
+
+
+def undo_revision(change: Any, page: pb.ChangesResponse) -> int | None:
+    """Return the revision before the start of a change, if a rollback to it undoes the change."""
+    before: int = (change.first_revision or change.revision) - 1
+    oldest = page.oldest_rollback_revision or page.oldest_revision
+    return None if change.kind == change.EXPIRE or before < max(oldest, 1) else before
 
 
 def status_at(nodes: Nodes, table: bytes, affinity: Affinity | None) -> TableHistory:

@@ -22,7 +22,7 @@ from regatta_client.arguments import (
     to_ttl_ms,
 )
 from regatta_client.blocking.batch import Batch
-from regatta_client.blocking.bulk import scan_pages
+from regatta_client.blocking.bulk import as_one_change, scan_pages
 from regatta_client.blocking.history import Past
 from regatta_client.blocking.nodes import Nodes
 from regatta_client.blocking.staging import Replaceable
@@ -110,6 +110,7 @@ class Table(Past, Replaceable):
     """A handle for a table. The first put creates the table if it does not exist."""
 
     _write_timeout_s: float | None = None  # overrides the client's timeout
+    _change_id: int | None = None  # see bulk.as_one_change(); 0 until the first write
 
     def __init__(self, nodes: Nodes, settings: Settings, name: bytes, revisions: Revisions) -> None:
         self._nodes = nodes
@@ -611,6 +612,7 @@ class Table(Past, Replaceable):
             range_end=range_end,
             ttl_ms=to_ttl_ms(ttl_s),
             create_revision=create_revision,
+            change_id=self._change_id,
         )
         feature = None
         if add_ttl and request.ttl_ms:
@@ -621,6 +623,7 @@ class Table(Past, Replaceable):
             feature=feature,
             timeout_s=timeout_s,
         )
+        self._note_step(answer.header.revision)
         return answer.touched
 
     def increment(self, key: Text, by: int = 1, *, ttl_s: float | None = None) -> int:
@@ -806,6 +809,8 @@ class Table(Past, Replaceable):
         timeout_s: float | None = None,
     ) -> Answer:
         known = self.revision
+        if self._change_id and isinstance(request, pb.TxnRequest | pb.DeleteRangeRequest):
+            request.change_id = self._change_id
         found = self._nodes.call(
             path,
             request,
@@ -816,11 +821,16 @@ class Table(Past, Replaceable):
             timeout_s=self._write_timeout_s if timeout_s is None else timeout_s,
         )
         revision = found.header.revision
+        self._note_step(revision)
         self._revisions.note(self.name, revision, known)
         if self._settings.read_your_writes and revision:
             for mirror in self._revisions.mirrors(self.name):
                 mirror.wait_for_write(written_ranges(request, found), revision)
         return found
+
+    def _note_step(self, revision: int) -> None:
+        if self._change_id == 0:
+            self._change_id = revision
 
     def _without_mirrors(self) -> Table:
         """Return a handle whose writes do not wait for mirrors, which could outlast a TTL."""
@@ -841,7 +851,7 @@ class Table(Past, Replaceable):
 
     def batch(self, *, max_pending: int = 256) -> Batch:
         """Return a batch that collects writes and sends up to *max_pending* of them at once."""
-        return Batch(self, max_pending)
+        return Batch(as_one_change(self), max_pending)
 
     # The operators of a dict.
     __iter__ = keys
