@@ -103,6 +103,7 @@ class FollowedTable:
         # The leader cluster's option, and the replica that was last found to have it.
         self.leader_options: TableOptions | None = None
         self._options_origin = b""
+        self._retention_heard_s = 0.0  # when this node learned of the leader's present retention
         self._options_set_in: Replica | None = None
 
         self._problem = self._logged_problem = ""
@@ -310,7 +311,10 @@ class FollowedTable:
     def set_options(self, options: TableOptions, origin: bytes = b"") -> None:
         """Note the table's options in the leader cluster, whose ID is *origin*."""
         self._options_origin = origin
-        if options != self.leader_options:
+        known = self.leader_options
+        if known is None or known.history_retention_ms != options.history_retention_ms:
+            self._retention_heard_s = clock.monotonic()
+        if options != known:
             self.leader_options, self._options_set_in = options, None
             self._wake()
 
@@ -327,13 +331,23 @@ class FollowedTable:
         if wanted == own:
             self._options_set_in = replica
         commands = []
-        if wanted.history_retention_ms != own.history_retention_ms and all_have(HISTORY):
+        if all_have(HISTORY) and self._is_retention_due(meta.upstream, own, wanted):
             commands.append(retention_command(wanted.history_retention_ms))
         if wanted.quotas != own.quotas and all_have(QUOTAS):
             commands.append(quota_command(*wanted.quotas))
         with suppress(RegattaError):
             for command in commands:
                 self._engine.change(replica, command).add_done_callback(asyncio.Future.exception)
+
+    def _is_retention_due(
+        self, upstream: Upstream, own: TableOptions, wanted: TableOptions
+    ) -> bool:
+        """Return whether to change the retention now. A shorter one waits, as a delete would."""
+        old, new = own.history_retention_ms, wanted.history_retention_ms
+        retention_ms = self._engine.history.bounds.retention_ms
+        if retention_ms(new) >= retention_ms(old) or not upstream.revision:
+            return new != old
+        return not upstream.is_held and clock.monotonic() >= self._retention_heard_s + self.delay_s
 
     def stop(self) -> None:
         """Cancel all work on the table, and return to IDLE."""

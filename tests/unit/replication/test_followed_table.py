@@ -12,11 +12,13 @@ from regatta.base.errors import Unavailable
 from regatta.pb.following_pb2 import CopyResponse, FollowResponse, TablePosition
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.followed_table import FollowedTable
+from regatta.replication.holding import hold, release
 from regatta.replication.initial_copy import TableCopy
 from regatta.replication.proposals import Proposals
 from regatta.replication.table_states import Availability, FollowState
 from regatta.replication.throttle import Throttle
-from regatta.tables.engine import Engine
+from regatta.storage.table_meta import TableOptions
+from regatta.tables.engine import HISTORY_OFF, Engine
 from regatta.tables.history.epochs import log_base
 from testing import virtual_time
 from testing.waiting import wait_until_async
@@ -124,3 +126,32 @@ def test_unlisted_table_is_deleted_after_a_day(tmp_path: Path) -> None:
             assert NAME not in leader.engine.tables
 
     virtual_time.run(scenario())
+
+
+async def retention_after(leader: Leader, retention_ms: int, wait_s: int = 5) -> int:
+    """List the table with a retention, and return its own retention some time later."""
+    leader.table.set_options(TableOptions(retention_ms), CLUSTER)
+    for _ in range(wait_s):
+        leader.advance()
+        await asyncio.sleep(1)
+    with leader.engine.snapshot() as snapshot:
+        return snapshot.find(NAME).meta.options.history_retention_ms
+
+
+@pytest.mark.parametrize("shorter", [HISTORY_OFF, 1000, 0], ids=["off", "a second", "default"])
+@pytest.mark.parametrize("is_held", [True, False], ids=["held", "delayed"])
+def test_shorter_retention_waits(tmp_path: Path, shorter: int, *, is_held: bool) -> None:
+    week_ms = 7 * 24 * 3_600_000
+
+    async def run() -> None:
+        async with streaming(tmp_path) as leader:
+            if is_held:
+                await hold(leader.engine, [NAME])
+            else:
+                leader.table.delay_s = 60
+            assert await retention_after(leader, week_ms) == week_ms
+            assert await retention_after(leader, shorter, wait_s=58) == week_ms
+            await release(leader.engine, [NAME])
+            assert await retention_after(leader, shorter) == shorter
+
+    virtual_time.run(run())
