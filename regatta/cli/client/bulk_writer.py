@@ -3,6 +3,7 @@
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
+from threading import Lock
 from types import TracebackType
 from typing import Self
 
@@ -26,6 +27,7 @@ window_s = 5.0  # input that takes longer to fill a window is slow
 def table_writer(table: Table) -> "BulkWriter":
     """Return a writer that sends concurrent transactions to a table, as one change."""
     table, accepts_large = as_one_change(table), True
+    beginning, has_begun = Lock(), False
 
     def send(batch: Batch) -> None:
         nonlocal accepts_large
@@ -40,7 +42,16 @@ def table_writer(table: Table) -> "BulkWriter":
         for part in batch.sorted_parts(pairs_max, bytes_max):
             send(part)
 
-    return BulkWriter(send, is_concurrent=True)
+    def send_first_alone(batch: Batch) -> None:
+        nonlocal has_begun
+        with beginning:  # the other requests need the revision of the first
+            if not has_begun:
+                send(batch)
+                has_begun = True
+                return
+        send(batch)
+
+    return BulkWriter(send_first_alone, is_concurrent=True)
 
 
 def staging_writer(staging: Staging) -> "BulkWriter":
@@ -52,10 +63,7 @@ class BulkWriter:
     """Buffers writes. Errors are raised by a later write(), or when the block exits."""
 
     def __init__(self, send: Callable[[Batch], None], *, is_concurrent: bool) -> None:
-        """*send* stores a batch. Other threads call it, in order or concurrently.
-
-        The first batch is stored before any other is sent.
-        """
+        """*send* stores a batch. Other threads call it, in order or concurrently."""
         self._store, self._is_concurrent = send, is_concurrent
         self._threads = ThreadPoolExecutor(in_flight_max if is_concurrent else 1)
         self._in_flight: deque[tuple[Batch, Future[None], int]] = deque()
@@ -94,9 +102,8 @@ class BulkWriter:
                 self._wait()
         else:
             parts = [batch] if batch else []
-            count_max = 1 if self._is_concurrent and not self.stored else in_flight_max
             # Concurrent transactions may commit in any order, so they must not share a key.
-            while len(self._in_flight) >= count_max or (
+            while len(self._in_flight) >= in_flight_max or (
                 self._is_concurrent and any(batch.shares_key(one) for one, _, _ in self._in_flight)
             ):
                 self._wait()
