@@ -186,7 +186,7 @@ class CopyRequest(_message.Message):
     def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., last_key: _Optional[bytes] = ..., origin: _Optional[bytes] = ..., known: _Optional[_Union[TablePosition, _Mapping]] = ..., knows_added_ttls: _Optional[bool] = ..., knows_key_spaces: _Optional[bool] = ...) -> None: ...
 
 class CopyResponse(_message.Message):
-    __slots__ = ("position", "entries", "pairs", "last_key", "is_last", "key_count", "known_revision", "known_checksum", "oldest_revision", "key_space", "unchanged_ms")
+    __slots__ = ("position", "entries", "pairs", "last_key", "is_last", "key_count", "known_revision", "known_checksum", "oldest_revision", "key_space", "unchanged_ms", "gap")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     PAIRS_FIELD_NUMBER: _ClassVar[int]
@@ -198,6 +198,7 @@ class CopyResponse(_message.Message):
     OLDEST_REVISION_FIELD_NUMBER: _ClassVar[int]
     KEY_SPACE_FIELD_NUMBER: _ClassVar[int]
     UNCHANGED_MS_FIELD_NUMBER: _ClassVar[int]
+    GAP_FIELD_NUMBER: _ClassVar[int]
     position: TablePosition
     entries: bytes
     pairs: bytes
@@ -209,7 +210,8 @@ class CopyResponse(_message.Message):
     oldest_revision: int
     key_space: _mvcc_pb2.TableMeta.KeySpace
     unchanged_ms: int
-    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., entries: _Optional[bytes] = ..., pairs: _Optional[bytes] = ..., last_key: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., key_count: _Optional[int] = ..., known_revision: _Optional[int] = ..., known_checksum: _Optional[int] = ..., oldest_revision: _Optional[int] = ..., key_space: _Optional[_Union[_mvcc_pb2.TableMeta.KeySpace, _Mapping]] = ..., unchanged_ms: _Optional[int] = ...) -> None: ...
+    gap: _mvcc_pb2.CopyGap
+    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., entries: _Optional[bytes] = ..., pairs: _Optional[bytes] = ..., last_key: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., key_count: _Optional[int] = ..., known_revision: _Optional[int] = ..., known_checksum: _Optional[int] = ..., oldest_revision: _Optional[int] = ..., key_space: _Optional[_Union[_mvcc_pb2.TableMeta.KeySpace, _Mapping]] = ..., unchanged_ms: _Optional[int] = ..., gap: _Optional[_Union[_mvcc_pb2.CopyGap, _Mapping]] = ...) -> None: ...
 
 class DigestsRequest(_message.Message):
     __slots__ = ("position", "last_key")

@@ -98,7 +98,7 @@ class PutResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., prev_kv: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ...) -> None: ...
 
 class DeleteRangeRequest(_message.Message):
-    __slots__ = ("table", "key", "range_end", "prev_kv", "count", "forwarded_for", "forwarded_by")
+    __slots__ = ("table", "key", "range_end", "prev_kv", "count", "forwarded_for", "forwarded_by", "change_id")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
@@ -106,6 +106,7 @@ class DeleteRangeRequest(_message.Message):
     COUNT_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
+    CHANGE_ID_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     key: bytes
     range_end: bytes
@@ -113,7 +114,8 @@ class DeleteRangeRequest(_message.Message):
     count: bool
     forwarded_for: bytes
     forwarded_by: bytes
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., prev_kv: _Optional[bool] = ..., count: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+    change_id: int
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., prev_kv: _Optional[bool] = ..., count: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ..., change_id: _Optional[int] = ...) -> None: ...
 
 class DeleteRangeResponse(_message.Message):
     __slots__ = ("header", "deleted", "prev_kvs")
@@ -126,7 +128,7 @@ class DeleteRangeResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., deleted: _Optional[int] = ..., prev_kvs: _Optional[_Iterable[_Union[_mvcc_pb2.KeyValue, _Mapping]]] = ...) -> None: ...
 
 class TxnRequest(_message.Message):
-    __slots__ = ("table", "compare", "success", "failure", "serializable", "revision", "time_ms", "forwarded_for", "forwarded_by")
+    __slots__ = ("table", "compare", "success", "failure", "serializable", "revision", "time_ms", "forwarded_for", "forwarded_by", "change_id")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     COMPARE_FIELD_NUMBER: _ClassVar[int]
     SUCCESS_FIELD_NUMBER: _ClassVar[int]
@@ -136,6 +138,7 @@ class TxnRequest(_message.Message):
     TIME_MS_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
+    CHANGE_ID_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     compare: _containers.RepeatedCompositeFieldContainer[_mvcc_pb2.Compare]
     success: _containers.RepeatedCompositeFieldContainer[_mvcc_pb2.RequestOp]
@@ -145,7 +148,8 @@ class TxnRequest(_message.Message):
     time_ms: int
     forwarded_for: bytes
     forwarded_by: bytes
-    def __init__(self, table: _Optional[bytes] = ..., compare: _Optional[_Iterable[_Union[_mvcc_pb2.Compare, _Mapping]]] = ..., success: _Optional[_Iterable[_Union[_mvcc_pb2.RequestOp, _Mapping]]] = ..., failure: _Optional[_Iterable[_Union[_mvcc_pb2.RequestOp, _Mapping]]] = ..., serializable: _Optional[bool] = ..., revision: _Optional[int] = ..., time_ms: _Optional[int] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+    change_id: int
+    def __init__(self, table: _Optional[bytes] = ..., compare: _Optional[_Iterable[_Union[_mvcc_pb2.Compare, _Mapping]]] = ..., success: _Optional[_Iterable[_Union[_mvcc_pb2.RequestOp, _Mapping]]] = ..., failure: _Optional[_Iterable[_Union[_mvcc_pb2.RequestOp, _Mapping]]] = ..., serializable: _Optional[bool] = ..., revision: _Optional[int] = ..., time_ms: _Optional[int] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ..., change_id: _Optional[int] = ...) -> None: ...
 
 class TxnResponse(_message.Message):
     __slots__ = ("header", "succeeded", "responses", "revision")
@@ -160,7 +164,7 @@ class TxnResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., succeeded: _Optional[bool] = ..., responses: _Optional[_Iterable[_Union[_mvcc_pb2.ResponseOp, _Mapping]]] = ..., revision: _Optional[int] = ...) -> None: ...
 
 class TouchRequest(_message.Message):
-    __slots__ = ("table", "key", "range_end", "ttl_ms", "create_revision", "add_ttl_ms", "forwarded_for", "forwarded_by")
+    __slots__ = ("table", "key", "range_end", "ttl_ms", "create_revision", "add_ttl_ms", "forwarded_for", "forwarded_by", "change_id")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
@@ -169,6 +173,7 @@ class TouchRequest(_message.Message):
     ADD_TTL_MS_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
+    CHANGE_ID_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     key: bytes
     range_end: bytes
@@ -177,7 +182,8 @@ class TouchRequest(_message.Message):
     add_ttl_ms: int
     forwarded_for: bytes
     forwarded_by: bytes
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., ttl_ms: _Optional[int] = ..., create_revision: _Optional[int] = ..., add_ttl_ms: _Optional[int] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+    change_id: int
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., ttl_ms: _Optional[int] = ..., create_revision: _Optional[int] = ..., add_ttl_ms: _Optional[int] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ..., change_id: _Optional[int] = ...) -> None: ...
 
 class TouchResponse(_message.Message):
     __slots__ = ("header", "touched")
@@ -334,7 +340,7 @@ class ChangesResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., changes: _Optional[_Iterable[_Union[HistoryChange, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., revision: _Optional[int] = ..., oldest_revision: _Optional[int] = ..., oldest_rollback_revision: _Optional[int] = ...) -> None: ...
 
 class HistoryChange(_message.Message):
-    __slots__ = ("revision", "time_ms", "author", "kind", "key", "before", "after")
+    __slots__ = ("revision", "time_ms", "author", "kind", "key", "before", "after", "first_revision")
     class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         PUT: _ClassVar[HistoryChange.Kind]
@@ -364,6 +370,7 @@ class HistoryChange(_message.Message):
     KEY_FIELD_NUMBER: _ClassVar[int]
     BEFORE_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
+    FIRST_REVISION_FIELD_NUMBER: _ClassVar[int]
     revision: int
     time_ms: int
     author: str
@@ -371,7 +378,8 @@ class HistoryChange(_message.Message):
     key: bytes
     before: _mvcc_pb2.KeyValue
     after: _mvcc_pb2.KeyValue
-    def __init__(self, revision: _Optional[int] = ..., time_ms: _Optional[int] = ..., author: _Optional[str] = ..., kind: _Optional[_Union[HistoryChange.Kind, str]] = ..., key: _Optional[bytes] = ..., before: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ..., after: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ...) -> None: ...
+    first_revision: int
+    def __init__(self, revision: _Optional[int] = ..., time_ms: _Optional[int] = ..., author: _Optional[str] = ..., kind: _Optional[_Union[HistoryChange.Kind, str]] = ..., key: _Optional[bytes] = ..., before: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ..., after: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ..., first_revision: _Optional[int] = ...) -> None: ...
 
 class DiffRequest(_message.Message):
     __slots__ = ("table", "key", "range_end", "limit", "keys_only", "from_revision", "from_time_ms", "to_revision", "to_time_ms", "page_token")
@@ -422,7 +430,7 @@ class Difference(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., before: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ..., after: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ...) -> None: ...
 
 class RollbackRequest(_message.Message):
-    __slots__ = ("table", "key", "range_end", "to_revision", "to_time_ms", "dry_run", "unchanged_since", "refuse_staging", "forwarded_for", "forwarded_by")
+    __slots__ = ("table", "key", "range_end", "to_revision", "to_time_ms", "dry_run", "unchanged_since", "refuse_staging", "last_change", "forwarded_for", "forwarded_by")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
@@ -431,6 +439,7 @@ class RollbackRequest(_message.Message):
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     UNCHANGED_SINCE_FIELD_NUMBER: _ClassVar[int]
     REFUSE_STAGING_FIELD_NUMBER: _ClassVar[int]
+    LAST_CHANGE_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
     table: bytes
@@ -441,9 +450,10 @@ class RollbackRequest(_message.Message):
     dry_run: bool
     unchanged_since: int
     refuse_staging: bool
+    last_change: bool
     forwarded_for: bytes
     forwarded_by: bytes
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., to_revision: _Optional[int] = ..., to_time_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ..., unchanged_since: _Optional[int] = ..., refuse_staging: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., to_revision: _Optional[int] = ..., to_time_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ..., unchanged_since: _Optional[int] = ..., refuse_staging: _Optional[bool] = ..., last_change: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
 
 class RollbackResponse(_message.Message):
     __slots__ = ("header", "to_revision", "revision", "created", "changed", "deleted", "expired", "differences", "is_staged", "drops_history")

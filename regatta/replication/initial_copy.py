@@ -12,7 +12,7 @@ from contextlib import aclosing
 from regatta.base.errors import Aborted, DataLoss, OutOfRange, RegattaError
 from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, LastWrite, TablePosition
-from regatta.pb.members_pb2 import ADDED_TTLS, COPIED_WRITES, HISTORY, KEY_SPACES
+from regatta.pb.members_pb2 import ADDED_TTLS, COPIED_WRITES, HISTORY, KEY_SPACES, STAGING_PURPOSES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.known_values import put_back
 from regatta.replication.proposals import Proposals, check_entries
@@ -157,6 +157,8 @@ class TableCopy:
         )
         if self._engine.peers.all_have(COPIED_WRITES):
             end.restore.last_write_ms = last.position.last_write.written_ms
+        if self._engine.peers.all_have(STAGING_PURPOSES):
+            end.gap.CopyFrom(last.gap)
         if last.HasField("key_space"):
             end.meta.key_space.CopyFrom(last.key_space)
         changes = [self._engine.change(self._replica, end)]

@@ -29,6 +29,7 @@ from regatta.storage._catalogue_commands cimport (
     counters_need, record_replace, restore_claim, restore_end, table_create, table_delete,
     table_empty,
 )
+from regatta.storage._copy_gaps cimport era_follow_copy
 from regatta.storage._deletions cimport (
     DeletionMark, deletions_add, deletions_begin, deletions_end, deletions_look, deletions_mark,
     deletions_take, deletions_undo,
@@ -111,7 +112,7 @@ cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, 
     if not is_known(command.type):
         return COMMAND_UNKNOWN
     if run.depth == 0:
-        recorder_stamp(&run.tables.recorder, revision, command.written_ms, command.author)
+        recorder_stamp(&run.tables.recorder, revision, command.written_ms, command.author, command.change_id)
     if group.id == META_GROUP:
         return change_catalogue(run, txn, group, &command, revision, status)
     if command.type == COMMAND_COMPARE:
@@ -758,8 +759,10 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
         group.meta.key_space = command.meta.key_space
     elif group.meta.key_space.changed:      # no watch can continue, so earlier revisions are compacted
         group.meta.key_space = KeySpace(end, end)
+    if code == 0 and cause in (END_COPIED, END_UNRECORDED):
+        return era_follow_copy(run.tables, txn, group, &old, cause, last, message)
     if code == 0:
-        code = era_end(run.tables, txn, group, &old, cause, last if cause == END_COPIED else end - 1, end)
+        code = era_end(run.tables, txn, group, &old, cause, end - 1, end)
     return code or era_begin(run.tables, txn, group, end, run.tables.recorder.time_ms)
 
 

@@ -115,7 +115,7 @@ cdef inline void _stamp(Run *run, const Command *command, int mark) noexcept nog
         if _is_write(command, mark):
             run.part.sink.last_write_ms = command.written_ms
     if run.part.recorder != NULL:
-        recorder_stamp(run.part.recorder, run.revision, command.written_ms, command.author)
+        recorder_stamp(run.part.recorder, run.revision, command.written_ms, command.author, command.change_id)
 
 
 cdef int _execute(Run *run, Slice message, const Command *command, int mark,

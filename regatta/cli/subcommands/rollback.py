@@ -50,11 +50,10 @@ def run(arguments: Sequence[str]) -> int:
     subject = selection.described(keys, options.table)
     with connected(options) as client, conflict_explained():
         table = client.table(os.fsencode(options.table))
-        if options.to is None:
-            options.to = before_last_change(table, keys)
         preview = table.rollback(
             options.to,
             **keys,
+            last_change=options.to is None,
             dry_run=True,
             unchanged_since=options.unchanged_since or 0,
             timeout_s=options.timeout or math.inf,
@@ -71,25 +70,21 @@ def run(arguments: Sequence[str]) -> int:
     return SUCCESS
 
 
-def before_last_change(table: "Table", keys: selection.Selection) -> int:
-    """Return the revision before the last change to the keys. Raises CommandError without one."""
-    for change in table.history(**keys, limit=1, keys_only=True):
-        return change.revision - 1
-    raise CommandError(
-        "the history has no change to undo", "`regatta tables` shows how far the history reaches."
-    )
-
-
 @contextmanager
 def conflict_explained() -> Iterator[None]:
-    """Raise CommandError if the rollback fails because a selected key has changed."""
-    from regatta_client import Aborted
+    """Raise CommandError if the rollback fails because a selected key has changed, or none has."""
+    from regatta_client import Aborted, FailedPrecondition, Reason
 
     try:
         yield
     except Aborted as error:
         remedy = "`regatta history` shows the new changes."
         raise CommandError(error.text, remedy, exit_code=CONDITION_FALSE) from None
+    except FailedPrecondition as error:
+        if error.reason != Reason.NO_CHANGE_TO_UNDO:
+            raise
+        remedy = "`regatta tables` shows how far the history reaches."
+        raise CommandError("the history has no change to undo", remedy) from None
 
 
 def applied(

@@ -167,8 +167,10 @@ class HistoryService:
         """Return keys to their earlier values, or report what that would change."""
         check_selection(request)
         to = Moment(request.to_revision, request.to_time_ms).checked("to_")
-        if not any(to):
+        if not (any(to) or request.last_change):
             raise InvalidArgument("to_revision or to_time_ms must be set")
+        if any(to) and request.last_change:
+            raise InvalidArgument("last_change must not be set with to_revision or to_time_ms")
         if request.table in self._read_only:
             raise table_read_only()
         may_replace = context.may_read(request.table) and context.may_write(request.table)
@@ -188,7 +190,8 @@ class HistoryService:
         response = await roll_back(
             self._engine,
             Requester(context.client, context.peer, context.author(request)),
-            *(request.table, KeySelection(*selected(request)), to),
+            *(request.table, KeySelection(*selected(request))),
+            None if request.last_change else to,
             unchanged_since=request.unchanged_since,
             dry_run=request.dry_run,
             may_stage=not request.refuse_staging,

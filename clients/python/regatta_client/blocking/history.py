@@ -9,7 +9,9 @@ from collections.abc import Iterator
 from regatta_client import features, pb
 from regatta_client.arguments import Text, check_count, check_seconds, to_milliseconds
 from regatta_client.blocking.change_list import ChangeList, status_at
+from regatta_client.blocking.last_change import before_last_change
 from regatta_client.blocking.nodes import Nodes
+from regatta_client.errors import InvalidArgument
 from regatta_client.history import Difference, Rollback, TableHistory, to_difference, to_rollback
 from regatta_client.revisions import Revisions
 from regatta_client.settings import Settings
@@ -98,18 +100,20 @@ class Past:
 
     def rollback(
         self,
-        to: At,
+        to: At | None = None,
         *,
         key: Text | None = None,
         prefix: Text | None = None,
         start: Text | None = None,
         end: Text | None = None,
+        last_change: bool = False,
         dry_run: bool = False,
         unchanged_since: int = 0,
         timeout_s: float = math.inf,
     ) -> Rollback:
         """Return keys to their values at *to*, in one step and as a new revision.
 
+        With *last_change* instead of *to*, it undoes the last change by a client to these keys.
         A *dry_run* only reports what would change. Raises Aborted if a selected key has changed
         after *unchanged_since*, the `revision` of a dry run. It is never sent twice if it may have
         taken effect.
@@ -119,14 +123,20 @@ class Past:
             table=self.name, dry_run=dry_run, unchanged_since=unchanged_since
         )
         request.key, request.range_end = chosen = watched_range(key, prefix, start, end)
-        request.to_revision, request.to_time_ms = self._past(to, "to")._moment
+        request.last_change = last_change
+        if last_change and to is not None:
+            raise ValueError("to and last_change must not be set at the same time")
+        if not last_change:
+            request.to_revision, request.to_time_ms = self._past(to, "to")._moment
         known = self._revisions.newest(self.name)
-        answer = self._nodes.call(
-            *("/regatta.v1.History/Rollback", request, pb.RollbackResponse),
-            is_read=dry_run,
-            feature=features.HISTORY,
-            timeout_s=timeout_s,
-        )
+        try:
+            answer = self._roll_back(request, timeout_s)
+        except InvalidArgument:  # an earlier version requires a revision or a time
+            if not last_change:
+                raise
+            keys = {"key": key, "prefix": prefix, "start": start, "end": end}
+            request.last_change, request.to_revision = False, before_last_change(self, keys)
+            answer = self._roll_back(request, timeout_s)
         revision = answer.header.revision
         self._revisions.note(self.name, revision, known)
         if self._settings.read_your_writes and revision:
@@ -179,6 +189,14 @@ class Past:
         if not any(snapshot._moment):
             raise ValueError(f"{name}: must be a revision, a datetime, or a snapshot that was read")
         return snapshot
+
+    def _roll_back(self, request: pb.RollbackRequest, timeout_s: float) -> pb.RollbackResponse:
+        return self._nodes.call(
+            *("/regatta.v1.History/Rollback", request, pb.RollbackResponse),
+            is_read=request.dry_run,
+            feature=features.HISTORY,
+            timeout_s=timeout_s,
+        )
 
     def _diff_page(self, request: pb.DiffRequest, affinity: Affinity) -> pb.DiffResponse:
         return self._nodes.call(
