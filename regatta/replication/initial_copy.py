@@ -168,6 +168,8 @@ class TableCopy:
         if last.changed and self._staged.is_stated:
             end.previous_revision = self._known_revision
             end.restore.changed.extend(last.changed)
+        if self._staged.is_stated:
+            end.gap.CopyFrom(last.gap)
         if last.HasField("key_space"):
             end.meta.key_space.CopyFrom(last.key_space)
         changes: list[Awaitable[object]] = [self._staged.finish(end)]

@@ -47,9 +47,7 @@ class Difference(NamedTuple):
     after: Pair | None
 
 
-class Rollback(NamedTuple):
-    """What a rollback has changed, or what it would change."""
-
+class _RollbackFields(NamedTuple):
     to_revision: int  # to which the keys return
     revision: int  # with which that was compared; pass it as `unchanged_since`
     written_revision: int  # 0 if nothing was written
@@ -60,6 +58,13 @@ class Rollback(NamedTuple):
     differences: tuple[Difference, ...]  # up to 100; `before` is the current key
     is_staged: bool  # too large for a transaction, so the table is replaced as in a restore
     drops_history: bool  # it cannot be undone, and the table's history starts over
+
+
+class Rollback(_RollbackFields):
+    """What a rollback has changed, or what it would change."""
+
+    # Keys of etcd's locks that it leaves as they are. Not a field, since programs unpack the tuple.
+    locks: int = 0
 
 
 class TableHistory(NamedTuple):
@@ -107,7 +112,7 @@ def to_difference(message: Any) -> Difference:
 
 def to_rollback(message: Any) -> Rollback:
     """Convert a RollbackResponse message."""
-    return Rollback(
+    rollback = Rollback(
         to_revision=message.to_revision,
         revision=message.revision,
         written_revision=message.header.revision,
@@ -119,6 +124,8 @@ def to_rollback(message: Any) -> Rollback:
         is_staged=message.is_staged,
         drops_history=message.drops_history,
     )
+    rollback.locks = message.locks
+    return rollback
 
 
 def to_history_status(message: Any) -> HistoryStatus:

@@ -3,13 +3,14 @@
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
+from threading import Lock
 from types import TracebackType
 from typing import Self
 
 from regatta.base import clock
 from regatta.cli.formats._puts import Batch, Puts
 from regatta_client import InvalidArgument, ResourceExhausted, Table
-from regatta_client.blocking.bulk import put_encoded
+from regatta_client.blocking.bulk import as_one_change, put_encoded
 from regatta_client.blocking.staging import Staging, operations_max
 
 in_flight_max = 4  # requests
@@ -24,8 +25,9 @@ window_s = 5.0  # input that takes longer to fill a window is slow
 
 
 def table_writer(table: Table) -> "BulkWriter":
-    """Return a writer that sends concurrent transactions to a table."""
-    accepts_large = True
+    """Return a writer that sends concurrent transactions to a table, as one change."""
+    table, accepts_large = as_one_change(table), True
+    beginning, has_begun = Lock(), False
 
     def send(batch: Batch) -> None:
         nonlocal accepts_large
@@ -40,7 +42,16 @@ def table_writer(table: Table) -> "BulkWriter":
         for part in batch.sorted_parts(pairs_max, bytes_max):
             send(part)
 
-    return BulkWriter(send, is_concurrent=True)
+    def send_first_alone(batch: Batch) -> None:
+        nonlocal has_begun
+        with beginning:  # the other requests need the revision of the first
+            if not has_begun:
+                send(batch)
+                has_begun = True
+                return
+        send(batch)
+
+    return BulkWriter(send_first_alone, is_concurrent=True)
 
 
 def staging_writer(staging: Staging) -> "BulkWriter":

@@ -42,7 +42,9 @@ def run(arguments: Sequence[str]) -> int:
         table = client.table(os.fsencode(options.table))
         guard = UndoGuard(table)
         if keys:
-            count = sum(table.delete(key) for key in keys)
+            from regatta_client.blocking.bulk import as_one_change
+
+            count = sum(map(as_one_change(table).delete, keys))
         elif options.yes or is_confirmed(prompt(table, options, guard)):
             guard.protect(**chosen)
             count = table.delete_range(**chosen, everything=options.all)

@@ -18,7 +18,7 @@ from regatta.cli.output.commands import command_line
 from regatta.cli.output.text import is_terminal, print_notice, time_text
 
 if TYPE_CHECKING:
-    from regatta_client import HistoryChange, TableHistory
+    from regatta_client import TableHistory
     from regatta_client.blocking.change_list import ChangeList
 
 shown_revisions_max, shown_keys_max = 20, 10  # on a terminal, without --limit
@@ -27,6 +27,7 @@ USAGE = "TABLE [KEY | --prefix P] [--from A] [--to B] [--limit N] [flags]"
 DESCRIPTION = f"""\
 Print the changes of a table, a key or a prefix, newest first. Each revision is shown with the --to
 flag that makes `regatta rollback` undo it, together with all later changes of the selected keys.
+All revisions of one load or range write have the same flag, which undoes the whole of it.
 
 A terminal shows {shown_revisions_max} revisions with up to {shown_keys_max} keys each, \
 unless --limit is given; - marks an old
@@ -52,7 +53,7 @@ def run(arguments: Sequence[str]) -> int:
         )
         if options.format != "text":
             objects = (
-                history_lines.as_object(one, changes.oldest_rollback_revision, keys_only=keys_only)
+                history_lines.as_object(one, changes.undo_revision, keys_only=keys_only)
                 for one in changes
             )
             differences.print_objects(objects, options.format)
@@ -60,7 +61,7 @@ def run(arguments: Sequence[str]) -> int:
             show(changes, options)
         else:
             lines = (
-                history_lines.as_columns(one, changes.oldest_rollback_revision, keys_only=keys_only)
+                history_lines.as_columns(one, changes.undo_revision, keys_only=keys_only)
                 for one in changes
             )
             differences.print_lines(lines)
@@ -72,15 +73,15 @@ def show(changes: "ChangeList", options: argparse.Namespace) -> None:
     """Print changes on a terminal. Without --limit, print only an overview of the newest."""
     keys = selection.chosen(options)
 
-    def undo(change: "HistoryChange") -> str:
-        flag = history_lines.undo_flag(change, changes.oldest_rollback_revision)
+    def undo() -> str:
+        flag = history_lines.undo_flag(changes.undo_revision)
         return flag and command_line("rollback", options.table, flags=[flag], **keys)
 
     revisions = history_lines.by_revision(changes)
     keys_max = None if options.limit else shown_keys_max
     for revision in islice(revisions, None if options.limit else shown_revisions_max):
         differences.print_lines(
-            history_lines.for_people(revision, keys_max, undo, keys_only=options.keys)
+            history_lines.for_people(revision, keys_max, undo(), keys_only=options.keys)
         )
     if rest := next(revisions, None):
         print_notice(f"regatta: for earlier changes, use --to={next(rest).revision}")

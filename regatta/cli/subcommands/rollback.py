@@ -3,8 +3,9 @@
 import argparse
 import math
 import os
+import threading
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext, suppress
 from typing import TYPE_CHECKING
 
 from regatta.cli.arguments import moments, selection
@@ -15,7 +16,7 @@ from regatta.cli.client.undo_guard import UNDO_HELP, UndoGuard
 from regatta.cli.exits import CONDITION_FALSE, SUCCESS, CommandError
 from regatta.cli.formats import encoding
 from regatta.cli.formats.json_lines import to_json
-from regatta.cli.output import differences
+from regatta.cli.output import differences, progress_bar
 from regatta.cli.output.commands import with_connection
 from regatta.cli.output.confirmation import is_confirmed
 from regatta.cli.output.text import counted, print_notice, print_text
@@ -34,30 +35,34 @@ Without --to, it undoes the last change to these keys, such as `regatta load --r
 
 The command shows what will change, and asks for confirmation; without a terminal, it requires
 --yes. If a selected key changes after the preview, nothing is written, and the exit code is 4.
+Expiry is no such change. If the writers cannot be stopped, add --force.
 
 {moments.HELP}"""
 STAGED = """\
 regatta: this rollback is too large for one transaction. The node will copy the whole table, which
 needs time, disk space and permissions on all keys, and then switch to the copy in one step.
-Watchers and follower clusters will read the table again, as after a restore."""
+Watchers of these keys and follower clusters will read them again, as after a restore."""
 DROPS_HISTORY = """\
 regatta: warning: this rollback cannot be undone. --history.max-bytes leaves no room for the present
 values, so the table's history starts over. To keep the present state, take a backup first."""
+progress_poll_s = 0.25
 
 
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
+    if options.force and options.unchanged_since:
+        parser().error("--force and --unchanged-since cannot be combined")
     keys = selection.chosen(options)
     subject = selection.described(keys, options.table)
     with connected(options) as client, conflict_explained():
         table = client.table(os.fsencode(options.table))
-        if options.to is None:
-            options.to = before_last_change(table, keys)
         preview = table.rollback(
             options.to,
             **keys,
+            last_change=options.to is None,
             dry_run=True,
+            force=options.force,
             unchanged_since=options.unchanged_since or 0,
             timeout_s=options.timeout or math.inf,
         )
@@ -67,31 +72,52 @@ def run(arguments: Sequence[str]) -> int:
         print_notice("\n".join(preview_lines(preview)))
         print_warnings(preview)
         if options.yes or is_confirmed(f"Roll back {subject} to revision {preview.to_revision}?"):
-            print_result(applied(table, keys, preview, options), options.format)
+            with progress_shown(table, preview) if preview.is_staged else nullcontext():
+                result = applied(table, keys, preview, options)
+            print_result(result, options.format)
         else:
             print_notice("regatta: nothing was written")
     return SUCCESS
 
 
-def before_last_change(table: "Table", keys: selection.Selection) -> int:
-    """Return the revision before the last change to the keys. Raises CommandError without one."""
-    for change in table.history(**keys, limit=1, keys_only=True):
-        return change.revision - 1
-    raise CommandError(
-        "the history has no change to undo", "`regatta tables` shows how far the history reaches."
-    )
-
-
 @contextmanager
 def conflict_explained() -> Iterator[None]:
-    """Raise CommandError if the rollback fails because a selected key has changed."""
-    from regatta_client import Aborted
+    """Raise CommandError if the rollback fails because a selected key has changed, or none has."""
+    from regatta_client import Aborted, FailedPrecondition, Reason
 
     try:
         yield
     except Aborted as error:
-        remedy = "`regatta history` shows the new changes."
+        remedy = "`regatta history` shows the new changes; --force rolls back in spite of them."
         raise CommandError(error.text, remedy, exit_code=CONDITION_FALSE) from None
+    except FailedPrecondition as error:
+        if error.reason != Reason.NO_CHANGE_TO_UNDO:
+            raise
+        remedy = "`regatta tables` shows how far the history reaches."
+        raise CommandError("the history has no change to undo", remedy) from None
+
+
+@contextmanager
+def progress_shown(table: "Table", preview: "Rollback") -> Iterator[None]:
+    """Show the progress of a staged rollback until the block exits."""
+    from regatta_client import RegattaError
+
+    total, has_ended = changed_count(preview), threading.Event()
+
+    def poll(show: progress_bar.ProgressCallback) -> None:
+        done = 0
+        while not has_ended.is_set():
+            show(done, done)
+            with suppress(RegattaError):  # the rollback itself reports errors
+                if not has_ended.wait(progress_poll_s):
+                    done = max(done, int(total * (table.rollback_progress() or 0)))
+
+    with progress_bar.shown("rolling back", total) as show:
+        threading.Thread(target=poll, args=[show], daemon=True).start()
+        try:
+            yield
+        finally:
+            has_ended.set()
 
 
 def applied(
@@ -103,7 +129,8 @@ def applied(
             lambda required: table.rollback(
                 preview.to_revision or options.to,  # a time before the first write has no revision
                 **keys,
-                unchanged_since=options.unchanged_since or preview.revision,
+                unchanged_since=0 if options.force else options.unchanged_since or preview.revision,
+                force=options.force,
                 timeout_s=options.timeout or math.inf,
                 require_undo=required,
             ),
@@ -135,7 +162,9 @@ def counts_text(rollback: "Rollback", *verbs: str) -> str:
     counts = zip((rollback.created, rollback.changed, rollback.deleted), verbs, strict=True)
     found = ", ".join(f"{counted(count, 'key')} {verb}" for count, verb in counts if count)
     expired = f"; {counted(rollback.expired, 'expired key')} cannot come back"
-    return (found or "nothing to change") + (expired if rollback.expired else "")
+    locks = f"; {counted(rollback.locks, 'key')} of etcd's locks left alone"
+    notes = (expired if rollback.expired else "") + (locks if rollback.locks else "")
+    return (found or "nothing to change") + notes
 
 
 def print_result(rollback: "Rollback", form: str) -> None:
@@ -144,7 +173,7 @@ def print_result(rollback: "Rollback", form: str) -> None:
         listed = [
             differences.difference_fields(one, keys_only=False) for one in rollback.differences
         ]
-        print_text(to_json(rollback._asdict() | {"differences": listed}))
+        print_text(to_json(rollback._asdict() | {"differences": listed, "locks": rollback.locks}))
     elif rollback.written_revision:
         revisions = f"revision {rollback.to_revision} as revision {rollback.written_revision}"
         counts = counts_text(rollback, "created", "changed", "deleted")
@@ -172,6 +201,12 @@ def parser() -> Parser:
     )
     found.add_argument("--yes", action="store_true", help="do not ask for confirmation")
     found.add_argument("--dry-run", action="store_true", help="only show what would change")
+    found.add_argument(
+        "--force",
+        action="store_true",
+        help="roll back although the keys are being written; a write during the rollback may be "
+        "kept or undone",
+    )
     found.add_argument(
         "--unchanged-since",
         type=number,

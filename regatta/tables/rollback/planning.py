@@ -94,7 +94,7 @@ def keys_changed(when: str = "during the rollback") -> Aborted:
     """Return the error for a rollback that other writes have overtaken."""
     return Aborted(
         f"the selected keys have changed {when}, and nothing was rolled back: review the rollback "
-        "again, or stop the writers first. If they cannot be stopped, force it",
+        "again, or stop the writers first",
         reason=Reason.CONFLICT,
     )
 

@@ -6,7 +6,7 @@ One node reads its history, and proposes the result as ordinary writes, so the r
 import asyncio
 import logging
 from collections.abc import Hashable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import count
 from typing import NamedTuple
 
@@ -25,6 +25,7 @@ from regatta.storage import TableState
 from regatta.storage._quotas import check_quota
 from regatta.storage.table_meta import TableRole
 from regatta.tables.engine import Engine, readable
+from regatta.tables.engine.client_changes import before_last_change
 from regatta.tables.engine.undo_protection import WHOLE_TABLE, ChangedKeys, protect_undo
 from regatta.tables.history.change_pages import KeySelection
 from regatta.tables.history.timeline import Moment, Timeline
@@ -67,7 +68,7 @@ async def roll_back(
     requester: Requester,
     name: bytes,
     keys: KeySelection,
-    to: Moment,
+    to: Moment | None,
     *,
     unchanged_since: int = 0,
     dry_run: bool = False,
@@ -75,14 +76,21 @@ async def roll_back(
     force: bool = False,
     require_undo: bool = False,
 ) -> RollbackResponse:
-    """Return the selected keys to their state at *to*. The header has only the revision.
+    """Return the selected keys to their state at *to*, or else before their last change.
 
-    With *force*, writes to these keys during the rollback are no conflict.
+    With *force*, writes to them during the rollback are no conflict. The header of the response has
+    only the revision.
     """
     await engine.catch_up(name)
     async with engine.history.holds.hold(name) as hold:
+        newest = 0
+        if to is None:
+            newest = engine.revision_of(name)[0]
+            to = Moment(await before_last_change(engine, requester.client, name, keys, newest))
         for attempt in count():
             plan = plan_of(engine, requester, name, keys, to)
+            if newest and not attempt:  # a later write must be a conflict, and not be undone
+                plan = replace(plan, revision=newest)
             hold.revision = min(plan.to_revision, unchanged_since or plan.to_revision)
             if unchanged_since:
                 await plan.check_unchanged(unchanged_since)
