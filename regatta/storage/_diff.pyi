@@ -21,6 +21,7 @@ class DiffScan:
         now_ms: int = 0,
         is_exact: bool = False,
         with_writes: bool = False,
+        with_ttls: bool = False,
         is_undelete: bool = False,
     ) -> DiffScan:
         """*before* and *after* are a table id and a revision of its era, or 0 for its newest.
@@ -28,8 +29,8 @@ class DiffScan:
         The page ends after *changes_max* differences, of which the first *listed_max* are encoded
         as the field *number*. With *now_ms*, the page also has the writes that lead from *before*
         to *after* at that time; *with_writes* gives them regardless of the time. With *is_exact*,
-        keys also differ in their expiry times. With *is_undelete*, the puts are whole records, and
-        include those of leases.
+        keys also differ in their expiry times; *with_ttls* and *now_ms* only if they were written.
+        With *is_undelete*, the puts are whole records, and include those of leases.
         """
 
     @property

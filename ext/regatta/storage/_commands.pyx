@@ -791,6 +791,9 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
         return code
     group.meta.role, group.meta.upstream = command.meta.role, command.meta.upstream
     group.meta.promotion = Promotion(0, 0, 0)
+    if restored.purpose == PURPOSE_UNDELETE:
+        group.meta.options, group.meta.quota_keys = command.meta.options, command.meta.quota_keys
+        group.meta.has_logical_quota |= has_quota(&group.meta) != 0
     code = (table_reveal(run.tables, txn, group)
             or restore_end(run.tables, txn, group, restored, command.restore.incarnation))
     if code == 0:

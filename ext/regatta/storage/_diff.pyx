@@ -55,6 +55,7 @@ cdef class DiffScan:
     cdef bint keys_only
     cdef bint is_exact          # expiry times are compared, and written as they are
     cdef bint has_writes
+    cdef bint has_ttls          # expiry times are compared, except for renewals
     cdef bint is_undelete
     cdef uint32_t number
     cdef size_t listed_left, changes_left, visits_left
@@ -68,11 +69,12 @@ cdef class DiffScan:
     def __cinit__(self, ReadSnapshot snapshot not None, tuple before not None, tuple after not None,
                   bytes key not None, bytes range_end not None, *, uint32_t number, size_t listed_max,
                   size_t changes_max, bint keys_only=False, uint64_t now_ms=0, bint is_exact=False,
-                  bint with_writes=False, bint is_undelete=False):
+                  bint with_writes=False, bint with_ttls=False, bint is_undelete=False):
         cdef Query query
         self.snapshot, self.bounds = snapshot, (key, range_end)
         self.keys_only, self.number, self.now_ms = keys_only, number, now_ms
         self.is_exact, self.has_writes = is_exact, with_writes or now_ms != 0
+        self.has_ttls = with_ttls or now_ms != 0
         self.listed_left, self.changes_left = listed_max, changes_max
         self.visits_left = limits.scan_visits_max
         memset(&query, 0, sizeof(query))
@@ -170,7 +172,7 @@ cdef class DiffScan:
     cdef inline bint _has_other_ttl(self, const Record *old, const Record *new) noexcept nogil:
         """Return whether two expiry times count as different. A rollback does not undo renewals."""
         return old.deadline_ms != new.deadline_ms and (
-            self.is_exact or 0 < self.now_ms < new.deadline_ms and old.mod_revision != new.mod_revision)
+            self.is_exact or self.has_ttls and self.now_ms < new.deadline_ms and old.mod_revision != new.mod_revision)
 
     cdef int _roll_back(self, Slice key, const Scan *before, const Record *old, const Scan *after,
                         Record *new) noexcept nogil:

@@ -14,7 +14,7 @@ from regatta_client.blocking.bulk import as_one_change, put_encoded
 from regatta_client.blocking.staging import Staging, operations_max
 
 in_flight_max = 4  # requests
-abandon_s = 2.0  # how long a failed load waits for a write to a hidden table
+abandon_s = 2.0  # how long a failed load waits for a write to a staged table
 pairs_max, bytes_max = 1000, 1 << 20  # per request; the last value may exceed the byte limit
 # After this many puts, input that arrives faster than it is stored is sent in larger requests.
 large_after = 16_000
@@ -55,7 +55,7 @@ def table_writer(table: Table) -> "BulkWriter":
 
 
 def staging_writer(staging: Staging) -> "BulkWriter":
-    """Return a writer that fills a hidden table, one request at a time."""
+    """Return a writer that fills a staged table, one request at a time."""
     return BulkWriter(lambda batch: staging.write_encoded(batch.encoded()), is_concurrent=False)
 
 

@@ -98,7 +98,7 @@ def encoded_size(parts: Iterable[Condition | Put | Delete]) -> int:
 
 
 def stage(table: Table, plan: SyncPlan, undo: UndoGuard) -> SyncStep:
-    """Write a plan to a hidden copy of the table, and switch to that."""
+    """Write a plan to a staged copy of the table, and switch to that."""
     prefix = plan.scope.prefix
     try:
         with table.stage(copy=True, prefix=prefix, unchanged_since=plan.revision) as staging:

@@ -166,7 +166,7 @@ class Timeline:
         """Raise the errors of `view` unless the history has all changes after a revision."""
         self.view(Moment(revision))
         if 0 < revision < self.oldest.floor:  # its era is detached
-            raise compacted(f"the history after revision {revision}", self.oldest)
+            raise self._compacted(f"the history after revision {revision}", self.oldest)
 
     def check_not_deleted(self) -> None:
         """Raise NotFound with advice if the table is deleted."""

@@ -108,6 +108,7 @@ class WriteSearch:
                 number=0,
                 listed_max=0,
                 changes_max=1,
+                with_ttls=True,
             )
             yield
             while not scan.work(comparison_step_ns):

@@ -4,8 +4,6 @@ Every replica copies the table, the writes change the copy, and the last entry s
 Meanwhile other writes change both tables; a client's write to the selected keys is a conflict.
 """
 
-from collections.abc import Awaitable, Callable
-
 from regatta.base import limits
 from regatta.base.errors import Aborted, Outcome, Reason, RegattaError, Unavailable, handed_over
 from regatta.pb.mvcc_pb2 import Command
@@ -40,14 +38,11 @@ class StagedRollback:
         self._changed: tuple[bytes, bytes] | None = None
         self.created = 0
 
-    async def run(self, prepare: Callable[[], Awaitable[object]] | None = None) -> int:
-        """Return the revision of the swap, which *prepare* precedes. An error deletes the copy."""
+    async def run(self, fields: Command | None = None) -> int:
+        """Return the revision of the swap, by default of the changed range. Cleans up on errors."""
         try:
             await self._stage()
-            is_partial = self._staged.purpose == Purpose.ROLLBACK
-            return await self._staged.finish(
-                limited_to(self._changed if is_partial else None), prepare
-            )
+            return await self._staged.finish(fields or limited_to(self._changed))
         except BaseException as error:
             if self._staged.position:
                 self._staged.abandon()

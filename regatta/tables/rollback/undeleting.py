@@ -5,6 +5,7 @@ import logging
 from regatta.base import limits
 from regatta.base.errors import Aborted, FailedPrecondition, NotFound, Reason, RegattaError
 from regatta.base.printable import client_name, table_name
+from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.regatta_pb2 import HistoryChange, UndeleteTableResponse
 from regatta.storage import ReadSnapshot
 from regatta.storage._diff import DiffScan
@@ -17,7 +18,7 @@ from regatta.tables.history.timeline import Moment, Timeline
 from regatta.tables.rollback.planning import RollbackPlan
 from regatta.tables.rollback.rolling_back import Requester
 from regatta.tables.rollback.staging import StagedRollback
-from regatta.tables.staging.options import restore_options
+from regatta.tables.staging.options import options_for, restore_options
 from regatta.tables.staging.policy import Purpose
 from regatta.tables.staging.staged_table import ALL_KEYS, StagedTable, discard_if_hidden
 
@@ -69,16 +70,23 @@ async def undelete(engine: Engine, requester: Requester, name: bytes) -> Undelet
         )
         staged = StagedTable(engine, replica, Purpose.UNDELETE, author=requester.author)
         writes = StagedRollback(plan, staged)
-        options = deleted.options
-        if not staged.is_stated:  # the replicas would apply the quotas to the undelete itself
-            options = TableOptions(options.history_retention_ms)
         try:
-            revision = await writes.run(lambda: restore_options(staged, options))
+            revision = await writes.run(await swap_fields(staged, deleted.options))
         except RegattaError as error:
             await discard_if_hidden(engine, name)
             raise explained(engine, plan, error) from None
     log.info("undeleted table %s for %s", table_name(name), client_name(requester.peer))
     return UndeleteTableResponse(revision=revision, key_count=writes.created)
+
+
+async def swap_fields(staged: StagedTable, saved: TableOptions) -> Command:
+    """Return the fields with which the swap brings back the table's options."""
+    if not staged.is_stated:  # without quotas, which these replicas would apply to the undelete
+        await restore_options(staged, TableOptions(saved.history_retention_ms))
+        return Command()
+    with staged.engine.snapshot() as snapshot:
+        table = staged.table(snapshot)
+    return Command(meta={"options": (options_for(table, saved) if table else saved)._asdict()})
 
 
 def explained(engine: Engine, plan: UndeletePlan, error: RegattaError) -> RegattaError:

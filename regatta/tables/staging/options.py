@@ -21,14 +21,19 @@ async def restore_options(staged: StagedTable, saved: TableOptions) -> bool:
     with engine.snapshot() as snapshot:
         table = staged.table(snapshot)
     if table is not None and is_new(table):
-        # The options of a hidden table are those of another operation, rather than of an operator.
-        own, is_hidden = table.meta.options, table.meta.is_hidden
-        retention_ms = saved.history_retention_ms
-        if retention_ms != own.history_retention_ms and (is_hidden or not own.history_retention_ms):
-            await engine.change(replica, retention_command(retention_ms))
-        if saved.quotas != own.quotas and (is_hidden or not any(own.quotas)):
-            await engine.change(replica, quota_command(*saved.quotas))
+        own, wanted = table.meta.options, options_for(table, saved)
+        if wanted.history_retention_ms != own.history_retention_ms:
+            await engine.change(replica, retention_command(wanted.history_retention_ms))
+        if wanted.quotas != own.quotas:
+            await engine.change(replica, quota_command(*wanted.quotas))
     return True
+
+
+def options_for(table: TableState, saved: TableOptions) -> TableOptions:
+    """Return the *saved* options, except where an operator has set those of the new table."""
+    own = TableOptions() if table.meta.is_hidden else table.meta.options
+    quotas = own.quotas if any(own.quotas) else saved.quotas
+    return TableOptions(own.history_retention_ms or saved.history_retention_ms, *quotas)
 
 
 def is_new(table: TableState) -> bool:

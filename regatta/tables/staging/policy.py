@@ -80,7 +80,7 @@ _FATES = {
     "revision_offset":   (RESET,  KEPT,   KEPT,   RESET,   KEPT,    KEPT,  KEPT,      KEPT),
     "key_space":         (RESET,  RESET,  SOURCE, RESET,   KEPT,    KEPT,  KEPT,      KEPT),
     "options":           (IF_NEW, KEPT,   KEPT,   IF_NEW,  KEPT,    KEPT,  KEPT,      KEPT),
-    "has_logical_quota": (KEPT,   KEPT,   KEPT,   KEPT,    KEPT,    KEPT,  KEPT,      KEPT),
+    "has_logical_quota": (IF_NEW, KEPT,   KEPT,   IF_NEW,  KEPT,    KEPT,  KEPT,      KEPT),
     "is_hidden":         (RESET,  RESET,  RESET,  RESET,   RESET,   RESET, RESET,     KEPT),
 }
 # fmt: on

@@ -299,7 +299,7 @@ class StagedTable:
             table = self.table(snapshot)
             if table is None or table.incarnation != incarnation:
                 return 0
-            return line_of(snapshot, table.group) + table.meta.revision_offset
+            return line_of(snapshot, table) + table.meta.revision_offset
 
     async def write_instead(self, command: bytes) -> int:
         """Propose a command that changes the table itself, and return its revision."""

@@ -59,6 +59,7 @@ from tests.unit.storage.storage import GROUP, dump, running, settle
 PATH = Path(__file__).parent / "formats" / f"{format_version}.txt"
 NOW_MS, ID = 1_700_000_000_000, bytes(range(16))
 FLOOR = 9  # the revisions of the last two tables start above this
+HIDDEN = Command(meta={"is_hidden": True}).SerializeToString()
 Log = dict[str, Command | bytes]  # commands by their descriptions
 
 
@@ -148,6 +149,8 @@ def catalogue_log() -> Log:
         "create etcd": table_creation(b"etcd", ID),
         "create etcd copy": followed_creation(b"etcd copy"),
         "create replaced": table_creation(b"replaced", ID),
+        "create hidden": table_creation(b"hidden", ID).SerializeToString() + HIDDEN,
+        "create undeleted": table_creation(b"undeleted", ID).SerializeToString() + HIDDEN,
     }
 
 
@@ -293,6 +296,24 @@ def replacement_log() -> Log:
     }
 
 
+def undeleted_log() -> Log:
+    def part(kind: int, purpose: str, **fields: object) -> bytes:
+        restore = {"id": ID, "incarnation": ID if kind == Command.FINISH_RESTORE else b""}
+        return with_purpose(Command(type=kind, restore=restore, **fields), purpose=purpose)
+
+    record = KeyValue(key=b"a", value=b"1", create_revision=2, mod_revision=3)
+    selected = {"kv": KeyValue(key=b"a"), "range_end": b"b"}
+    options = {"options": {"history_retention_ms": 60_000, "quota_keys": 5}}
+    return {
+        "part of an undelete": part(Command.PUT_BATCH, "UNDELETE", batch=[record]),
+        "finish an undelete": part(Command.FINISH_RESTORE, "UNDELETE", meta=options),
+        "begin a change": Command(kv=KeyValue(key=b"b")),
+        "continue a change": Command(kv=KeyValue(key=b"c"), change_id=FLOOR + 3),
+        "copy for a rollback": part(Command.STAGE_KEYS, "ROLLBACK", pairs_max=9, **selected),
+        "swap a range": part(Command.FINISH_RESTORE, "ROLLBACK", **selected),
+    }
+
+
 def key_space_log() -> Log:
     txn, put, grant = key_spaces.etcd_txn, key_spaces.etcd_put, key_spaces.grant
     is_missing = rpc.Compare(key=b"held", target=rpc.Compare.CREATE, create_revision=0)
@@ -390,6 +411,9 @@ def data_lines(path: Path) -> list[str]:
         sent = as_sent(machine, GROUP + 6, apply(machine, GROUP + 6, key_space_log(), lines))
         apply(machine, GROUP + 7, key_space_copy_log(sent), lines)
         apply(machine, GROUP + 8, replacement_log(), lines)
+        close = Command(type=Command.CLOSE_TABLE).SerializeToString() + HIDDEN
+        apply(machine, GROUP + 9, {"close a hidden table": close}, lines)
+        apply(machine, GROUP + 10, undeleted_log(), lines)
         apply(machine, META_GROUP, role_log(len(catalogue_log()) + 1), lines)
         machine.add_piece(GROUP, encode_head(PieceRequest(), table, 0, b""))
         settle(machine)
