@@ -20,6 +20,7 @@ cdef struct Rebase:
     Table *staged
     uint64_t revision           # of the keys that differ; no record of the table has it
     MDB_cursor *source          # for the table
+    bint is_at_key              # the last key was found in the table
     MDB_cursor *target          # for the staged table
 
 # Call rebase_close afterwards, also after an error.

@@ -15,10 +15,13 @@ from regatta.storage._record cimport (
 from regatta.storage._scan cimport Query, compare_bytes, key_in_range, pass_leases
 from regatta.storage._undo cimport user_key
 
+cdef enum:
+    NEIGHBOURS_MAX = 6          # about as many comparisons as a search within a page
+
 
 cdef int rebase_open(Rebase *rebase, MDB_txn *txn, MDB_dbi data, const Group *group, Table *staged,
                      uint64_t revision) noexcept nogil:
-    rebase[0] = Rebase(txn, data, group, staged, revision, NULL, NULL)
+    rebase[0] = Rebase(txn, data, group, staged, revision, NULL, False, NULL)
     return cursor_open(txn, data, &rebase.source) or cursor_open(txn, data, &rebase.target)
 
 
@@ -38,7 +41,7 @@ cdef int rebase_put(Rebase *rebase, const Pair *pair) noexcept nogil:
     record.deadline_ms, record.lease, record.version = pair.deadline_ms, pair.lease, has_versions
     if rebase.group.table.key_count:
         stored_key(room, rebase.group.table.id, pair.key, &key)
-        code = cursor_get(rebase.source, &key, &value, MDB_SET_KEY)
+        code = _find_old(rebase, &key, &value)
     if code != 0 and code != MDB_NOTFOUND:
         return code
     if code == 0 and record_parse(&value, &old) == 0:
@@ -49,6 +52,20 @@ cdef int rebase_put(Rebase *rebase, const Pair *pair) noexcept nogil:
         elif has_versions:
             record.version = version_of(&old) + 1
     return _store(rebase, pair.key, &record)
+
+
+cdef inline int _find_old(Rebase *rebase, MDB_val *key, MDB_val *value) noexcept nogil:
+    """Find a record of the table. Keys usually arrive in order, so try the next ones first."""
+    cdef int code, order, left = NEIGHBOURS_MAX if rebase.is_at_key else 0
+    cdef MDB_val found
+    while left and cursor_get(rebase.source, &found, value, MDB_NEXT) == 0:
+        order = compare_bytes(<uint8_t *>found.mv_data, found.mv_size, <uint8_t *>key.mv_data, key.mv_size)
+        if order == 0:
+            return 0
+        left = left - 1 if order < 0 else 0
+    code = cursor_get(rebase.source, key, value, MDB_SET_KEY)
+    rebase.is_at_key = code == 0
+    return code
 
 
 cdef int rebase_load(Rebase *rebase, const Pair *pair) noexcept nogil:

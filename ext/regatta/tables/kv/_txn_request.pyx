@@ -39,11 +39,11 @@ cdef uint64_t answer_bytes_max = limits.txn_answer_bytes_max
 cdef int64_t fields_max = limits.request_fields_max
 
 
-cdef int exceeded_list(Slice message, size_t operations_max) noexcept nogil:
+cdef int exceeded_list(Slice message, size_t operations_max, int *lists) noexcept nogil:
     """Return the index of the list in which the count exceeds *operations_max*, or -1.
 
     Returns TOO_MANY_FIELDS if the message has far more fields than that many operations can have.
-    Malformed messages are not rejected here.
+    Malformed messages are not rejected here. *lists* gets a bit for the field of each list in a Txn.
     """
     cdef Field field, part
     cdef size_t count = 0
@@ -55,6 +55,7 @@ cdef int exceeded_list(Slice message, size_t operations_max) noexcept nogil:
         if (field.kind == KIND_BYTES and depth == 0
                 and TXN_COMPARE_FIELD <= field.number - 1 <= TXN_FAILURE_FIELD):
             count += 1
+            lists[0] |= 1 << (field.number - 1)
             if count > operations_max:
                 return field.number - 1 - TXN_COMPARE_FIELD
             # Operations have one more level of messages.
@@ -82,9 +83,10 @@ cdef class TxnBytes:
 
     cdef readonly bytes message
     cdef Write write
+    cdef int lists              # those that are not empty; each needs a pass over the whole message
 
     def __cinit__(self, bytes message not None, size_t operations_max=limits.txn_operations_max):
-        cdef int list_index = exceeded_list(slice_of(message), operations_max)
+        cdef int list_index = exceeded_list(slice_of(message), operations_max, &self.lists)
         if list_index == TOO_MANY_FIELDS:
             raise too_many_fields()
         if list_index >= 0:
@@ -98,7 +100,7 @@ cdef class TxnBytes:
     cdef bint compares_decode(self) noexcept:
         cdef Slice rest = self.write.message, part
         cdef Comparison comparison
-        while next_message(&rest, TXN_COMPARE_FIELD + 1, &part) == 1:
+        while self.lists >> TXN_COMPARE_FIELD & 1 and next_message(&rest, TXN_COMPARE_FIELD + 1, &part) == 1:
             if comparison_decode(part, &comparison) < 0:
                 return False
         return True
@@ -186,7 +188,7 @@ cdef class TxnBytes:
         """Return the first validation error in one of the transaction's lists."""
         cdef Slice rest = self.write.message, part
         cdef Fault fault
-        while next_message(&rest, number + 1, &part) == 1:
+        while self.lists >> number & 1 and next_message(&rest, number + 1, &part) == 1:
             if number == TXN_COMPARE_FIELD:
                 fault = fault_of_comparison(part, value)
             else:

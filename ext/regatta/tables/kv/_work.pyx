@@ -8,7 +8,7 @@ from regatta.base.wire._command cimport (
 )
 
 cdef enum:
-    BATCH_BYTES_A_US = 64       # bytes of Kafka records applied per microsecond
+    BATCH_BYTES_A_US = 64       # bytes of Kafka records or staged keys applied per microsecond
 
 
 cdef int64_t txn_work_us(Slice message, uint32_t first_field) noexcept nogil:
@@ -40,6 +40,6 @@ def command_work_us(bytes command not None):
         return WORK_RANGE_US if decoded.range_end.size else WORK_SINGLE_US
     if decoded.type == COMMAND_REVOKE_LEASE or decoded.type == COMMAND_ETCD_TXN and decoded.pairs_max:
         return WORK_RANGE_US
-    if decoded.type == COMMAND_TXN:
+    if decoded.type == COMMAND_TXN and not decoded.has_restore:     # which has only single keys
         return txn_work_us(decoded.txn, TXN_COMPARE_FIELD)
     return WORK_SINGLE_US + len(command) // BATCH_BYTES_A_US

@@ -323,7 +323,7 @@ cdef bytes encode_command(const Write *write):
     if write.kind == WRITE_TXN:
         at = number_write(at, 2, COMMAND_TXN)
         at = head_write(at, 7, write.txn_size)
-        _txn_write(at, write.message)
+        _txn_write(at, write.message, write.txn_size)
         at = far_number_write(at + write.txn_size, COMMAND_ANSWER_BYTES_MAX_FIELD,
                               write.answer_bytes_max)
         at = far_number_write(at, COMMAND_TIME_FIELD, txn_time(write))
@@ -335,7 +335,7 @@ cdef bytes encode_command(const Write *write):
 
 cdef bytes encode_txn(const Write *write):
     cdef bytes txn = PyBytes_FromStringAndSize(NULL, write.txn_size)
-    _txn_write(<uint8_t *>PyBytes_AS_STRING(txn), write.message)
+    _txn_write(<uint8_t *>PyBytes_AS_STRING(txn), write.message, write.txn_size)
     return txn
 
 
@@ -400,12 +400,13 @@ cdef void _single_write(uint8_t *at, const Write *write) noexcept nogil:
     far_number_write(at, COMMAND_CHANGE_ID_FIELD, write.change_id)
 
 
-cdef void _txn_write(uint8_t *at, Slice message) noexcept nogil:
+cdef void _txn_write(uint8_t *at, Slice message, size_t txn_size) noexcept nogil:
+    cdef const uint8_t *end = at + txn_size
     cdef uint32_t number
     cdef Slice rest, part
     for number in range(TXN_COMPARE_FIELD, TXN_FAILURE_FIELD + 1):
         rest = message
-        while next_message(&rest, number + 1, &part) == 1:
+        while at < end and next_message(&rest, number + 1, &part) == 1:
             at = head_write(at, number, part.size)
             memcpy(at, part.data, part.size)
             at += part.size
