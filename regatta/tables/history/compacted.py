@@ -4,7 +4,7 @@ The log has its own retention, so it still has them. Trimming the history hides 
 Call these functions on the event loop's thread.
 """
 
-from enum import Enum, auto
+from enum import Enum
 
 from regatta.base import limits
 from regatta.base.errors import OutOfRange, Reason
@@ -27,10 +27,10 @@ from regatta.tables.history.revisions import (
 class Clearance(Enum):
     """Which of the changes before a compaction a reader may get."""
 
-    NONE = auto()
+    NONE = 1
     # Those that were about to be sent: the watch is running, and has nearly caught up.
-    IN_FLIGHT = auto()
-    ALL = auto()  # for members, administrators, and streams that were checked when they began
+    IN_FLIGHT = 2
+    ALL = 3  # for members, administrators, and streams that were checked when they began
 
 
 def check_clearance(

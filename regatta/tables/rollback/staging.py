@@ -58,7 +58,7 @@ class StagedRollback:
         except RegattaError as error:  # only the swap changes the table
             text, noun = str(error), POLICIES[self._staged.purpose].noun
             if isinstance(error, Unavailable):  # the rest is about the outcome of one step
-                text = f"{text.partition(':')[0]}: nothing was written, so retry the {noun}"
+                text = f"{str(error).partition(':')[0]}: nothing was written, so retry the {noun}"
             raise error.replace(text, outcome=Outcome.NOT_APPLIED) from None
 
     async def _copy(self) -> None:

@@ -8,20 +8,19 @@ from enum import Enum, IntEnum
 from typing import NamedTuple
 
 from regatta.base import limits
-from regatta.pb.mvcc_pb2 import Command
 
 
 class Purpose(IntEnum):
-    """Why a table is staged."""
+    """Why a table is staged; as in Command.Restore.Purpose."""
 
-    RESTORE = Command.Restore.RESTORE  # also a migration from etcd
-    REFILL = Command.Restore.REFILL
-    FOLLOWER_COPY = Command.Restore.FOLLOWER_COPY  # also a rewind
-    UNDELETE = Command.Restore.UNDELETE
-    ROLLBACK = Command.Restore.ROLLBACK
-    SYNC = Command.Restore.SYNC
-    REPLACEMENT = Command.Restore.REPLACEMENT
-    DRY_RUN = Command.Restore.DRY_RUN
+    RESTORE = 1  # also a migration from etcd
+    REFILL = 2
+    FOLLOWER_COPY = 3  # also a rewind
+    UNDELETE = 4
+    ROLLBACK = 5
+    SYNC = 6
+    REPLACEMENT = 7
+    DRY_RUN = 8
 
 
 class StagingPolicy(NamedTuple):

@@ -1,6 +1,7 @@
 """Events that replace a table or drop its history, and failures of nodes."""
 
 from collections.abc import Callable
+from dataclasses import replace
 
 import grpc
 
@@ -100,11 +101,12 @@ def undelete(run: Run, deleted: int) -> None:
     response = any_leader(run).call("Tables/Undelete", name=run.name)
     plan = rollbacks.plan_of(run, ALL_KEYS, deleted, deleted - 1)
     assert response.key_count == len(plan.differences)
-    # The table exists for some revisions before its keys return.
-    created = response.revision - bool(plan.differences)
-    run.reference.steps.append(run.reference.draft(created))
-    if plan.differences:
-        rollbacks.apply(run, plan, deleted, response.revision)
+    # The revisions in which the keys were staged are those of an empty table.
+    run.reference.steps.append(run.reference.draft(response.revision - 1))
+    step = run.reference.draft(response.revision, HistoryChange.TABLE_ROLLED_BACK)
+    earlier = run.reference.at(deleted - 1).after
+    step.after = {one.key: replace(earlier[one.key]) for one in plan.differences}
+    run.append(step)
     run.seen["table: undelete"] += bool(plan.differences)
 
 

@@ -1,5 +1,6 @@
 """A reference for the history of one table name, which keeps a full copy of every revision."""
 
+import math
 from bisect import bisect_right
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
@@ -176,8 +177,19 @@ class Reference:
         return self.steps[self.index_at(after) + 1 : self.index_at(last) + 1]
 
     def differences(
-        self, first: int, second: int, keys: Keys, keys_only: bool = False
+        self,
+        first: int,
+        second: int,
+        keys: Keys,
+        keys_only: bool = False,
+        ttls_after_ms: float = math.inf,
     ) -> list[Difference]:
+        """Keys also differ in a written expiry time, if the second one is after *ttls_after_ms*."""
+
+        def has_other_ttl(old: Version, new: Version) -> bool:
+            is_written = old.mod_revision != new.mod_revision
+            return is_written and old.deadline_ms != new.deadline_ms > ttls_after_ms
+
         def content(version: Version | None) -> tuple[bytes, bool] | None:
             return version and (version.value, version.deadline_ms > 0)
 
@@ -190,4 +202,5 @@ class Reference:
             )
             for key in sorted(filter(keys.has, {*before, *after}))
             if content(before.get(key)) != content(after.get(key))
+            or has_other_ttl(before[key], after[key])
         ]

@@ -39,8 +39,9 @@ def is_replaced(difference: Difference) -> bool:
 
 def plan_of(run: Run, keys: Keys, revision: int, to_revision: int) -> Plan:
     differences, expired, kept_ttls = [], 0, 0
-    for one in run.reference.differences(revision, to_revision, keys):
-        if 0 < one.after.deadline_ms < now_ms() + writes.HOUR_MS:  # a short TTL, which has ended
+    long_ms = now_ms() + writes.HOUR_MS
+    for one in run.reference.differences(revision, to_revision, keys, ttls_after_ms=long_ms):
+        if 0 < one.after.deadline_ms < long_ms:  # a short TTL, which has ended
             if one.before.deadline_ms:
                 kept_ttls += 1
                 one.after.deadline_ms = one.before.deadline_ms

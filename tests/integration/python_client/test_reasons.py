@@ -70,12 +70,12 @@ def test_batch_that_fails_after_a_flush_had_an_effect(db: Client, table: Table) 
     assert failure_of(table.put, "d", "") == ("QUOTA_EXCEEDED", "NOT_APPLIED")
 
 
-def test_staged_rollback_that_fails_at_its_swap_is_not_applied(db: Client, table: Table) -> None:
+def test_staged_rollback_over_the_quota_is_not_applied(db: Client, table: Table) -> None:
     for key in "xyz":
         revision = table.put(key, bytes(2**21)).revision
     table.delete_range(start="x")
-    db.tables.set_quota(table.name.decode(), max_keys=4)
     assert table.rollback(revision, start="x", dry_run=True).is_staged
+    db.tables.set_quota(table.name.decode(), max_keys=4)
     assert failure_of(table.rollback, revision, start="x") == ("QUOTA_EXCEEDED", "NOT_APPLIED")
     assert table.get("x") is None
 

@@ -210,10 +210,10 @@ def test_writes_leave_no_new_gc_tracked_objects(tmp_path: Path) -> None:
             await asyncio.gather(*[propose(engine, group, put(b"key")) for group in groups])
             await asyncio.sleep(0)
             gc.collect()
-            # The trimmer replaces these on its own schedule, whether or not there are writes.
-            periodic = "Kept", "HistoryUsage"
-            return sum(type(one).__name__ not in periodic for one in gc.get_objects())
+            return len(gc.get_objects())
 
+        # The trimmer replaces its objects on its own schedule, whether or not there are writes.
+        await engine.history.close()
         await write_all()
         gc.freeze()
         try:

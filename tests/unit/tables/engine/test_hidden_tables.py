@@ -107,7 +107,8 @@ async def test_discarding_keeps_an_earlier_deletion(engine):
 
 @on_engine
 async def test_dry_run_keeps_its_table(engine):
-    await stage(engine, await hide(engine), purpose="DRY_RUN", slot=4)
+    restore = {"id": ID, "next": 1, "purpose": "DRY_RUN", "slot": 4}
+    await engine.change(await hide(engine), Command(type=Command.TXN, restore=restore))
     assert not await engine.tables.discard_hidden(TABLE)
 
 

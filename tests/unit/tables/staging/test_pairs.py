@@ -10,6 +10,7 @@ from itertools import count, product
 import pytest
 
 from regatta.base.errors import Reason
+from regatta.pb.mvcc_pb2 import Command
 from regatta.storage import TableState
 from regatta.storage._history_reads import restoring_groups
 from regatta.storage.table_meta import TableMeta
@@ -34,6 +35,7 @@ QUICK = set(PAIRS[::16])
 
 def test_every_purpose_has_a_policy_and_an_operation():
     assert set(Purpose) == set(POLICIES) == set(RANKS)
+    assert dict(Command.Restore.Purpose.items()) == {"UNSTATED": 0, **Purpose.__members__}
     assert set(Purpose) <= {kind.purpose for kind, _ in OPERATIONS.values()}
 
 

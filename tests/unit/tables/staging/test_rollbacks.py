@@ -5,7 +5,8 @@ import asyncio
 import pytest
 
 from regatta.base import limits
-from regatta.base.errors import Aborted, InvalidArgument, ResourceExhausted
+from regatta.base.errors import Aborted, InvalidArgument, Outcome, Reason, ResourceExhausted
+from regatta.cluster.replica.table_commands import quota_command
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.regatta_pb2 import HistoryStatusRequest
 from regatta.server.api.history import HistoryService
@@ -148,6 +149,15 @@ async def test_dry_run_checks_the_quota_too(engine, both_sizes, dry_run, quotas)
     with pytest.raises(ResourceExhausted, match=f"its quota of {max(quotas)} "):
         await roll_back(engine, good, dry_run=dry_run)
     assert list(pairs(engine)) == [b"other"]
+
+
+@on_engine
+async def test_quota_that_is_set_meanwhile_applies(engine, pauses):
+    *_, good = await write(engine, put(b"k/1"), put(b"k/2"))
+    await write(engine, delete(b"k/2"))
+    error = await interrupted(engine, good, pauses, quota_command(0, 1))
+    assert (error.reason, error.outcome) == (Reason.QUOTA_EXCEEDED, Outcome.NOT_APPLIED)
+    assert list(pairs(engine)) == [b"k/1"]
 
 
 @on_engine
