@@ -5,7 +5,8 @@ from contextlib import suppress
 
 from regatta.base.errors import DataLoss
 from regatta.pb.mvcc_pb2 import CopyGap
-from regatta.storage._history_reads import change_before, era_from
+from regatta.pb.regatta_pb2 import HistoryChange
+from regatta.storage._history_reads import change_before, era_before, era_from
 from regatta.tables.engine import Timeline, readable
 from regatta.tables.history.timeline import known_until_ms
 
@@ -25,7 +26,10 @@ def unchanged_until(timeline: Timeline, revision: int) -> tuple[int, int]:
     """Return the last revision and time before the next change after *revision*, or zeroes."""
     ended = era_from(timeline.snapshot, timeline.name, revision)
     table = ended or readable(timeline.table)
-    if revision < table.era.floor:
+    # The revision that deletes a table may also be the first of its successor.
+    before = era_before(timeline.snapshot, timeline.name, revision)
+    is_deletion = before and before.cause == HistoryChange.TABLE_DELETED and revision <= before.end
+    if revision < table.era.floor or is_deletion:
         return 0, 0
 
     def change_up_to(last: int) -> tuple[int, int]:

@@ -18,7 +18,7 @@ from regatta.cli.registry import COMMANDS, OFFLINE_COMMANDS
 WORD = r"""(?:[^\s`'"\\]|'[^']*'|"(?:[^"\\]|\\.)*")+"""  # with its quotes
 IN_MESSAGE = rf"`(?P<pipe>[^`|]*\| )?regatta(?P<words>(?: {WORD})+)`(?P<elsewhere> (?:at|there)\b)?"
 # Commands that a message suggests without naming the table that it is about.
-NEED_TABLE = ("history", "tables undelete", "tables set-quota", "tables set-retention")
+NEED_TABLE = ("history", "rollback", "tables undelete", "tables set-quota", "tables set-retention")
 
 
 class Invocation(NamedTuple):
@@ -75,10 +75,12 @@ def completed(match: re.Match[str]) -> str:
     flags, table = running.get(Invocation())
     if words[0] not in COMMANDS or words[0] in OFFLINE_COMMANDS or "--help" in words:
         return match[0]
+    given = [word for word in words if re.fullmatch(r"--to=\d+", word)]
+    command = " ".join(word for word in words if word not in given)
     if match["elsewhere"]:
         flags = ["--address=URL"]
-    elif table and (command := " ".join(words)) in NEED_TABLE:
-        return f"`{command_line(command, table)}`"
+    elif table and command in NEED_TABLE:
+        return f"`{command_line(command, table, flags=given)}`"
     end = words.index("--") if "--" in words else len(words)
     words[end:end] = map(quoted, missing_in([word.lstrip("'") for word in words[:end]], flags))
     return f"`{match['pipe'] or ''}regatta {' '.join(words)}`{match['elsewhere'] or ''}"

@@ -25,6 +25,7 @@ from regatta.tables.staging.staged_table import ALL_KEYS, StagedTable, discard_i
 log = logging.getLogger("regatta.history")
 
 NO_TABLE = 0, 0  # no key has this table id
+searched_eras_max = 1000
 
 
 class UndeletePlan(RollbackPlan):
@@ -105,8 +106,8 @@ def explained(engine: Engine, plan: UndeletePlan, error: RegattaError) -> Regatt
 def exists_again(revision: int) -> FailedPrecondition:
     """Return the error for a table that was deleted after *revision*, and has new keys."""
     return FailedPrecondition(
-        "the table exists again: to replace its keys with the deleted ones, run `regatta rollback` "
-        f"on it with --to {revision}",
+        "the table exists again: to replace its keys with the deleted ones, run "
+        f"`regatta rollback --to={revision}`",
         reason=Reason.TABLE_EXISTS,
     )
 
@@ -114,9 +115,16 @@ def exists_again(revision: int) -> FailedPrecondition:
 def last_deletion(engine: Engine, name: bytes) -> EndedEra:
     """Return the era that the last deletion of a table has ended. Raises NotFound."""
     with engine.snapshot() as snapshot:
-        ended = era_before(snapshot, name)
+        newest, ended = era_before(snapshot, name), era_before(snapshot, name, or_detached=True)
+        for _ in range(searched_eras_max):
+            if ended is None or ended.cause == HistoryChange.TABLE_DELETED:
+                break
+            ended = era_before(snapshot, name, ended.last, or_detached=True)
     if ended is not None and ended.cause == HistoryChange.TABLE_DELETED:
-        return ended
+        if ended == newest:
+            return ended
+        if engine.tables.has(name):
+            raise exists_again(ended.last)
     if engine.tables.has(name):
         raise FailedPrecondition(
             "the table exists: there is nothing to undelete", reason=Reason.TABLE_EXISTS

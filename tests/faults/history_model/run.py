@@ -214,6 +214,8 @@ class Run:
         kinds = {change.kind for change in listed.changes if change.revision > synced}
         is_told = kinds & {HistoryChange.TABLE_COPIED, HistoryChange.TABLE_DELETED}
         assert is_told or listed.oldest_revision > synced, f"{node} does not list its copy"
+        # It drops the history that the sending node lacks, which may have been compacted.
+        node.floor_max = max(node.floor_max, *(one.floor_max for one in self.leaders))
         node.gaps.append((synced, listed.revision))
         node.log_floor = listed.revision
         self.seen["follower: copy"] += 1
