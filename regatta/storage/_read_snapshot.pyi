@@ -62,6 +62,7 @@ class RestoreState(NamedTuple):
     key_count: int
     table_id: int = 0  # of the staged keys
     purpose: int = 0  # a Command.Restore.Purpose
+    revision_floor: int = 0  # to which the swap raises the table's revision
 
 def stored_table(key: bytes, record: bytes) -> TableState:
     """Return the TableState in a group's record. Raises DataLoss if there is none."""

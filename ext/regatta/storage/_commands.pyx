@@ -11,7 +11,8 @@ from regatta.base.wire._command cimport (
     COMMAND_GRANT_LEASE, COMMAND_HAND_OVER, COMMAND_INCREMENT, COMMAND_INCREMENT_WITH_TTL, COMMAND_PUT, COMMAND_PUT_BATCH,
     COMMAND_RAISE_REVISION, COMMAND_REPLICATED, COMMAND_SEQUENCE, COMMAND_SEQUENCE_FIELD,
     COMMAND_SET_ROLE, COMMAND_STAGE_KEYS, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT,
-    PURPOSE_DRY_RUN, PURPOSE_FOLLOWER_COPY, PURPOSE_ROLLBACK, PURPOSE_SYNC, PURPOSE_UNDELETE, PURPOSE_UNSTATED,
+    PURPOSE_DRY_RUN, PURPOSE_FOLLOWER_COPY, PURPOSE_REPLACEMENT, PURPOSE_ROLLBACK, PURPOSE_SYNC, PURPOSE_UNDELETE,
+    PURPOSE_UNSTATED,
     RESULT_MORE_FIELD, RESULT_NUMBER_FIELD, RESULT_REST_FIELD, Command, Pair, Restore,
     changes_origin, changes_pairs, command_decode, count_version, empties_table, is_known, is_of_key_space,
     next_message, pair_decode,
@@ -718,6 +719,8 @@ cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
     if command.type == COMMAND_FINISH_RESTORE:
         if found.purpose:
             code = staging_check(txn, run.tables.meta, group, &found, &is_behind)
+            is_behind |= (found.purpose in (PURPOSE_ROLLBACK, PURPOSE_SYNC, PURPOSE_REPLACEMENT)
+                          and 0 < found.revision_floor < revision)
             if is_behind or command.is_replacement and command.previous_revision not in (0, revision - 1):
                 status.code, status.text = CONFLICT, b"another entry was applied first"
                 return code

@@ -98,6 +98,7 @@ class RestoreState(NamedTuple):
     key_count: int
     table_id: int = 0
     purpose: int = 0
+    revision_floor: int = 0
 
 
 class HistoryState(NamedTuple):
@@ -271,7 +272,7 @@ cdef class ReadSnapshot:
             return None
         check(code)
         return RestoreState(found.id[:RESTORE_ID_SIZE], found.position, found.table.key_count, found.table.id,
-                            found.purpose)
+                            found.purpose, found.revision_floor)
 
     def last_restored_key(self, uint64_t group_id):
         cdef uint8_t[TABLE_ID_SIZE] room

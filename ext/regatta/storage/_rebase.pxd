@@ -18,7 +18,8 @@ cdef struct Rebase:
     MDB_dbi data
     const Group *group
     Table *staged
-    uint64_t revision           # of the keys that differ; no record of the table has it
+    uint64_t revision           # of the keys that differ
+    bint keeps_new_keys         # a key with a TTL or a lease that was staged as a new one stays new
     MDB_cursor *source          # for the table
     bint is_at_key              # the last key was found in the table
     MDB_cursor *target          # for the staged table
@@ -27,7 +28,7 @@ cdef struct Rebase:
 cdef int rebase_open(Rebase *rebase, MDB_txn *txn, MDB_dbi data, const Group *group, Table *staged,
                      uint64_t revision) noexcept nogil
 cdef void rebase_close(Rebase *rebase) noexcept nogil
-# Stage a put.
+# Stage a put. It creates a new key if it has a create revision other than that of the table's key.
 cdef int rebase_put(Rebase *rebase, const Pair *pair) noexcept nogil
 # Stage a key with the revisions and the version in *pair*, whatever the table has.
 cdef int rebase_load(Rebase *rebase, const Pair *pair) noexcept nogil

@@ -21,7 +21,7 @@ cdef enum:
 
 cdef int rebase_open(Rebase *rebase, MDB_txn *txn, MDB_dbi data, const Group *group, Table *staged,
                      uint64_t revision) noexcept nogil:
-    rebase[0] = Rebase(txn, data, group, staged, revision, NULL, False, NULL)
+    rebase[0] = Rebase(txn, data, group, staged, revision, False, NULL, False, NULL)
     return cursor_open(txn, data, &rebase.source) or cursor_open(txn, data, &rebase.target)
 
 
@@ -44,7 +44,7 @@ cdef int rebase_put(Rebase *rebase, const Pair *pair) noexcept nogil:
         code = _find_old(rebase, &key, &value)
     if code != 0 and code != MDB_NOTFOUND:
         return code
-    if code == 0 and record_parse(&value, &old) == 0:
+    if code == 0 and record_parse(&value, &old) == 0 and pair.create_revision in (0, old.create_revision):
         record.create_revision = old.create_revision
         if (old.deadline_ms == pair.deadline_ms and old.lease == pair.lease
                 and compare_bytes(old.value.data, old.value.size, pair.value.data, pair.value.size) == 0):
@@ -146,6 +146,8 @@ cdef int _restage(Rebase *rebase, Slice key) noexcept nogil:
         record.value.data = value.data
     cdef Pair pair = plain_pair(key, record.value)
     pair.deadline_ms, pair.lease = record.deadline_ms, record.lease
+    if rebase.keeps_new_keys and (record.deadline_ms or record.lease):
+        pair.create_revision = record.create_revision
     code = rebase_put(rebase, &pair)
     buffer_free(&value)
     return code

@@ -54,6 +54,7 @@ cdef struct Part:               # initialize with zeroes
     # Only a staged table has these. The first two are called before a write, also outside the part.
     OnWrite on_write
     OnWrite on_added_ttl
+    OnWrite after_put
     OnExpiry on_expiry          # takes the place of a delete
     bint was_emptied            # the sink got the deletes of the keys, but not those of the leases
 

@@ -268,8 +268,11 @@ cdef int _put(Run *run, const Pair *logged) noexcept nogil:
         return code
     if run.part.sink != NULL:
         return run.part.sink.put(run.part.sink, &pair, run.revision)
-    return pair_put(run.txn, run.data, &run.part.table, run.part.recorder, &pair, run.revision, NULL,
+    code = pair_put(run.txn, run.data, &run.part.table, run.part.recorder, &pair, run.revision, NULL,
                     0, NULL)
+    if code == 0 and run.part.after_put != NULL:
+        return run.part.after_put(run.part, pair.key, Slice(NULL, 0))
+    return code
 
 
 cdef int _drop(Run *run, Slice key, Slice range_end) noexcept nogil:

@@ -4,6 +4,9 @@ A rollback or a sync stages a *copy*: all records are copied in steps, and later
 to both tables. A write to the guarded range cancels it. A *replacement* begins empty: only the leases
 are copied, and a write to a key gives the staged key new revisions (`storage._rebase`).
 
+The keys that change get the restore's revision floor, to which the swap raises the table's revision. If
+the table passes that floor first, STAGE_KEYS commands give them a higher one.
+
 The record ``m`` + group id in ``meta`` holds the progress. Functions return 0, an LMDB code or
 CATALOGUE_DAMAGED.
 """

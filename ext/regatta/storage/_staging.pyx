@@ -1,12 +1,12 @@
 from libc.errno cimport ENOMEM
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint16_t, uint32_t
-from libc.string cimport memcmp, memcpy, memmove, memset
+from libc.string cimport memcmp, memcpy, memset
 
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
 from regatta.base.wire._command cimport (
-    COMMAND_BATCH_FIELD, OP_DELETE, OP_PUT, PURPOSE_REPLACEMENT, PURPOSE_UNSTATED, TXN_SUCCESS_FIELD, Operation,
-    Pair, next_message, operation_decode, pair_decode, pair_of,
+    COMMAND_BATCH_FIELD, OP_DELETE, OP_PUT, PURPOSE_REPLACEMENT, PURPOSE_ROLLBACK, PURPOSE_UNSTATED,
+    TXN_SUCCESS_FIELD, Operation, Pair, next_message, operation_decode, pair_decode, pair_of,
 )
 from regatta.storage._catalogue cimport CATALOGUE_DAMAGED
 from regatta.storage._env cimport cursor_get, cursor_put, delete, get, put
@@ -34,10 +34,12 @@ cdef enum:
 cdef struct Staging:            # stored up to the end of its keys, little-endian
     uint32_t checksum
     uint8_t[RESTORE_ID_SIZE] id
-    uint16_t key_size           # a copy's guarded range; a replacement's first key with outdated revisions
+    uint16_t key_size           # a copy's guarded range
     uint16_t range_end_size
     uint16_t rest_size          # the first key that is not copied yet; 0 once all are
-    uint8_t[3 * USER_KEY_MAX] keys
+    uint8_t[4 * USER_KEY_MAX] keys      # those three, and in the stored record `outdated`
+    uint8_t[USER_KEY_MAX] outdated      # the first staged key whose revisions may be outdated
+    size_t outdated_size        # 0 for none
 
 cdef struct StagedPart:         # a staged table to which an entry is applied
     Part part
@@ -71,15 +73,21 @@ cdef inline Slice _first(const Staging *staging) noexcept nogil:
     return Slice(&staging.keys[0], staging.key_size)
 
 
-cdef void _set_outdated(Staging *staging, const Step *step) noexcept nogil:
-    """Note the key from which on a replacement has outdated revisions."""
-    memmove(&staging.keys[step.rest_size], _rest(staging).data, staging.rest_size)
-    memcpy(staging.keys, step.rest, step.rest_size)
-    staging.key_size = <uint16_t>step.rest_size
+cdef inline Slice _outdated(const Staging *staging) noexcept nogil:
+    return Slice(&staging.outdated[0], staging.outdated_size)
 
 
-cdef inline bint _is_behind(const Staging *staging, const Restoring *restoring) noexcept nogil:
-    return staging.rest_size > 0 or restoring.purpose == PURPOSE_REPLACEMENT and staging.key_size > 0
+cdef inline void _set_outdated(Staging *staging, const uint8_t *key, size_t size) noexcept nogil:
+    memcpy(staging.outdated, key, size)
+    staging.outdated_size = size
+
+
+cdef inline size_t _fixed_size(const Staging *staging) noexcept nogil:
+    return HEAD_SIZE + staging.key_size + staging.range_end_size + staging.rest_size
+
+
+cdef inline bint _is_behind(const Staging *staging) noexcept nogil:
+    return staging.rest_size > 0 or staging.outdated_size > 0
 
 
 cdef int _load(MDB_txn *txn, MDB_dbi meta, uint64_t group, const uint8_t *id,
@@ -91,16 +99,20 @@ cdef int _load(MDB_txn *txn, MDB_dbi meta, uint64_t group, const uint8_t *id,
     cdef int code = get(txn, meta, &key, &value)
     if code != 0:
         return code
-    if not HEAD_SIZE <= value.mv_size <= sizeof(Staging) or not checksum_matches(&key, &value):
+    if not HEAD_SIZE <= value.mv_size <= HEAD_SIZE + sizeof(staging.keys) or not checksum_matches(&key, &value):
         return CATALOGUE_DAMAGED
     memcpy(staging, value.mv_data, value.mv_size)
+    cdef size_t size = _fixed_size(staging)
+    if not size <= value.mv_size <= size + USER_KEY_MAX:
+        return CATALOGUE_DAMAGED
+    _set_outdated(staging, <uint8_t *>value.mv_data + size, value.mv_size - size)
     return MDB_NOTFOUND if memcmp(staging.id, id, RESTORE_ID_SIZE) else 0
 
 
 cdef int _store(MDB_txn *txn, MDB_dbi meta, uint64_t group, Staging *staging) noexcept nogil:
     cdef uint8_t[KEY_SIZE] room
-    cdef MDB_val key, value = MDB_val(
-        HEAD_SIZE + staging.key_size + staging.range_end_size + staging.rest_size, staging)
+    cdef MDB_val key, value = MDB_val(_fixed_size(staging) + staging.outdated_size, staging)
+    memcpy(&staging.keys[_fixed_size(staging) - HEAD_SIZE], staging.outdated, staging.outdated_size)
     _key(room, group, &key)
     staging.checksum = stored_checksum(&key, &value)
     return put(txn, meta, &key, &value, 0)
@@ -111,7 +123,7 @@ cdef int staging_begin(MDB_txn *txn, MDB_dbi meta, Group *group, const Restoring
     if restoring.purpose != PURPOSE_REPLACEMENT:
         return staging_end(txn, meta, group)
     memcpy(staging.id, restoring.id, RESTORE_ID_SIZE)
-    staging.key_size = staging.range_end_size = 0
+    staging.key_size = staging.range_end_size = staging.outdated_size = 0
     _set_rest(&staging, LEASES)
     group.local.is_staging = True
     return _store(txn, meta, group.id, &staging)
@@ -121,7 +133,7 @@ cdef int staging_check(MDB_txn *txn, MDB_dbi meta, const Group *group, const Res
                        bint *more) noexcept nogil:
     cdef Staging staging
     cdef int code = _load(txn, meta, group.id, restoring.id, &staging)
-    more[0] = code == 0 and _is_behind(&staging, restoring)
+    more[0] = code == 0 and _is_behind(&staging)
     return 0 if code == MDB_NOTFOUND else code
 
 
@@ -214,15 +226,17 @@ cdef int staging_copy(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Group *group, Re
     if code == MDB_NOTFOUND:
         _begin(&staging, command)
         group.local.is_staging, code = True, 0
+    elif code == 0 and restoring.purpose != PURPOSE_UNSTATED and command.revision_floor:
+        _set_outdated(&staging, UNBOUNDED.data, UNBOUNDED.size)
     if code == 0 and staging.rest_size:
         code = _copy(rebase.source, rebase.target, group.table.id, &restoring.table, &staging, command.pairs_max,
                      is_replacement)
-    if code == 0 and is_replacement and staging.key_size:
-        step.left = command.pairs_max
-        code = rebase_range(&rebase, _first(&staging), UNBOUNDED, &step)
-        _set_outdated(&staging, &step)
+    if code == 0 and staging.outdated_size:
+        step.left, rebase.keeps_new_keys = command.pairs_max, restoring.purpose == PURPOSE_ROLLBACK
+        code = rebase_range(&rebase, _outdated(&staging), UNBOUNDED, &step)
+        _set_outdated(&staging, step.rest, step.rest_size)
     rebase_close(&rebase)
-    more[0] = code == 0 and _is_behind(&staging, restoring)
+    more[0] = code == 0 and _is_behind(&staging)
     return code or _store(txn, meta, group.id, &staging)
 
 
@@ -233,6 +247,7 @@ cdef void _begin(Staging *staging, const Command *command) noexcept nogil:
     memcpy(staging.keys, command.kv.key.data, staging.key_size)
     if staging.range_end_size:
         memcpy(&staging.keys[staging.key_size], command.range_end.data, staging.range_end_size)
+    staging.outdated_size = 0
     _set_rest(staging, UNBOUNDED)
 
 
@@ -290,8 +305,7 @@ cdef int staging_follow(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Group *group, 
     if code != 0:
         return staging_end(txn, meta, group) if code == MDB_NOTFOUND else code
     _select(&staged, &staging, &restoring)
-    # The table's keys have the entry's revision. The swap comes later, so the next one is valid too.
-    code = (rebase_open(&staged.rebase, txn, data, group, &staged.part.table, revision + 1)
+    code = (rebase_open(&staged.rebase, txn, data, group, &staged.part.table, max(revision + 1, restoring.revision_floor))
             or replay(txn, data, &staged.part, message, revision, marks, deletions))
     rebase_close(&staged.rebase)
     if code == MARKS_DAMAGED or code == 0 and staged.has_conflict:
@@ -316,7 +330,7 @@ cdef void _select(StagedPart *staged, Staging *staging, const Restoring *restori
     if restoring.purpose != PURPOSE_UNSTATED:
         part.on_added_ttl = part.on_write
         if restoring.purpose != PURPOSE_REPLACEMENT:
-            part.on_expiry = _expire
+            part.on_expiry, part.after_put = _expire, _rebase_written
     if staging.rest_size:
         part.high = _rest(staging)
 
@@ -352,15 +366,14 @@ cdef int _expire(Part *part, Slice key, uint64_t time_ms) noexcept nogil:
 
 
 cdef int _rebase_written(Part *part, Slice key, Slice range_end) noexcept nogil:
-    """Update the revisions of a replacement's keys after a write to the table's."""
+    """Update the revisions of staged keys after a write to the table's."""
     cdef StagedPart *staged = <StagedPart *>part
     cdef Staging *staging = staged.staging
     cdef Step *step = &staged.step
     if not 1 <= key.size <= USER_KEY_MAX or range_end.size == 0 and is_lease_key(key):
         return 0
     cdef int code = rebase_range(&staged.rebase, key, range_end, step)
-    if step.rest_size and (staging.key_size == 0 or is_less(Slice(&step.rest[0], step.rest_size), _first(staging))):
-        _set_outdated(staging, step)
-        if staging.rest_size:
-            part.high = _rest(staging)      # it has moved
+    if step.rest_size and (staging.outdated_size == 0
+                           or is_less(Slice(&step.rest[0], step.rest_size), _outdated(staging))):
+        _set_outdated(staging, step.rest, step.rest_size)
     return code

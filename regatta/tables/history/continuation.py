@@ -160,16 +160,16 @@ def open_across_swaps(
         reader = open_line(snapshot, replica, line, position)
         if reader.revision < ahead.last_revision:
             return reader
-    elif not is_within_copy(position, ahead):
+    elif not is_within_swap(position, ahead):
         return open_line(snapshot, replica, table, position)  # raises
     start = RevisionPosition(ahead.incarnation, ahead.revision, log_index=ahead.log_index)
     return open_line(snapshot, replica, following, start)
 
 
-def is_within_copy(position: RevisionPosition, swap: Swap) -> bool:
-    """Return whether a revision that a swap has skipped can be trusted to be the leader's."""
+def is_within_swap(position: RevisionPosition, swap: Swap) -> bool:
+    """Return whether a revision that a swap has skipped can be trusted to be the table's."""
     return (
-        swap.was_followed
+        (swap.was_followed or position.revision == swap.revision - 1)  # as its undo names it
         and position.incarnation in (b"", swap.old_incarnation, swap.incarnation)
         and block_of(swap.last_revision) == block_of(swap.revision)  # no promotion has lost it
         and not (position.needs_proof or position.checksum)

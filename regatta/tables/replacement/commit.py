@@ -16,7 +16,7 @@ from regatta.storage._quotas import check_quota
 from regatta.tables.engine import DiffScan
 from regatta.tables.engine.undo_protection import WHOLE_TABLE, ChangedKeys, protect_undo
 from regatta.tables.staging.policy import Purpose
-from regatta.tables.staging.staged_table import ALL_KEYS, StagedTable, limited_to
+from regatta.tables.staging.staged_table import StagedTable, limited_to
 
 COUNTS = ("created", "changed", "deleted", "unchanged")
 comparisons_max = 3  # then the table is written too often to send its differences
@@ -167,26 +167,15 @@ async def write_differences(staged: StagedTable, found: Differences) -> int | No
 
 async def swap(staged: StagedTable, found: Differences) -> int:
     """Swap the tables, and return the revision of that."""
-    if staged.purpose == Purpose.SYNC or not staged.is_stated:  # other writes reach a copy, too
-        return await staged.finish(limited_to(found.changed if staged.is_stated else None))
-    for attempt in range(2 * proposals_max):
-        while await staged.copy(ALL_KEYS, advance=0):
-            pass
-        with staged.engine.snapshot() as snapshot:
-            table, _ = staged.find(snapshot)
-        fields = Command()
-        if attempt < proposals_max and found.is_current(table):
-            fields = limited_to(found.changed)
-            fields.previous_revision = table.local_revision
-        try:
-            return await staged.finish(fields)
-        except Aborted as error:
-            if error.reason != Reason.CONFLICT:
-                raise
-    raise Aborted(
-        "large ranges of the table are being deleted, and nothing was written: stop that first",
-        reason=Reason.CONFLICT,
-    )
+
+    def fields_for(table: TableState, attempt: int) -> Command:
+        fields = limited_to(found.changed)
+        if staged.purpose == Purpose.SYNC:  # other writes reach a copy, too
+            return fields
+        fields.previous_revision = table.local_revision
+        return fields if attempt < proposals_max and found.is_current(table) else Command()
+
+    return await staged.finish_write(fields_for)
 
 
 def sequence_of(found: Differences, revision: int) -> bytes:

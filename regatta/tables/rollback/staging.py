@@ -39,10 +39,12 @@ class StagedRollback:
         self.created = 0
 
     async def run(self, fields: Command | None = None) -> int:
-        """Return the revision of the swap, by default of the changed range. Cleans up on errors."""
+        """Return the revision of the swap, for which an undelete has *fields*. Cleans up."""
         try:
             await self._stage()
-            return await self._staged.finish(fields or limited_to(self._changed))
+            if fields is not None:
+                return await self._staged.finish(fields)
+            return await self._staged.finish_write(lambda *_: limited_to(self._changed))
         except BaseException as error:
             if self._staged.position:
                 self._staged.abandon()

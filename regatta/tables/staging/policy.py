@@ -29,7 +29,7 @@ class StagingPolicy(NamedTuple):
     noun: str
     rank: int  # it discards a staged table of the same or a lower rank, and others reject it
     idle_s_max: float | None  # then it is discarded; None if it is kept, to be resumed
-    has_quota: bool = False
+    is_write: bool = False  # the quota applies, and the changed keys get the revision of the swap
     retries: bool = False  # the node repeats a step that has failed; otherwise its source does
     is_from_client: bool = False  # each request of a client is one step
 
@@ -40,13 +40,13 @@ POLICIES = {
     Purpose.RESTORE: StagingPolicy("restore", 3, None, retries=True),
     Purpose.REFILL: StagingPolicy("refill", 3, limits.refill_idle_s_max, retries=True),
     Purpose.UNDELETE: StagingPolicy("undelete", 2, _node_s, retries=True),
-    Purpose.ROLLBACK: StagingPolicy("rollback", 2, _node_s, has_quota=True, retries=True),
-    Purpose.SYNC: StagingPolicy("sync", 1, _client_s, has_quota=True, is_from_client=True),
+    Purpose.ROLLBACK: StagingPolicy("rollback", 2, _node_s, is_write=True, retries=True),
+    Purpose.SYNC: StagingPolicy("sync", 1, _client_s, is_write=True, is_from_client=True),
     Purpose.REPLACEMENT: StagingPolicy(
-        "replacement", 1, _client_s, has_quota=True, is_from_client=True
+        "replacement", 1, _client_s, is_write=True, is_from_client=True
     ),
     # It is rejected whenever a replacement is, but has its own slot, and so discards nothing.
-    Purpose.DRY_RUN: StagingPolicy("dry run", 1, _client_s, has_quota=True, is_from_client=True),
+    Purpose.DRY_RUN: StagingPolicy("dry run", 1, _client_s, is_write=True, is_from_client=True),
 }
 
 
@@ -76,7 +76,7 @@ _FATES = {
     "role":              (RESET,  SOURCE, KEPT,   RESET,   RESET,   RESET, RESET,     KEPT),
     "upstream":          (RESET,  RESET,  SOURCE, RESET,   RESET,   RESET, RESET,     KEPT),
     "promotion":         (RESET,  RESET,  RESET,  RESET,   RESET,   RESET, RESET,     KEPT),
-    "revision_offset":   (RESET,  KEPT,   KEPT,   RESET,   KEPT,    KEPT,  KEPT,      KEPT),
+    "revision_offset":   (RESET,  KEPT,   KEPT,   RESET,   RESET,   RESET, RESET,     KEPT),
     "key_space":         (RESET,  RESET,  SOURCE, RESET,   KEPT,    KEPT,  KEPT,      KEPT),
     "options":           (IF_NEW, KEPT,   KEPT,   IF_NEW,  KEPT,    KEPT,  KEPT,      KEPT),
     "has_logical_quota": (IF_NEW, KEPT,   KEPT,   IF_NEW,  KEPT,    KEPT,  KEPT,      KEPT),

@@ -69,6 +69,7 @@ class StagedTable:
         self.is_stated = engine.peers.all_have(STAGING_PURPOSES)  # the replicas know the purpose
         self.ignores_conflicts = False  # writes to the keys of `copy` do not discard it
         self.author, self._slot = author, 0
+        self._reserved = 0  # the revision that the first step reserves for the swap
         self._displaces = 1 | sum(1 << one for one in Purpose if not outranks(one, purpose))
         self._pending: deque[tuple[StagingStep, asyncio.Future[Applied]]] = deque()
 
@@ -122,8 +123,11 @@ class StagedTable:
         if await self.resume():
             return  # the first request is repeated
         with self.engine.snapshot() as snapshot:
-            running = running_purpose(snapshot, self.table(snapshot))
+            table = self.table(snapshot)
+            running = running_purpose(snapshot, table)
             check_precedence(running, self.purpose)
+            if table and self.is_stated and POLICIES[self.purpose].is_write:
+                self._reserved = table.local_revision + reserve_for(table.key_count)
             if self.purpose == Purpose.DRY_RUN and self.is_stated:
                 self._choose_slot(snapshot)
             elif self.purpose == Purpose.DRY_RUN and running:
@@ -165,16 +169,20 @@ class StagedTable:
         previous, self.position = self.position, self.position + advance
         return StagingStep(previous, self.position, command)
 
-    async def copy(self, keys: KeySelection, *, step_count: int = 1, advance: int = 1) -> bool:
+    async def copy(
+        self, keys: KeySelection, *, step_count: int = 1, advance: int = 1, floor: int = 0
+    ) -> bool:
         """Make the replicas copy some more of the table, and return whether any may remain.
 
         From the first step on, writes change both tables, but one to *keys* discards the copy.
+        With a *floor*, the steps begin to give the changed keys that revision.
         """
         command = Command(
             type=Command.STAGE_KEYS,
             kv=KeyValue(key=keys.key),
             range_end=keys.range_end,
             pairs_max=limits.staging_step_keys,
+            revision_floor=floor,
         ).SerializeToString()
         applied = await self.append([self.step(command, advance) for _ in range(step_count)])
         return applied is None or CommandResult.FromString(applied.result).more
@@ -215,6 +223,7 @@ class StagedTable:
             part.MergeFrom(Command.Restore(purpose=self.purpose.name, slot=self._slot))
             if not previous:
                 part.displaces, part.ignores_conflicts = self._displaces, self.ignores_conflicts
+                head.revision_floor = self._reserved
         return head
 
     async def _recover(self, error: RegattaError, progress_s: float) -> None:
@@ -288,6 +297,41 @@ class StagedTable:
                     raise doubt or error from None
             await asyncio.sleep(retry_s)
 
+    async def finish_write(self, fields_for: Callable[[TableState, int], Command]) -> int:
+        """Finish at the revision that the changed keys have, and return that revision.
+
+        *fields_for* gets the table and the number of attempts, and returns the fields of `finish`.
+        """
+        margin = 0
+        for attempt in range(limits.swap_attempts_max):
+            while self.is_stated and await self.copy(ALL_KEYS, advance=self._heartbeat):
+                pass
+            with self.engine.snapshot() as snapshot:
+                table, record = self.find(snapshot)
+            if 0 < record.revision_floor <= table.local_revision:  # other writes have used it up
+                overrun = table.local_revision - record.revision_floor
+                margin = 2 * (max(margin, reserve_for(record.key_count)) + overrun)
+                await self.copy(
+                    ALL_KEYS, advance=self._heartbeat, floor=table.local_revision + margin
+                )
+                continue
+            try:
+                fields = fields_for(table, attempt) if self.is_stated else Command()
+                return max(await self.finish(fields), record.revision_floor)
+            except Aborted as error:
+                if error.reason != Reason.CONFLICT:
+                    raise
+        raise Aborted(
+            "large ranges of the table are being deleted, and nothing was written: stop that first",
+            reason=Reason.CONFLICT,
+            outcome=Outcome.NOT_APPLIED,
+        )
+
+    @property
+    def _heartbeat(self) -> int:
+        """How far a step before the swap advances. A client knows only its own position."""
+        return 0 if POLICIES[self.purpose].is_from_client else 1
+
     async def _swap(self, fields: Command, incarnation: bytes) -> Applied:
         last = self._head(self.position, self.position)
         last.MergeFrom(fields)
@@ -345,6 +389,11 @@ async def discard_if_hidden(engine: Engine, name: bytes) -> None:
 async def cancel_any(engine: Engine, replica: Replica) -> None:
     """Discard whichever staged table a table has, apart from dry runs."""
     await engine.change(replica, Command(type=Command.CANCEL_RESTORE))
+
+
+def reserve_for(key_count: int) -> int:
+    """Return how many revisions a swap leaves to its own steps and to other writes."""
+    return limits.swap_revisions_reserved + 4 * (key_count // limits.staging_step_keys)
 
 
 def new_id() -> bytes:

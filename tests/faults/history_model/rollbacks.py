@@ -66,8 +66,8 @@ def checked_plan(run: Run, keys: Keys, to: Moment, response: RollbackResponse) -
     return plan
 
 
-def apply(run: Run, plan: Plan, compared: int, revision: int) -> None:
-    """Add a rollback to the reference. It compared the revision *compared*."""
+def apply(run: Run, plan: Plan, revision: int) -> None:
+    """Add a rollback to the reference."""
     kind = HistoryChange.TABLE_ROLLED_BACK if plan.is_staged else HistoryChange.PUT
     step = run.reference.draft(revision, kind)
     if plan.is_staged:  # renewals no longer reach the former table
@@ -78,12 +78,6 @@ def apply(run: Run, plan: Plan, compared: int, revision: int) -> None:
     for one in plan.differences:
         if one.HasField("after"):
             step.put(one.key, one.after.value, one.after.deadline_ms)
-    if plan.is_staged:  # each key has the revision of the entry that staged it
-        for pair in run.current(revision=revision):
-            version = step.after.get(pair.key)
-            if version and version.mod_revision == revision and compared < pair.mod_revision:
-                version.mod_revision = min(pair.mod_revision, revision)
-                version.create_revision = min(version.create_revision, version.mod_revision)
     run.append(step)
     run.seen[f"rollback: {'staged' if plan.is_staged else 'transaction'}"] += 1
     run.seen["rollback: expired key"] += plan.expired > 0
@@ -150,7 +144,7 @@ def finish(
     is_guarded = keys.has if plan.is_staged else {one.key for one in plan.differences}.__contains__
     overwritten = [key for step in during for key in step.written_keys() if is_guarded(key)]
     assert not overwritten, f"a rollback of {keys} overwrote concurrent writes of {overwritten}"
-    apply(run, plan, response.revision, revision)
+    apply(run, plan, revision)
     append_all(run, concurrent[len(earlier) :])
     if plan.is_staged:
         run.note_replacement(synced)

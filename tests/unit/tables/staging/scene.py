@@ -112,7 +112,8 @@ def check_like_writes(before, after):
         else:
             assert record.create_revision == record.mod_revision
             assert record.version == bool(after.table.meta.key_space.changed)
-        assert record.mod_revision <= after.table.local_revision
+        if old.get(key) != new[key]:
+            assert record.mod_revision == after.table.local_revision
 
 
 async def outcome_of(work):
