@@ -429,6 +429,7 @@ scan_visits_max = 250_000  # keys that a stream or a diff visits in one read sna
 rollback_listed_max = 100  # differences in the response to a rollback
 rollback_forwarded_s_max = 3600.0  # for the leader cluster, if the client sets no timeout
 rollback_idle_s_max = 60.0  # without progress, a staged rollback is cancelled
+rollback_renewal_s_max = 300  # between two renewals of a key that a rollback must not let expire
 rollback_attempts_max = 3  # of a transaction whose keys expire; then it is staged
 
 # Replacements of tables, and quotas.

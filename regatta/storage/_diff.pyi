@@ -23,6 +23,7 @@ class DiffScan:
         with_writes: bool = False,
         with_ttls: bool = False,
         is_undelete: bool = False,
+        after_ms: int = 0,
     ) -> DiffScan:
         """*before* and *after* are a table id and a revision of its era, or 0 for its newest.
 
@@ -30,7 +31,8 @@ class DiffScan:
         as the field *number*. With *now_ms*, the page also has the writes that lead from *before*
         to *after* at that time; *with_writes* gives them regardless of the time. With *is_exact*,
         keys also differ in their expiry times; *with_ttls* and *now_ms* only if they were written.
-        With *is_undelete*, the puts are whole records, and include those of leases.
+        With *is_undelete*, the puts are whole records, and include those of leases. *after_ms* is
+        the time of the state *after*.
         """
 
     @property

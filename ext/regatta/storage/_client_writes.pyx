@@ -8,6 +8,7 @@ from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, get
 from regatta.storage._lmdb_h cimport (
     MDB_LAST, MDB_NEXT, MDB_NOTFOUND, MDB_PREV, MDB_SET_RANGE, MDB_cursor, MDB_val,
 )
+from regatta.storage._lock_keys cimport is_stored_lock, named_lease
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
 from regatta.storage._record cimport STORED_KEY_MAX, TABLE_ID_SIZE, number_read, stored_key
 from regatta.storage._scan cimport compare_bytes
@@ -88,19 +89,20 @@ cdef class ClientWrites:
                     return code
                 if undo.flags & UNDO_EXPIRED or change_id and change_id != first_of(revision, &undo):
                     skipped = revision
-                elif not self._is_transient(revision, key, &undo, &count):
+                elif not self._is_ignored(revision, key, &undo, &count):
                     return 0
             code = cursor_get(self.cursor, &self.stored, &self.value, MDB_PREV)
         up_to[0] = after
         return code or MDB_NOTFOUND
 
-    cdef bint _is_transient(self, uint64_t revision, Slice key, const Undo *undo, size_t *count) noexcept nogil:
-        """Return whether a key is known to have existed only within its revision."""
+    cdef bint _is_ignored(self, uint64_t revision, Slice key, const Undo *undo, size_t *count) noexcept nogil:
+        """Return whether a key is known to be missing or that of a lock, before and after a revision."""
         cdef Past past = Past(self.snapshot.txn, self.snapshot.environment.history, self.table, revision, 0)
         cdef uint8_t[STORED_KEY_MAX] room
         cdef uint64_t steps = VERSIONS_MAX
         cdef MDB_val stored, value
-        if undo.old.mv_size or not undo.flags & UNDO_DELETED:
+        if not (is_stored_lock(key, &undo.old) if undo.old.mv_size
+                else undo.flags & UNDO_DELETED != 0 or named_lease(key) != 0):
             return False
         stored_key(room, self.table, key, &stored)
         cdef int code = get(past.txn, self.snapshot.environment.data, &stored, &value)
@@ -108,7 +110,7 @@ cdef class ClientWrites:
             value.mv_data, code = NULL, 0
         code = code or past_find(&past, &stored, &value, &steps)
         count[0] += VERSIONS_MAX - steps
-        return code == MDB_NOTFOUND
+        return code == MDB_NOTFOUND or code == 0 and is_stored_lock(key, &value)
 
     cdef int _seek_before(self) noexcept nogil:
         """Move to the last record before the key *stored*."""

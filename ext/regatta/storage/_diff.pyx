@@ -13,6 +13,7 @@ from regatta.base.wire._writer cimport message_begin, message_end, write_bytes, 
 from regatta.storage._env cimport cursor_close, cursor_open
 from regatta.storage._leases cimport lease_load
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor
+from regatta.storage._lock_keys cimport is_lock
 from regatta.storage._pairs cimport logical_size
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
 from regatta.storage._record cimport Record, is_lease_key, record_open
@@ -41,7 +42,7 @@ cdef struct Side:
     SideState state
 
 cdef uint64_t KEEP_TTL = <uint64_t>-1     # as the expiry time of a put
-cdef const char *HEX_DIGITS = b"0123456789abcdef"
+cdef uint64_t renewal_ms_max = 1000 * limits.rollback_renewal_s_max
 cdef size_t page_bytes_max = limits.history_page_bytes
 
 
@@ -60,6 +61,7 @@ cdef class DiffScan:
     cdef uint32_t number
     cdef size_t listed_left, changes_left, visits_left
     cdef uint64_t now_ms        # 0 unless the differences are for a rollback
+    cdef uint64_t after_ms
     cdef Buffer listed_bytes, put_bytes, delete_bytes
     cdef Slice next_key         # where the next page begins; NULL data while this one is not full
     cdef readonly uint64_t created, changed, deleted, expired, unchanged, locks
@@ -69,12 +71,12 @@ cdef class DiffScan:
     def __cinit__(self, ReadSnapshot snapshot not None, tuple before not None, tuple after not None,
                   bytes key not None, bytes range_end not None, *, uint32_t number, size_t listed_max,
                   size_t changes_max, bint keys_only=False, uint64_t now_ms=0, bint is_exact=False,
-                  bint with_writes=False, bint with_ttls=False, bint is_undelete=False):
+                  bint with_writes=False, bint with_ttls=False, bint is_undelete=False, uint64_t after_ms=0):
         cdef Query query
         self.snapshot, self.bounds = snapshot, (key, range_end)
         self.keys_only, self.number, self.now_ms = keys_only, number, now_ms
         self.is_exact, self.has_writes = is_exact, with_writes or now_ms != 0
-        self.has_ttls = with_ttls or now_ms != 0
+        self.after_ms, self.has_ttls = after_ms, with_ttls or now_ms != 0
         self.listed_left, self.changes_left = listed_max, changes_max
         self.visits_left = limits.scan_visits_max
         memset(&query, 0, sizeof(query))
@@ -164,15 +166,30 @@ cdef class DiffScan:
             return 0
         if not self.now_ms:
             return self._note(key, before, &old, after, &new)
-        if not self.is_undelete and (before != NULL and is_lock(key, &old) or after != NULL and is_lock(key, &new)):
+        if self.is_undelete:
+            return self._roll_back(key, before, &old, after, &new)
+        if is_lock(key, &old if before != NULL else &new):
             self.locks += 1
             return 0
+        # A put has taken the lease from a lock's key. It gets it back only if it has kept its place.
+        if after != NULL and is_lock(key, &new) and old.create_revision != new.create_revision:
+            after = NULL
         return self._roll_back(key, before, &old, after, &new)
 
     cdef inline bint _has_other_ttl(self, const Record *old, const Record *new) noexcept nogil:
         """Return whether two expiry times count as different. A rollback does not undo renewals."""
         return old.deadline_ms != new.deadline_ms and (
-            self.is_exact or self.has_ttls and self.now_ms < new.deadline_ms and old.mod_revision != new.mod_revision)
+            self.is_exact or self.has_ttls and old.mod_revision != new.mod_revision and not self._keeps_ttl(old, new))
+
+    cdef inline bint _keeps_ttl(self, const Record *old, const Record *new) noexcept nogil:
+        """Return whether the expiry time of *new* has passed, or could pass before an owner's next renewal.
+
+        Records do not show renewals. But renewals never leave a key much more time than it had before.
+        """
+        return 0 < new.deadline_ms <= self.now_ms or (
+            old.create_revision == new.create_revision
+            and self.after_ms < new.deadline_ms < min(old.deadline_ms, self.now_ms + renewal_ms_max)
+            and old.deadline_ms - self.now_ms <= 2 * (new.deadline_ms - self.after_ms))
 
     cdef int _roll_back(self, Slice key, const Scan *before, const Record *old, const Scan *after,
                         Record *new) noexcept nogil:
@@ -192,7 +209,7 @@ cdef class DiffScan:
                                  and old.create_revision != new.create_revision)
         if is_replaced and write_change(&self.delete_bytes, key, 0, NULL) < 0:
             return ENOMEM
-        if after != NULL and 0 < new.deadline_ms <= self.now_ms:    # keep the current expiry time
+        if before != NULL and after != NULL and self._keeps_ttl(old, new):
             new.deadline_ms = max(old.deadline_ms, self.now_ms + 1) if is_replaced else KEEP_TTL
         return self._note(key, before, old, after, new)
 
@@ -285,18 +302,6 @@ cdef inline bint is_same(const Record *old, const Record *new) noexcept nogil:
 
 cdef inline bint can_expire(const Record *record) noexcept nogil:
     return record.deadline_ms != 0 or record.lease != 0
-
-
-cdef inline bint is_lock(Slice key, const Record *record) noexcept nogil:
-    """Return whether a key belongs to a lock or an election of etcd: it ends in "/" and its lease's id."""
-    cdef bint is_negative = <int64_t>record.lease < 0
-    cdef uint64_t rest = -record.lease if is_negative else record.lease
-    cdef size_t size = key.size
-    while rest and size and key.data[size - 1] == HEX_DIGITS[rest & 15]:
-        rest, size = rest >> 4, size - 1
-    if is_negative and size and key.data[size - 1] == c'-':
-        size -= 1
-    return record.lease != 0 and rest == 0 and size > 0 and key.data[size - 1] == c'/'
 
 
 cdef int write_change(Buffer *out, Slice key, uint64_t mod_revision, const Record *record) noexcept nogil:

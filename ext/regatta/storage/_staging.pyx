@@ -12,6 +12,7 @@ from regatta.storage._catalogue cimport CATALOGUE_DAMAGED
 from regatta.storage._env cimport cursor_get, cursor_put, delete, get, put
 from regatta.storage._leases cimport lease_find, lease_of, lease_release
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_val
+from regatta.storage._lock_keys cimport is_lock, is_stored_lock, named_lease
 from regatta.storage._pairs cimport Step, Table, count_added, pair_index, pair_put_at
 from regatta.storage._rebase cimport (
     Rebase, rebase_close, rebase_delete, rebase_find, rebase_load, rebase_open, rebase_put, rebase_range,
@@ -47,6 +48,7 @@ cdef struct StagedPart:         # a staged table to which an entry is applied
     Staging *staging
     Step step
     bint is_guarded
+    bint spares_locks
     bint has_conflict
 
 cdef Slice UNBOUNDED = Slice(<const uint8_t *>b"\0", 1)
@@ -323,6 +325,7 @@ cdef void _select(StagedPart *staged, Staging *staging, const Restoring *restori
     part.table = restoring.table
     staged.staging, staged.step.left = staging, REBASED_KEYS_MAX
     staged.is_guarded, staged.has_conflict = not restoring.ignores_conflicts, False
+    staged.spares_locks = restoring.purpose == PURPOSE_ROLLBACK
     if restoring.purpose == PURPOSE_REPLACEMENT:
         part.low, part.high, part.on_write = LEASES, LEASES_END, _rebase_written
     else:
@@ -341,8 +344,25 @@ cdef int _guard(Part *part, Slice key, Slice range_end) noexcept nogil:
     cdef Slice first = _first(staged.staging), end = Slice(first.data + first.size, staged.staging.range_end_size)
     if (staged.is_guarded and (range_end.size or not lease_of(key)) and _reaches(key, range_end, first)
             and _reaches(first, end, key)):
-        staged.has_conflict = True
+        staged.has_conflict |= not (staged.spares_locks and range_end.size == 0 and _is_of_lock(&staged.rebase, key))
     return 0
+
+
+cdef bint _is_of_lock(Rebase *rebase, Slice key) noexcept nogil:
+    """Return whether a key that has just been written or deleted was, and still is, that of a lock."""
+    cdef uint64_t table = rebase.group.table.id, lease = named_lease(key)
+    cdef uint8_t[STORED_KEY_MAX] room
+    cdef MDB_val stored, value
+    cdef Record record
+    if lease == 0 or key.size > USER_KEY_MAX:
+        return False
+    cdef bint is_staged = rebase_find(rebase, key, &record) == 0
+    if is_staged and not is_lock(key, &record):
+        return False
+    stored_key(room, table, key, &stored)
+    if get(rebase.txn, rebase.data, &stored, &value) == 0:
+        return is_stored_lock(key, &value)
+    return is_staged or lease_find(rebase.txn, rebase.data, table, lease) == 0
 
 
 cdef inline bint _reaches(Slice key, Slice range_end, Slice other) noexcept nogil:

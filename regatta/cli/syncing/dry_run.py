@@ -49,7 +49,7 @@ def check_access(table: Table, plan: SyncPlan) -> None:
     """Raise RegattaError unless the caller may write the plan's keys, and the table is writable."""
     keys = (one.key for one in plan.differences())
     is_staged = not writing.fits_transaction(plan)
-    if is_staged:  # this needs permission on all keys; the request lacks a position
+    if is_staged:  # this needs permission on all keys, and no restore or rollback under way
         commit = pb.StagingCommitRequest(table=table.name, id=bytes(16), dry_run=True)
         probe(table, COMMIT, commit)
     remaining = islice(keys, 1 if is_staged else None)

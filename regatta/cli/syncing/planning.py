@@ -133,7 +133,11 @@ class SyncPlan:
 
 def quota_bytes(pair: Pair | None) -> int:
     """Return how much a key counts against its table's quota."""
-    return 0 if pair is None else quota_overhead_bytes + len(pair.key) + len(pair.value)
+    if pair is None:
+        return 0
+    size = len(pair.value)
+    field_bytes = size and 1 + (size.bit_length() + 6) // 7 + size  # with a tag and a length
+    return quota_overhead_bytes + len(pair.key) + field_bytes
 
 
 def compared_range(scope: Scope, directory: Directory) -> tuple[bytes, bytes]:

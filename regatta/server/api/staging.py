@@ -32,7 +32,7 @@ from regatta.tables.engine import Engine, KeySelection, TxnBytes
 from regatta.tables.replacement import writing
 from regatta.tables.replacement.commit import commit
 from regatta.tables.staging.policy import Purpose
-from regatta.tables.staging.records import id_bytes, stored_id
+from regatta.tables.staging.records import check_precedence, id_bytes, running_purpose, stored_id
 from regatta.tables.staging.staged_table import StagedTable, discard_if_hidden
 
 if TYPE_CHECKING:
@@ -128,7 +128,7 @@ class StagingService:
     ) -> StagingCommitResponse:
         """Make the table equal to the staged table, or report what that would change."""
         self._check(request)
-        if not request.position:
+        if not (request.position or request.dry_run):
             raise InvalidArgument("position must be set: a replacement needs at least one Write")
         share = request.max_deleted if request.HasField("max_deleted") else max_deleted_default
         if not 0 <= share <= 1:
@@ -144,6 +144,14 @@ class StagingService:
     async def _commit(
         self, request: StagingCommitRequest, share: float, context: Context
     ) -> StagingCommitResponse:
+        if not request.position:
+            await self._engine.catch_up(request.table)
+            with self._engine.snapshot() as snapshot:
+                table = snapshot.find(request.table, hidden=True)
+                check_precedence(running_purpose(snapshot, table), Purpose.DRY_RUN)
+            return StagingCommitResponse(
+                header=header_of(self._engine, table.group if table else 0)
+            )
         staged = await self._staged(request, request.position, context)
         response = await commit(
             staged,

@@ -10,8 +10,9 @@ from regatta.pb.mvcc_pb2 import Command, Compare, StoredKeyValue
 from regatta.pb.regatta_pb2 import RollbackResponse
 from regatta.storage import ReadSnapshot
 from regatta.storage._diff import DiffScan
+from regatta.storage._history_reads import change_before, era_from
 from regatta.storage.leases import lease_key
-from regatta.tables.engine import Engine
+from regatta.tables.engine import Engine, readable
 from regatta.tables.engine.client_changes import newest_change
 from regatta.tables.history.change_pages import KeySelection
 from regatta.tables.history.timeline import Moment, Timeline
@@ -58,12 +59,16 @@ class RollbackPlan:
     def _scan(self, snapshot: ReadSnapshot, key: bytes, listed_max: int) -> DiffScan:
         timeline = Timeline(snapshot, self.name)
         now, earlier = (timeline.view(Moment(one)) for one in (self.revision, self.to_revision))
+        ended = era_from(snapshot, self.name, earlier.revision, or_detached=True)
+        era = (ended or readable(timeline.table)).era
+        _, changed_ms = change_before(snapshot, earlier.table_id, earlier.revision + 1)
         return DiffScan(
             *(snapshot, now[1:], earlier[1:], key, self.keys.range_end),
             number=DIFFERENCES_FIELD,
             listed_max=listed_max,
             changes_max=limits.staging_step_keys,
             now_ms=self.now_ms,
+            after_ms=max(changed_ms, era.floor_ms),
         )
 
     async def _page(self, key: bytes, listed_max: int) -> tuple[Writes, bytes | None]:

@@ -76,6 +76,8 @@ async def undelete(engine: Engine, requester: Requester, name: bytes) -> Undelet
         except RegattaError as error:
             await discard_if_hidden(engine, name)
             raise explained(engine, plan, error) from None
+    if not staged.is_stated and any(deleted.options.quotas):
+        await engine.tables.set_quota(name, *deleted.options.quotas)
     log.info("undeleted table %s for %s", table_name(name), client_name(requester.peer))
     return UndeleteTableResponse(revision=revision, key_count=writes.created)
 

@@ -176,19 +176,18 @@ def test_large_rollback_keeps_leases(site: EtcdSite, node: Daemon) -> None:
     check_lease_ends_with_its_keys(client, lease)
 
 
-def test_undelete_brings_back_only_keys_without_lease(site: EtcdSite, node: Daemon) -> None:
+def test_undelete_brings_back_versions_and_leases(site: EtcdSite, node: Daemon) -> None:
     client = site.etcd(node)
     fill(client)
     last = client.status().header.revision
+    before = state_of(client)
     command(node, "tables", "delete", TABLE, "--yes")
     refusals = [refusal(call, key=b"a") for call in (client.range, client.put)]
     command(node, "tables", "undelete", TABLE)
     for code, text in refusals:
         assert code == "UNAVAILABLE"
         assert "regatta tables undelete" in text
-    pairs, leases = once_available(state_of, client)
-    assert [(one.key, one.version) for one in pairs] == [(b"detached", 1), (b"plain", 1)]
-    assert not leases
+    assert once_available(state_of, client) == before
     assert client.status().header.revision >= last
 
 

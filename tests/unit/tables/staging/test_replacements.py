@@ -109,6 +109,17 @@ async def test_dry_runs_run_side_by_side(engine):
     assert (unfinished(engine), pairs(engine)) == ([], {b"key": b"value"})
 
 
+@on_engine
+async def test_dry_run_without_keys_checks_the_precedence(engine):
+    await fill(engine)
+    paused = Paused(engine, put_back(engine, await backup(engine)), is_swap)
+    await paused.reach()
+    with pytest.raises(FailedPrecondition, match="is unfinished"):
+        await Staged(engine).commit(dry_run=True)
+    await paused.finish()
+    assert not (await Staged(engine).commit(dry_run=True)).header.revision
+
+
 @pytest.mark.parametrize("dry_run", [False, True])
 @pytest.mark.parametrize("key_count", [3, 16])
 @on_engine

@@ -5,11 +5,21 @@ import asyncio
 import pytest
 
 from regatta.base import limits
-from regatta.base.errors import Aborted, InvalidArgument, Outcome, Reason, ResourceExhausted
+from regatta.base.errors import (
+    Aborted,
+    FailedPrecondition,
+    InvalidArgument,
+    Outcome,
+    Reason,
+    ResourceExhausted,
+)
 from regatta.cluster.replica.table_commands import quota_command
+from regatta.pb.members_pb2 import STAGING_PURPOSES
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.regatta_pb2 import HistoryStatusRequest
+from regatta.replication.copy_gaps import copy_gap
 from regatta.server.api.history import HistoryService
+from regatta.tables.engine import Timeline
 from regatta.tables.rollback.rolling_back import Requester
 from regatta.tables.rollback.undeleting import undelete
 from tests.unit.cluster.replica.nodes import TABLE, pairs, put, write
@@ -20,6 +30,7 @@ from tests.unit.tables.replacement.staged import Staged
 from tests.unit.tables.staging.scene import (
     HOUR_MS,
     KEYS,
+    LOCKS,
     Paused,
     contents,
     delete,
@@ -114,6 +125,21 @@ async def test_written_ttls_are_undone_but_renewals_are_not(engine, both_sizes):
     assert [one.deadline_ms - deadline_ms for one in observe(engine).keys.values()] == [0, 9, 0]
 
 
+@on_engine
+async def test_session_does_not_expire_before_its_next_renewal(engine, both_sizes):
+    first_ms = now_ms() + 10_000
+    *_, good = await write(engine, *(expiring(key, b"idle", first_ms) for key in KEYS[:2]))
+    await asyncio.sleep(9)
+    await write(
+        engine,
+        expiring(KEYS[0], b"busy", first_ms + 9000),
+        expiring(KEYS[1], b"busy", first_ms + 60_000),
+    )
+    await roll_back(engine, good)
+    session, mistaken = contents(observe(engine).keys).values()
+    assert (session, mistaken) == ((b"idle", 0, first_ms + 9000), (b"idle", 0, first_ms))
+
+
 @pytest.mark.parametrize("key_count", [3, 16])
 @on_engine
 async def test_replacement_of_only_ttls_is_the_last_change(engine, key_count):
@@ -137,6 +163,62 @@ async def test_lock_keeps_its_present_holder(engine, both_sizes):
     assert (response.created, response.deleted, response.locks) == (1, 0, 3)
     assert list(pairs(engine)) == [b"k/job/3", b"k/service/31"]
     assert observe(engine).keys[b"k/job/3"] == holder
+
+
+@on_engine
+async def test_locks_are_neither_the_last_change_nor_a_conflict(engine, pauses):
+    await fill(engine)
+    await write(engine, put(KEYS[0], b"bad"), delete(LOCKS[0]), etcd_put(b"k/z/a", lease=0xA))
+    churn = delete(b"k/z/a"), delete(LOCKS[1]), etcd_put(LOCKS[0], lease=0xA)
+    assert (await interrupted(engine, 0, pauses, *churn, last_change=True)).changed == 1
+    assert pairs(engine)[KEYS[0]] == b"good"
+    assert pairs(engine).keys() & {b"k/z/a", *LOCKS} == {LOCKS[0]}
+
+
+@on_engine
+async def test_no_lock_key_is_left_without_its_lease(engine, both_sizes):
+    good, holder = await fill(engine), observe(engine).keys[LOCKS[0]]
+    await write(engine, delete(LOCKS[1]), *map(put, LOCKS))
+    await roll_back(engine, good)
+    keys = observe(engine).keys
+    assert (keys[LOCKS[0]].lease, keys[LOCKS[0]].create_revision) == (0xA, holder.create_revision)
+    assert LOCKS[1] not in keys
+
+
+@on_engine
+async def test_keys_get_a_later_revision_if_writes_reach_the_reserved_one(engine, pauses):
+    later_ms = now_ms() + HOUR_MS
+    *_, good = await write(engine, put(b"k/plain", b"good"), expiring(b"k/lock", b"a", later_ms))
+    await write(engine, put(b"k/plain"), delete(b"k/lock"), expiring(b"k/lock", b"b", later_ms))
+    others = [expiring(b"other/%d" % number, b"", later_ms) for number in range(20)]
+    revision = (await interrupted(engine, good, pauses, *others)).header.revision
+    lock, plain, *rest = (
+        (one.create_revision, one.mod_revision) for one in observe(engine).keys.values()
+    )
+    assert (lock, plain) == ((revision, revision), (good - 1, revision))
+    assert len(set(rest)) == len(others)
+    assert all(created == modified < revision for created, modified in rest)
+
+
+@on_engine
+async def test_undelete_in_a_mixed_cluster_keeps_the_options(engine, monkeypatch):
+    await fill(engine)
+    options = observe(engine).table.meta.options
+    monkeypatch.setattr(engine.peers, "all_have", lambda feature: feature != STAGING_PURPOSES)
+    await engine.tables.delete(TABLE)
+    await undelete(engine, Requester(0, "", b""), TABLE)
+    assert observe(engine).table.meta.options == options
+
+
+@on_engine
+async def test_deletion_is_known_behind_a_swap_of_the_next_table(engine):
+    last = await fill(engine)
+    await engine.tables.delete(TABLE)
+    await (await Staged(engine).write(dict.fromkeys(KEYS, b"new"))).commit()
+    with pytest.raises(FailedPrecondition, match=f"`regatta rollback --to={last}`"):
+        await undelete(engine, Requester(0, "", b""), TABLE)
+    with engine.snapshot() as snapshot:  # a follower has the entry that closed the old table
+        assert copy_gap(Timeline(snapshot, TABLE), last + 1).old_until == 0
 
 
 @pytest.mark.parametrize("dry_run", [False, True])
