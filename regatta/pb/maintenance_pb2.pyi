@@ -13,7 +13,7 @@ class PrepareBackupRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class PrepareBackupResponse(_message.Message):
-    __slots__ = ("cluster", "tables", "lack")
+    __slots__ = ("cluster", "tables", "lack", "restoring")
     class Table(_message.Message):
         __slots__ = ("name", "data_bytes")
         NAME_FIELD_NUMBER: _ClassVar[int]
@@ -24,10 +24,12 @@ class PrepareBackupResponse(_message.Message):
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     TABLES_FIELD_NUMBER: _ClassVar[int]
     LACK_FIELD_NUMBER: _ClassVar[int]
+    RESTORING_FIELD_NUMBER: _ClassVar[int]
     cluster: bytes
     tables: _containers.RepeatedCompositeFieldContainer[PrepareBackupResponse.Table]
     lack: str
-    def __init__(self, cluster: _Optional[bytes] = ..., tables: _Optional[_Iterable[_Union[PrepareBackupResponse.Table, _Mapping]]] = ..., lack: _Optional[str] = ...) -> None: ...
+    restoring: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, cluster: _Optional[bytes] = ..., tables: _Optional[_Iterable[_Union[PrepareBackupResponse.Table, _Mapping]]] = ..., lack: _Optional[str] = ..., restoring: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class BackupRequest(_message.Message):
     __slots__ = ("table", "since_index", "incarnation", "cluster")

@@ -198,11 +198,11 @@ class BackupWriter:
             if problem:
                 raise ValueError(f"table '{table.name}' file '{name}' {problem}")
 
-    def check_restoring(self, name: str, incarnation: str) -> None:
+    def check_restoring(self, name: str, incarnation: str = "") -> None:
         """Raise ValueError if a new table whose restore is unfinished would hide its own backup."""
         chains = [one for backup in self._backups() for one in backup.chains if one.name == name]
         identity = incarnation[: backup_retention.incarnation_digits]
-        is_new = not any(one.incarnation.startswith(identity) for one in chains)
+        is_new = not (identity and any(one.incarnation.startswith(identity) for one in chains))
         if is_new and any(one.has_keys for one in chains):
             raise ValueError(
                 f"table '{name}' is incomplete, since its restore is unfinished: "

@@ -34,7 +34,7 @@ from regatta.server.api.call_context import Context
 from regatta.server.api.cluster import visible_tables
 from regatta.server.api.service import Policy
 from regatta.tables.backups.restoring import restore
-from regatta.tables.backups.taking import take
+from regatta.tables.backups.taking import hidden_restores, take
 from regatta.tables.engine import Engine
 
 if TYPE_CHECKING:
@@ -89,6 +89,7 @@ class Backups:
             await engine.cluster_id()
             response.cluster = self._cluster
         response.lack = self._lack()
+        response.restoring.extend(filter(context.may_see, hidden_restores(engine)))
         for table in visible_tables(await asyncio.to_thread(engine.status.tables), context):
             response.tables.add(name=table.name, data_bytes=table.data_bytes)
         return response

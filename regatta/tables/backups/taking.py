@@ -86,6 +86,13 @@ def awaits_restore(engine: Engine, table: TableState) -> bool:
         return table.meta.upstream is None and running_purpose(snapshot, table) == Purpose.RESTORE
 
 
+def hidden_restores(engine: Engine) -> list[bytes]:
+    """Return the names of the tables that are hidden until their restore is complete."""
+    with engine.snapshot() as snapshot:
+        tables = filter(None, (snapshot.find(name, hidden=True) for name in engine.tables.hidden))
+        return [one.name for one in tables if running_purpose(snapshot, one) == Purpose.RESTORE]
+
+
 def chunk_of(data: bytes) -> SnapshotChunk:
     """Return the message for a part of the stream."""
     return SnapshotChunk(data=data, len=len(data))

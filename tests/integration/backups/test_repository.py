@@ -334,7 +334,7 @@ def test_unfinished_replacement_does_not_block_a_backup(directory_site):
         assert site.back_up("--incremental") == first
 
     table.replace(pairs())
-    assert (table.count(), site.restored("t")) == (24, {})
+    assert (table.count(), site.restored("t")) == (24, {b"key": b"1"})  # as when it was deleted
 
 
 def test_restore_names_tables_that_only_the_previous_cluster_had(site, others):

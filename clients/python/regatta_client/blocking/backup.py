@@ -68,6 +68,9 @@ class Backup:
         self._sizes = {shown(table.name): table.data_bytes for table in cluster.tables}
         self._cluster = cluster.cluster
         with self._writer.prepared(self._cluster.hex()) as saved:
+            for name in map(shown, cluster.restoring):
+                if chosen is None or name in chosen:
+                    self._writer.check_restoring(name)
             covered = self._covered(saved) if chosen is None else set(chosen)
             if chosen is None and not saved <= covered:
                 chosen = list(self._sizes)
