@@ -31,6 +31,11 @@ class Invocation(NamedTuple):
 running: ContextVar[Invocation] = ContextVar("running")
 
 
+def note_table(name: str) -> None:
+    """Record which of its tables the running command is working on."""
+    running.set(running.get(Invocation())._replace(table=name))
+
+
 def command_line(
     command: str,
     *operands: str,

@@ -16,6 +16,7 @@ from regatta.cli.client.connection import connected
 from regatta.cli.client.undo_guard import UNDO_HELP, UndoGuard
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats.encoding import as_utf8
+from regatta.cli.output.commands import note_table
 from regatta.cli.output.confirmation import can_confirm, check_can_confirm, is_confirmed
 from regatta.cli.output.facts import add_format_flag, print_facts
 from regatta.cli.output.text import print_notice
@@ -138,6 +139,7 @@ def undelete(client: "Client", names: Sequence[str], form: str | None) -> None:
     """Undelete tables, and print the revision and the key count of each."""
     rows = []
     for name in names:
+        note_table(name)
         with about(name):
             rows.append({"name": name, **client.undelete_table(name.encode())._asdict()})
     print_facts(rows, form or "table")
@@ -155,6 +157,7 @@ def raise_revisions(client: "Client", names: Sequence[str], above: int, form: st
 def change(names: Sequence[str], how: Callable[[str], object]) -> None:
     """Apply *how* to each table in turn; an error names the table that failed."""
     for name in names:
+        note_table(name)
         with about(name):
             how(name)
 

@@ -67,6 +67,13 @@ def test_any_table_and_key_can_be_pasted(user: User, stranger: User, name: str) 
     assert user.run("get", "--", name, "other").out == b"stays"
 
 
+def test_rollback_to_a_deleted_table_can_be_pasted(user: User, stranger: User, table: str) -> None:
+    user.run("tables", "delete", table, "--yes")
+    user.run("put", table, "a", "of the new table")
+    paste(stranger, user.run("tables", "undelete", table).err.split("`")[1])
+    assert user.run("get", table, "a").out == b"1"
+
+
 def test_hints_and_remedies_can_be_pasted(user: User, stranger: User, table: str) -> None:
     user.run("tables", "delete", table, "--yes")
     paste(stranger, user.run("rollback", table, "--to=1s ago", "--yes").err.split("`")[1])
