@@ -418,6 +418,7 @@ undo_grace_s = 600.0  # in addition, for the change itself
 undo_points_max = 512  # protected at once
 undo_points_per_table_max = 64
 undo_listed_keys_max = request_fields_max - 10  # in one request, which has other fields too
+undo_measured_max = 250_000  # undo records read to check the budget; the rest is estimated
 undo_store_s_max = 5.0  # for storing a point in the catalogue
 undo_learn_s_max = 0.5  # how long the trimmer waits for the points of other nodes
 history_page_bytes = MIB  # a page of changes or differences ends after this size

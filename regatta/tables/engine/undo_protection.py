@@ -4,6 +4,7 @@ import asyncio
 import contextvars
 from collections.abc import Hashable
 from contextlib import suppress
+from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import Aborted, DataLoss, FailedPrecondition, Outcome, Reason, RegattaError
@@ -14,7 +15,8 @@ from regatta.storage._undo_costs import batch_cost, ended_era_bytes, range_cost
 from regatta.tables.engine.engine import Engine
 from regatta.tables.history import undo_points
 from regatta.tables.history.change_pages import KeySelection
-from regatta.tables.history.protected_eras import protected_eras
+from regatta.tables.history.pinned_history import PinnedScan
+from regatta.tables.history.protected_eras import ProtectedEra, protected_eras
 from regatta.tables.history.revisions import newest_revision
 from regatta.tables.history.timeline import Timeline
 from regatta.tables.history.undo_points import UndoPoint
@@ -23,6 +25,14 @@ from regatta.tables.history.undo_points import UndoPoint
 ChangedKeys = KeySelection | bytes
 WHOLE_TABLE = KeySelection(b"\0", b"\0")  # it is swapped, emptied or deleted
 slice_keys = 5000
+
+
+class Demand(NamedTuple):
+    """The space that a new point needs, and that the existing ones take."""
+
+    name: bytes
+    byte_count: int
+    pinned_bytes: dict[int, int]  # the result of a PinnedScan
 
 
 async def protect_undo(
@@ -46,16 +56,17 @@ async def protect_undo(
 
     async with engine.reading(client) as reading:
         _, cost = await reading.begin(start)
+    demand = await measure_demand(engine, client, name, cost.byte_count)
     if is_required and not engine.peers.all_have(STAGING_PURPOSES):
         raise cannot_undo("not all nodes are upgraded")
     if is_required and not dry_run:
         # In a context of its own, the proposal does not count as an effect of the request.
-        stored = store_point(engine, name, cost.byte_count)
+        stored = store_point(engine, demand)
         await asyncio.create_task(stored, context=contextvars.Context())
         return True
     try:
         with engine.snapshot() as snapshot:
-            points_with(engine, snapshot, name, cost.byte_count)
+            points_with(engine, snapshot, demand)
     except FailedPrecondition:
         if is_required:
             raise
@@ -99,14 +110,45 @@ class CostScan:
         return rest is None or self.byte_count > self._bytes_max
 
 
-async def store_point(engine: Engine, name: bytes, byte_count: int) -> None:
+async def measure_demand(engine: Engine, client: Hashable, name: bytes, byte_count: int) -> Demand:
+    """Return the demand of a change that adds *byte_count* to a table's history."""
+    room_bytes = engine.history.protectable_bytes - byte_count
+    if room_bytes < 0:
+        return Demand(name, byte_count, {})
+    with engine.snapshot() as snapshot:
+        points = stored_points(engine, snapshot)
+
+    def start(snapshot: ReadSnapshot) -> tuple[None, PinnedScan]:
+        return None, PinnedScan(snapshot, eras_of(snapshot, points), room_bytes)
+
+    async with engine.reading(client) as reading:
+        _, pinned = await reading.begin(start)
+    return Demand(name, byte_count, pinned.by_table_id)
+
+
+def stored_points(engine: Engine, snapshot: ReadSnapshot) -> dict[bytes, list[UndoPoint]]:
+    """Return the points in the catalogue that have not expired."""
+    points = undo_points.read(undo_points_record(snapshot))
+    return undo_points.by_name(points, engine.history.now_ms())
+
+
+def eras_of(snapshot: ReadSnapshot, points: dict[bytes, list[UndoPoint]]) -> list[ProtectedEra]:
+    """Return the protected eras of all tables."""
+    eras = []
+    for name, some in points.items():
+        with suppress(DataLoss):  # a damaged table must not affect the others
+            eras += protected_eras(Timeline(snapshot, name), some)
+    return eras
+
+
+async def store_point(engine: Engine, demand: Demand) -> None:
     """Add a point to the catalogue's record. Raises FailedPrecondition."""
     try:
         async with asyncio.timeout(limits.undo_store_s_max), engine.history.protecting:
             while True:
                 await engine.tables.refresh()
                 with engine.snapshot() as snapshot:
-                    points = points_with(engine, snapshot, name, byte_count)
+                    points = points_with(engine, snapshot, demand)
                     command = undo_points.replace_command(undo_points_record(snapshot), points)
                 with suppress(Aborted):  # another node has changed the record
                     await engine.change(engine.tables.catalogue, command)
@@ -117,25 +159,23 @@ async def store_point(engine: Engine, name: bytes, byte_count: int) -> None:
         raise as_cannot_undo(error) from None
 
 
-def points_with(
-    engine: Engine, snapshot: ReadSnapshot, name: bytes, byte_count: int
-) -> list[UndoPoint]:
+def points_with(engine: Engine, snapshot: ReadSnapshot, demand: Demand) -> list[UndoPoint]:
     """Return all points, with one for a table's next change. Raises FailedPrecondition."""
-    history, table = engine.history, snapshot.find(name)
-    points = undo_points.by_name(undo_points.read(undo_points_record(snapshot)), history.now_ms())
+    history, table = engine.history, snapshot.find(demand.name)
+    points = stored_points(engine, snapshot)
     if table is not None:
         if history.is_off(table):
             raise cannot_undo("the table's history is off")
         if not history.budget:
             raise cannot_undo("the disk has no space for history")
-        own = points.setdefault(name, [])
-        add_point(own, table, byte_count, history.now_ms())
+        own = points.setdefault(demand.name, [])
+        add_point(own, table, demand.byte_count, history.now_ms())
         if (
             len(own) > limits.undo_points_per_table_max
             or sum(map(len, points.values())) > limits.undo_points_max
         ):
             raise cannot_undo("too many recent changes are protected")
-        check_budget(snapshot, points, byte_count, history.protectable_bytes)
+        check_budget(eras_of(snapshot, points), demand, history.protectable_bytes)
     return [point for some in points.values() for point in some]
 
 
@@ -154,18 +194,15 @@ def add_point(points: list[UndoPoint], table: TableState, byte_count: int, now_m
         points.append(UndoPoint(table.name, revision, needed_ms + grace_ms, byte_count))
 
 
-def check_budget(
-    snapshot: ReadSnapshot, points: dict[bytes, list[UndoPoint]], byte_count: int, bytes_max: int
-) -> None:
-    """Raise FailedPrecondition unless all points fit. The new one needs *byte_count*."""
-    if byte_count > bytes_max:
+def check_budget(eras: list[ProtectedEra], demand: Demand, bytes_max: int) -> None:
+    """Raise FailedPrecondition unless all eras fit. They include the new point."""
+    if demand.byte_count > bytes_max:
         raise cannot_undo("the old values need more space than --history.max-bytes allows")
-    reserved = 0
-    for name, some in points.items():
-        with suppress(DataLoss):  # a damaged table must not affect the others
-            eras = protected_eras(Timeline(snapshot, name), some)
-            reserved += sum(era.reserved_bytes for era in eras)
-    if reserved > bytes_max:
+    needed = 0
+    for era in eras:
+        next_bytes = demand.byte_count if era.points[0].name == demand.name else 0
+        needed += era.needed_bytes(demand.pinned_bytes.get(era.table_id, 0), next_bytes)
+    if needed > bytes_max:
         raise cannot_undo("other recent changes have reserved too much of --history.max-bytes")
 
 

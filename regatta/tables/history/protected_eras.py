@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from regatta.storage._history_reads import era_from, history_usage
-from regatta.storage.eras import HistoryUsage
+from regatta.storage.eras import Era, HistoryUsage
 from regatta.tables.history.holds import NO_HOLD
 from regatta.tables.history.timeline import Timeline
 from regatta.tables.history.undo_points import UndoPoint
@@ -19,7 +19,13 @@ class ProtectedEra(NamedTuple):
     points: list[UndoPoint]  # oldest first
     last: int | None  # its last revision, if it has ended
     table_bytes: int  # of its keys, if it has ended
-    undo_bytes: int
+    table_id: int
+    era: Era
+
+    @property
+    def undo_bytes(self) -> int:
+        """The size of all its undo records, including those before the points."""
+        return self.era.byte_count
 
     @property
     def revision(self) -> int:
@@ -28,7 +34,7 @@ class ProtectedEra(NamedTuple):
 
     @property
     def reserved_bytes(self) -> int:
-        """The part of the budget that no other change may be promised."""
+        """The space that the protected changes were promised."""
         expected = [one.byte_count for one in self.points]
         # Changes that have failed take no space, but one may still be under way.
         most = self.undo_bytes + (max(expected) if self.last is None else self.table_bytes)
@@ -38,6 +44,15 @@ class ProtectedEra(NamedTuple):
     def unplanned_bytes(self) -> int:
         """The space that changes without protection have added."""
         return self.table_bytes + self.undo_bytes - self.reserved_bytes
+
+    def needed_bytes(self, pinned_bytes: int, next_bytes: int = 0) -> int:
+        """Return the part of the budget that no other change may be promised.
+
+        *pinned_bytes* of its undo records follow a point. The next change adds *next_bytes*.
+        """
+        awaited = (one.byte_count for one in self.points if one.revision >= self.era.changed)
+        other_bytes = max([next_bytes, *awaited]) if self.last is None else self.table_bytes
+        return max(self.reserved_bytes, pinned_bytes + other_bytes)
 
 
 class Stretch(NamedTuple):
@@ -64,8 +79,9 @@ def protected_eras(timeline: Timeline, points: Sequence[UndoPoint]) -> list[Prot
         ended = era_from(timeline.snapshot, timeline.name, point.revision, or_detached=True)
         owner = ended or timeline.current
         if owner is not None and owner.era.floor <= point.revision:
-            last, undo_bytes = ended.last if ended else None, owner.era.byte_count
-            era = ProtectedEra([], last, ended.byte_count - undo_bytes if ended else 0, undo_bytes)
+            last = ended.last if ended else None
+            table_bytes = ended.byte_count - ended.era.byte_count if ended else 0
+            era = ProtectedEra([], last, table_bytes, owner.table_id, owner.era)
             eras.setdefault(last, era).points.append(point)
     return list(eras.values())
 

@@ -183,3 +183,46 @@ def test_point_outlasts_retention_and_restart_until_it_expires(
             await wait_until_async(lambda: not is_readable(engine, revision))
 
     virtual_time.run(run())
+
+
+@pytest.mark.parametrize("measured_max", [5, limits.undo_measured_max])
+@pytest.mark.parametrize("has_ended", [False, True])
+@pytest.mark.parametrize(("before", "after"), [(0, 45), (20, 45), (55, 10)])
+def test_only_writes_after_a_point_count_against_the_next_one(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    measured_max: int,
+    has_ended: bool,
+    before: int,
+    after: int,
+) -> None:
+    monkeypatch.setattr(limits, "undo_measured_max", measured_max)
+
+    @with_small_budget
+    async def run(engine: Engine) -> None:
+        for _ in range(1 + before):
+            revision = await fill(engine, b"a", 1)
+        await protect(engine, key=b"000")
+        for _ in range(after):
+            await fill(engine, b"b", 1)
+        if has_ended:
+            await engine.empty_table(TABLE)
+        other = await fill(engine, b"a", LARGE, OTHER)
+        if fits := after < before:
+            await protect(engine, OTHER)
+        else:
+            await assert_refused(engine, "other recent changes", table=OTHER, dry_run=True)
+            await assert_refused(engine, "other recent changes", table=OTHER)
+        await engine.tables.delete(OTHER)
+        await trimmed(engine)
+        assert (is_readable(engine, revision), is_readable(engine, other, OTHER)) == (True, fits)
+
+    run(tmp_path)
+
+
+@with_small_budget
+async def test_writes_after_a_point_count_against_the_same_table(engine: Engine) -> None:
+    await fill(engine, b"a", LARGE)
+    await protect(engine, key=b"000")
+    await fill(engine, b"b", 45)
+    await assert_refused(engine, "other recent changes")
