@@ -235,7 +235,7 @@ class TablesService:
         await engine.catch_up(name)
         with engine.snapshot() as snapshot:
             timeline = Timeline(snapshot, name)
-            if timeline.table is None and timeline.deleted is None:
+            if not (timeline.table or timeline.deleted or timeline.remnant):
                 raise table_not_found()
             revision = timeline.bound(moment)
             if not revision and timeline.current and (replica := engine.tables.intact.get(name)):

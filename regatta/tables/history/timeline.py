@@ -75,12 +75,20 @@ class Timeline:
         """The table's revision, or that of its deletion. Raises NotFound without any history."""
         if self.current is not None:
             return newest_revision(self.current)
-        return self.deleted.end if self.deleted else newest_revision(readable(self.table))
+        ended = self.deleted or self.remnant
+        return ended.end if ended else newest_revision(readable(self.table))
 
     @cached_property
     def deleted(self) -> EndedEra | None:
         """The last era of a deleted table."""
         return era_before(self.snapshot, self.name) if self.table is None else None
+
+    @cached_property
+    def remnant(self) -> EndedEra | None:
+        """The last era of a deleted table of which only detached eras are left."""
+        if self.table is not None or self.deleted:
+            return None
+        return era_before(self.snapshot, self.name, or_detached=True)
 
     @property
     def retention_option(self) -> int:
@@ -175,6 +183,12 @@ class Timeline:
                 f"{TABLE_NOT_FOUND}: it was deleted: run `regatta tables undelete` to bring it "
                 "back",
                 reason=Reason.TABLE_DELETED,
+            )
+        if self.remnant:
+            raise NotFound(
+                f"{TABLE_NOT_FOUND}: it was deleted, and only an earlier state is kept: run "
+                "`regatta tables create` before rolling back to it",
+                reason=Reason.TABLE_NOT_FOUND,
             )
 
     def _check_has_passed(self, time_ms: int) -> None:

@@ -246,9 +246,10 @@ class HistoryTrimmer:
         try:
             timeline, usage = Timeline(snapshot, name), history_usage(snapshot, name)
             retention_ms = self.bounds.retention_ms(timeline.retention_option)
-            if timeline.table is None and timeline.deleted is None:
-                retention_ms = 0  # only detached eras are left, and no table to roll back
-            eras = protected_eras(timeline, self._points.get(name, ()) if retention_ms else ())
+            points = self._points.get(name, ()) if retention_ms or timeline.remnant else ()
+            if timeline.remnant:
+                retention_ms = 0  # only what is protected stays
+            eras = protected_eras(timeline, points)
             plan = usage and trim_plan(timeline, usage, eras)
         except DataLoss:  # the scrub deals with it
             return None

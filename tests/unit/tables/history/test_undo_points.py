@@ -7,11 +7,13 @@ from pathlib import Path
 import pytest
 
 from regatta.base import limits
-from regatta.base.errors import FailedPrecondition, InvalidArgument, OutOfRange, Reason
-from regatta.pb.regatta_pb2 import ChangesRequest, ProtectRequest, RollbackRequest
+from regatta.base.errors import FailedPrecondition, InvalidArgument, NotFound, OutOfRange, Reason
+from regatta.pb.regatta_pb2 import ChangesRequest, CompactRequest, ProtectRequest, RollbackRequest
 from regatta.server.api.history import HistoryService
+from regatta.server.api.tables import TablesService
 from regatta.storage.eras import HISTORY_OFF
 from regatta.tables.engine import Engine, HistoryBounds
+from regatta.tables.rollback.undeleting import last_deletion
 from testing import virtual_time
 from testing.waiting import wait_until_async
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, write
@@ -100,12 +102,47 @@ async def test_history_between_two_points_is_trimmed(engine: Engine) -> None:
     assert is_readable(engine, second)
 
 
-@with_small_budget
-async def test_detached_era_is_not_mistaken_for_the_deleted_table(engine: Engine) -> None:
-    await emptied(engine)
+async def deleted_beyond_budget(engine: Engine) -> int:
+    """Protect a state, delete the table when it no longer fits, and return that revision."""
+    revision = await emptied(engine)
     await fill(engine, b"b", LARGE)
     await engine.tables.delete(TABLE)
-    await wait_until_async(lambda: not history_bytes(engine))
+    await trimmed(engine)
+    assert is_readable(engine, revision)
+    return revision
+
+
+@with_small_budget
+async def test_point_outlasts_a_deletion_that_cannot_be_undone(engine: Engine) -> None:
+    revision = await deleted_beyond_budget(engine)
+    with pytest.raises(NotFound):  # the detached era is not the deleted table
+        last_deletion(engine, TABLE)
+    request = RollbackRequest(table=TABLE, to_revision=revision)
+    with pytest.raises(NotFound, match="tables create"):
+        await HistoryService(engine).rollback(request, caller())
+    await engine.tables.for_write(TABLE)
+    await HistoryService(engine).rollback(request, caller())
+    assert marks(await read(engine)) == b"a" * LARGE
+
+
+@pytest.mark.parametrize("compacts", [False, True])
+def test_remnant_of_a_deleted_table_ends_with_its_point(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, compacts: bool
+) -> None:
+    if not compacts:
+        monkeypatch.setattr(limits, "undo_protection_s", 30)
+        monkeypatch.setattr(limits, "undo_grace_s", 0)
+
+    @with_small_budget
+    async def run(engine: Engine) -> None:
+        await deleted_beyond_budget(engine)
+        if compacts:
+            await TablesService(engine).compact(CompactRequest(name=TABLE), caller())
+        else:
+            await asyncio.sleep(limits.undo_protection_s)
+        await wait_until_async(lambda: not history_bytes(engine))
+
+    run(tmp_path)
 
 
 @with_small_budget
