@@ -486,12 +486,13 @@ class RollbackResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., to_revision: _Optional[int] = ..., revision: _Optional[int] = ..., created: _Optional[int] = ..., changed: _Optional[int] = ..., deleted: _Optional[int] = ..., expired: _Optional[int] = ..., differences: _Optional[_Iterable[_Union[Difference, _Mapping]]] = ..., is_staged: _Optional[bool] = ..., drops_history: _Optional[bool] = ..., locks: _Optional[int] = ...) -> None: ...
 
 class ProtectRequest(_message.Message):
-    __slots__ = ("table", "key", "range_end", "keys", "dry_run", "forwarded_for", "forwarded_by")
+    __slots__ = ("table", "key", "range_end", "keys", "dry_run", "refuse_staging", "forwarded_for", "forwarded_by")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
     KEYS_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    REFUSE_STAGING_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
     table: bytes
@@ -499,9 +500,10 @@ class ProtectRequest(_message.Message):
     range_end: bytes
     keys: _containers.RepeatedScalarFieldContainer[bytes]
     dry_run: bool
+    refuse_staging: bool
     forwarded_for: bytes
     forwarded_by: bytes
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., keys: _Optional[_Iterable[bytes]] = ..., dry_run: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., keys: _Optional[_Iterable[bytes]] = ..., dry_run: _Optional[bool] = ..., refuse_staging: _Optional[bool] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
 
 class ProtectResponse(_message.Message):
     __slots__ = ("header", "duration_ms")

@@ -126,9 +126,9 @@ class Context:
         """Return whether the caller may know that *table* exists."""
         return self.rights is None or self.rights.concerns(table)
 
-    def may_read(self, table: bytes) -> bool:
-        """Return whether the caller may read all of *table*."""
-        return self.rights is None or self.rights.allows(RIGHTS["read"], table, b"\0", b"\0")
+    def may_read(self, table: bytes, key: bytes = b"\0", range_end: bytes = b"\0") -> bool:
+        """Return whether the caller may read a range of *table*, by default all of it."""
+        return self.rights is None or self.rights.allows(RIGHTS["read"], table, key, range_end)
 
     def may_write(self, table: bytes, key: bytes = b"\0", range_end: bytes = b"\0") -> bool:
         """Return whether the caller may write a range of *table*, by default all of it."""

@@ -1,5 +1,7 @@
 """Serves regatta.v1.History/Protect."""
 
+import asyncio
+
 from regatta.base import limits
 from regatta.base.errors import InvalidArgument, RegattaError
 from regatta.pb.mvcc_pb2 import Command
@@ -9,7 +11,13 @@ from regatta.server.api.call_context import Context
 from regatta.server.api.kv import header_of
 from regatta.server.api.watch import check_selection, selected
 from regatta.tables.engine import Engine, KeySelection
-from regatta.tables.engine.undo_protection import ChangedKeys, as_cannot_undo, protect_undo
+from regatta.tables.engine.undo_protection import (
+    ChangedKeys,
+    as_cannot_undo,
+    cannot_undo,
+    protect_undo,
+)
+from regatta.tables.rollback.planning import fits_transaction
 
 PROTECT = "/regatta.v1.History/Protect"
 
@@ -19,11 +27,21 @@ async def protect_table(
 ) -> ProtectResponse:
     """Protect a table's state in the cluster that accepts its writes, and so its rollbacks."""
     name, keys, author = request.table, changed_keys(request), context.author(request)
+    if context.may_read(name, *selected(request)):  # others must not learn the size of the values
+        request.refuse_staging |= not (context.may_read(name) and context.may_write(name))
+    else:
+        request.refuse_staging = False
 
     async def local() -> ProtectResponse:
         await engine.catch_up(name)
         if engine.tables.has(name):  # otherwise there is nothing to lose
             await protect_undo(engine, context.client, name, keys, author, dry_run=request.dry_run)
+            if request.refuse_staging and not await asyncio.to_thread(
+                fits_transaction, engine, name, list(request.keys)
+            ):
+                raise cannot_undo(
+                    "a rollback of this size needs read and write permission on the whole table"
+                )
         replica = engine.tables.intact.get(name)
         return ProtectResponse(
             header=header_of(engine, replica.id if replica else 0),

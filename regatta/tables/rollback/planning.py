@@ -1,6 +1,6 @@
 """Computes the writes of a rollback from this node's history."""
 
-from collections.abc import AsyncIterator, Hashable
+from collections.abc import AsyncIterator, Hashable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -10,6 +10,7 @@ from regatta.pb.mvcc_pb2 import Command, Compare, StoredKeyValue
 from regatta.pb.regatta_pb2 import RollbackResponse
 from regatta.storage import ReadSnapshot
 from regatta.storage._diff import DiffScan
+from regatta.storage._history_reads import version_at
 from regatta.storage.leases import lease_key
 from regatta.tables.engine import Engine
 from regatta.tables.engine.client_changes import newest_change
@@ -18,6 +19,8 @@ from regatta.tables.history.timeline import Moment, Timeline
 
 DIFFERENCES_FIELD = RollbackResponse.DESCRIPTOR.fields_by_name["differences"].number
 KEEP_TTL = -1  # as the expiry time of a put
+# Upper bounds for the encoding of a transaction, and of the comparison and write of each key.
+txn_overhead_bytes, key_overhead_bytes = limits.KIB, 32
 
 
 class Writes(NamedTuple):
@@ -97,6 +100,20 @@ def keys_changed(when: str = "during the rollback") -> Aborted:
         "again, or stop the writers first",
         reason=Reason.CONFLICT,
     )
+
+
+def fits_transaction(engine: Engine, name: bytes, keys: Sequence[bytes]) -> bool:
+    """Return whether one transaction can return *keys* to their present state. Thread-safe."""
+    size = txn_overhead_bytes
+    with engine.snapshot() as snapshot:
+        view = Timeline(snapshot, name).view()
+        for key in keys:
+            if 0 < len(key) <= limits.key_bytes_max:
+                pair, _ = version_at(snapshot, view.table_id, key, view.revision, False)
+                size += key_overhead_bytes + len(key) + len(pair or key)
+            if size > limits.request_bytes_max:
+                return False
+    return len(keys) <= engine.txn_operations_max
 
 
 def transaction(plan: RollbackPlan, all_writes: list[Writes], *, force: bool) -> Command:

@@ -1,0 +1,37 @@
+"""A promised undo works through a follower cluster."""
+
+import pytest
+
+from regatta_client import FailedPrecondition, PermissionDenied
+from tests.integration.auth import files
+from tests.integration.replication.clusters import Site, wait_until_equal
+
+pytestmark = pytest.mark.long
+
+NAME = "orders"
+
+
+def test_undo_is_only_promised_to_a_caller_who_may_run_it(site: Site) -> None:
+    grants = {
+        "root": files.GRANTS["operator"],
+        "ci": [{"rights": ["read", "write"], "table": NAME, "key-prefix": "eu/"}],
+    }
+    subjects = {name: files.subject(some, name) for name, some in grants.items()}
+    acl = f"--api.access-filename={files.write(site.directory / 'acl.yaml', subjects)}"
+    core = site.node("core", acl)
+    edge = site.node("edge", acl, "--replication.token=root", leaders=(core,))
+    site.start(core, edge)
+    root, keys = site.client(core, token="root"), [f"eu/{number}" for number in range(5)]
+    revision = max(root.table(NAME).put(key, bytes(1_040_000)).revision for key in keys)
+    wait_until_equal(root, site.client(edge, token="root"), NAME)
+    for node in edge, core:
+        assert site.client(node, token="root").table(NAME).protect(prefix="eu/", keys=keys)
+        table = site.client(node, token="ci").table(NAME)
+        assert table.protect(prefix="eu/", keys=[*keys[:4], "eu/new"])
+        with pytest.raises(FailedPrecondition, match="permission on the whole table"):
+            table.protect(prefix="eu/", keys=keys)
+    table.update(dict.fromkeys(keys[:4], ""))
+    assert table.rollback(revision, prefix="eu/").changed == 4
+    table.update(dict.fromkeys(keys, ""))
+    with pytest.raises(PermissionDenied):
+        table.rollback(revision, prefix="eu/")
