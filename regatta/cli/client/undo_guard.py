@@ -39,10 +39,10 @@ class UndoGuard:
         minutes = counted(int(self._duration_s // 60), "minute")
         return f"can be undone for at least {minutes}" if self.is_protected else ""
 
-    def print_promise(self) -> None:
+    def print_promise(self, subject: str = "this") -> None:
         """Tell a person for how long the changes are protected."""
         if self.is_protected and sys.stderr.isatty():
-            print_notice(f"regatta: this {self.promise}")
+            print_notice(f"regatta: {subject} {self.promise}")
 
     def protect(
         self,

@@ -91,6 +91,8 @@ def delete_all(client: "Client", names: Sequence[str], *, is_sure: bool) -> None
     if is_sure or is_confirmed(f"Delete {', '.join(names)} with all keys?"):
         change(list(guards), lambda name: guards[name].protect())
         change(names, lambda name: delete(client, name))
+        for name, guard in guards.items():
+            guard.print_promise(f"the deletion of {printable(name)}")
 
 
 def delete(client: "Client", name: str) -> None:

@@ -81,3 +81,14 @@ def test_warning_precedes_the_question(scene: Scene, line: str) -> None:
     db.table("secrets").set_retention(0)
     seen = user.see(*line.split(), typed="n\n")[1]
     assert seen.index("history is off") < seen.index("[y/N]")
+
+
+def test_deletion_states_its_protection_on_a_terminal(scene: Scene) -> None:
+    user, db = scene
+    for name in "kept", "lost", "piped":
+        db.table(name).put("key", "1")
+    db.table("lost").set_retention(0)
+    seen = user.see("tables", "delete", "kept", "lost", "--yes")[1]
+    assert "the deletion of kept can be undone for at least 60 minutes" in seen
+    assert "the deletion of lost" not in seen
+    assert not user.run("tables", "delete", "piped", "--yes").err
