@@ -561,9 +561,12 @@ class Tables:
         await self._propose(self.catalogue, command)
 
     async def _create(self, command: Command, creator: str, kind: Creation) -> Replica:
+        name = command.kv.key
+        hidden_before = self.hidden.get(name)
         with effects.single_step():  # only its last proposal can make the table appear
             replica = await self._create_or_reuse(command, kind)
-        name = command.kv.key
+        if replica is hidden_before and name in self.hidden:
+            return replica
         what = "hidden table" if name in self.hidden else "table"
         log.info("created %s %s as group %d for %s", what, table_name(name), replica.id, creator)
         return replica

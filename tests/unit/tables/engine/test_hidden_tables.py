@@ -163,3 +163,13 @@ def test_limits_on_new_tables_apply(tmp_path):
             assert TABLE in engine.tables
 
     virtual_time.run(run())
+
+
+def test_reuse_is_not_logged_as_a_creation(tmp_path, caplog):
+    async def run():
+        async with engine_in(tmp_path) as engine:
+            assert await hide(engine) is await hide(engine)
+
+    with caplog.at_level("INFO", "regatta"):
+        virtual_time.run(run())
+    assert caplog.text.count("created hidden table") == 1
