@@ -415,6 +415,7 @@ history_hold_s = 60.0  # how long a paged read keeps its revision after each pag
 history_holds_max = 256  # revisions of one table that paged reads keep; more are merged
 undo_protection_s = 3600.0  # how long a command's undo is protected from the trimmer
 undo_grace_s = 600.0  # in addition, for the change itself
+undo_heard_s_max = 2 * undo_protection_s  # in a follower cluster, whatever the leader's clock says
 undo_points_max = 512  # protected at once
 undo_points_per_table_max = 64
 undo_listed_keys_max = request_fields_max - 10  # in one request, which has other fields too

@@ -99,7 +99,7 @@ class FollowRequest(_message.Message):
     def __init__(self, cluster: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., origin: _Optional[bytes] = ..., knows_added_ttls: _Optional[bool] = ..., knows_key_spaces: _Optional[bool] = ..., tables: _Optional[_Iterable[bytes]] = ..., delay_ms: _Optional[int] = ..., undelayed_tables: _Optional[_Iterable[bytes]] = ..., successor: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ..., generation: _Optional[int] = ...) -> None: ...
 
 class FollowResponse(_message.Message):
-    __slots__ = ("path", "tables", "as_of_ms", "batches", "ends", "listed_ms", "origin_time_ms", "names", "generation")
+    __slots__ = ("path", "tables", "as_of_ms", "batches", "ends", "listed_ms", "origin_time_ms", "names", "generation", "undo_points")
     class Table(_message.Message):
         __slots__ = ("name", "revision", "is_deleted", "promoted_revision", "history_retention_ms", "as_of_ms", "problem", "delay_ms", "quota_bytes", "quota_keys", "oldest_revision", "is_empty")
         NAME_FIELD_NUMBER: _ClassVar[int]
@@ -149,6 +149,17 @@ class FollowResponse(_message.Message):
         has_diverged: bool
         reason: str
         def __init__(self, table: _Optional[bytes] = ..., has_diverged: _Optional[bool] = ..., reason: _Optional[str] = ...) -> None: ...
+    class UndoPoint(_message.Message):
+        __slots__ = ("name", "revision", "until_ms", "byte_count")
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        REVISION_FIELD_NUMBER: _ClassVar[int]
+        UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+        BYTE_COUNT_FIELD_NUMBER: _ClassVar[int]
+        name: bytes
+        revision: int
+        until_ms: int
+        byte_count: int
+        def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., until_ms: _Optional[int] = ..., byte_count: _Optional[int] = ...) -> None: ...
     PATH_FIELD_NUMBER: _ClassVar[int]
     TABLES_FIELD_NUMBER: _ClassVar[int]
     AS_OF_MS_FIELD_NUMBER: _ClassVar[int]
@@ -158,6 +169,7 @@ class FollowResponse(_message.Message):
     ORIGIN_TIME_MS_FIELD_NUMBER: _ClassVar[int]
     NAMES_FIELD_NUMBER: _ClassVar[int]
     GENERATION_FIELD_NUMBER: _ClassVar[int]
+    UNDO_POINTS_FIELD_NUMBER: _ClassVar[int]
     path: _containers.RepeatedScalarFieldContainer[bytes]
     tables: _containers.RepeatedCompositeFieldContainer[FollowResponse.Table]
     as_of_ms: int
@@ -167,7 +179,8 @@ class FollowResponse(_message.Message):
     origin_time_ms: int
     names: _containers.RepeatedScalarFieldContainer[str]
     generation: int
-    def __init__(self, path: _Optional[_Iterable[bytes]] = ..., tables: _Optional[_Iterable[_Union[FollowResponse.Table, _Mapping]]] = ..., as_of_ms: _Optional[int] = ..., batches: _Optional[_Iterable[_Union[FollowResponse.Batch, _Mapping]]] = ..., ends: _Optional[_Iterable[_Union[FollowResponse.End, _Mapping]]] = ..., listed_ms: _Optional[int] = ..., origin_time_ms: _Optional[int] = ..., names: _Optional[_Iterable[str]] = ..., generation: _Optional[int] = ...) -> None: ...
+    undo_points: _containers.RepeatedCompositeFieldContainer[FollowResponse.UndoPoint]
+    def __init__(self, path: _Optional[_Iterable[bytes]] = ..., tables: _Optional[_Iterable[_Union[FollowResponse.Table, _Mapping]]] = ..., as_of_ms: _Optional[int] = ..., batches: _Optional[_Iterable[_Union[FollowResponse.Batch, _Mapping]]] = ..., ends: _Optional[_Iterable[_Union[FollowResponse.End, _Mapping]]] = ..., listed_ms: _Optional[int] = ..., origin_time_ms: _Optional[int] = ..., names: _Optional[_Iterable[str]] = ..., generation: _Optional[int] = ..., undo_points: _Optional[_Iterable[_Union[FollowResponse.UndoPoint, _Mapping]]] = ...) -> None: ...
 
 class CopyRequest(_message.Message):
     __slots__ = ("position", "last_key", "origin", "known", "knows_added_ttls", "knows_key_spaces")

@@ -15,6 +15,7 @@ from regatta.replication.reports import name_characters_max
 from regatta.replication.roles.role import Generation
 from regatta.storage.table_meta import TableOptions
 from regatta.tables.engine import is_table_name
+from regatta.tables.history.undo_points import UndoPoint
 
 log = logging.getLogger("regatta.following")
 
@@ -123,3 +124,12 @@ def generation_in(first: FollowResponse) -> Generation:
 def options_in(listed: FollowResponse.Table) -> TableOptions:
     """Return the options of one of the leader's tables."""
     return TableOptions(listed.history_retention_ms, listed.quota_bytes, listed.quota_keys)
+
+
+def undo_points_in(follower: Follower, response: FollowResponse) -> list[UndoPoint]:
+    """Return the listed undo points of the tables that this cluster follows."""
+    return [
+        UndoPoint(one.name, one.revision, one.until_ms, one.byte_count)
+        for one in response.undo_points[: limits.undo_points_max]
+        if one.name in follower.tables
+    ]

@@ -1,4 +1,4 @@
-"""Periodic tasks of a follower's node: status reports, table comparisons and lossless rewinds."""
+"""Periodic tasks of a follower's node: reports, comparisons, lossless rewinds and undo points."""
 
 import asyncio
 import logging
@@ -18,6 +18,7 @@ from regatta.replication.health import health_of
 from regatta.replication.reports import FollowerReports, Line, label_of
 from regatta.replication.successors import Successors
 from regatta.tables.engine import Engine, lag_ms_since
+from regatta.tables.engine.undo_protection import store_heard_points
 
 log = logging.getLogger("regatta.following")
 
@@ -41,6 +42,7 @@ class Checks:
         self._tasks = [
             asyncio.create_task(self._report()),
             asyncio.create_task(rewind_lossless_tables(engine, follower)),
+            asyncio.create_task(store_heard_points(engine)),
         ]
         if interval_s:
             self._tasks.append(asyncio.create_task(self._compare_all(interval_s)))

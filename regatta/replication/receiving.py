@@ -21,7 +21,7 @@ from regatta.replication.followed_table import INTERNAL_ERROR, FollowedTable
 from regatta.replication.follower_node import NO_RESPONSE, Follower
 from regatta.replication.lag import UNKNOWN
 from regatta.replication.leader_connection import NO_ADDRESS
-from regatta.replication.listing import note_beat, note_stream
+from regatta.replication.listing import note_beat, note_stream, undo_points_in
 from regatta.replication.offers import write_time_ms
 from regatta.replication.proposals import Proposals
 from regatta.replication.roles.role import ReplicationRole, RoleState
@@ -218,6 +218,8 @@ class Receiver:
                         table.apply(batch, self._cluster_of(table), self._proposals)
                 if response.HasField("as_of_ms"):
                     note_beat(follower, response, begun_s)
+                if response.undo_points:
+                    self._engine.history.hear_points(undo_points_in(follower, response))
                 for end in response.ends:
                     if table := follower.tables.get(end.table):
                         table.end(end, self._proposals)

@@ -23,6 +23,7 @@ from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.continuation import DifferentWrite, Diverged
 from regatta.tables.history.entry_batches import BatchCursor, position_in
 from regatta.tables.history.log_reader import ENDLESS
+from regatta.tables.history.undo_points import UndoPoint
 
 Listener = Callable[..., None]
 NEEDS_COPY = "it was restored or reset, or the leader's log no longer has its changes"
@@ -68,6 +69,8 @@ class ChangeStream:
         self._unready: set[bytes] = set()  # listed without a revision: the follower waits for them
         self._missing: set[bytes] = set()  # likewise, but not even created here
         self._due: dict[bytes, None] = {}  # requested tables that may have entries to send
+        self._points = engine.history.points  # at the last heartbeat
+        self._listed_points: set[UndoPoint] = set()
         self._beat_s = 0.0  # when the next heartbeat is due
         self._table_count = -1  # at the last listing; -1 forces a new listing
         self._wake = asyncio.Event()
@@ -98,7 +101,8 @@ class ChangeStream:
             self._wake.clear()
             if clock.monotonic() >= throttle.changes_s:
                 throttle.count(self._add_entries(response), is_copy=False)
-            if clock.monotonic() >= self._beat_s:
+            # An undo point must not arrive later than the change that it protects.
+            if clock.monotonic() >= self._beat_s or self._points is not self._engine.history.points:
                 await self._add_beat(response)
             if response.batches or response.ends or response.HasField("as_of_ms"):
                 return response
@@ -151,8 +155,18 @@ class ChangeStream:
                         told.is_empty = not offer.table.key_count
                     (self._unready.discard if offer else self._unready.add)(name)
             await asyncio.sleep(0)
+        self._add_points(response)
         response.as_of_ms = relative_ms(as_of_s, self._begun_s)
         response.listed_ms = relative_ms(listed_s, self._begun_s)
+
+    def _add_points(self, response: FollowResponse) -> None:
+        """Add the new undo points, which the follower needs if it takes over the writes."""
+        self._points = self._engine.history.points
+        names = filter(self._is_visible, filter(self._offers.is_listed, self._points))
+        points = {point for name in names for point in self._points[name]}
+        for point in sorted(points - self._listed_points):
+            response.undo_points.add(**point._asdict())
+        self._listed_points = points
 
     def _note_shortfalls(self) -> None:
         """Count the tables whose lag has changed as changed."""

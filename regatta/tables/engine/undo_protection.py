@@ -159,6 +159,26 @@ async def store_point(engine: Engine, demand: Demand) -> None:
         raise as_cannot_undo(error) from None
 
 
+async def store_heard_points(engine: Engine) -> None:
+    """Add the leader cluster's points to the catalogue, to outlast a restart. Never ends."""
+    history = engine.history
+    while True:
+        await history.has_heard_points.wait()
+        with suppress(RegattaError, TimeoutError):  # another node may have been first
+            with engine.snapshot() as snapshot:
+                record = undo_points_record(snapshot)
+            stored = undo_points.read(record)
+            points = undo_points.merged(stored, history.heard_points, history.now_ms())
+            if set(points) <= set(stored):
+                history.has_heard_points.clear()
+                continue
+            if engine.peers.all_have(STAGING_PURPOSES):
+                command = undo_points.replace_command(record, points)
+                async with asyncio.timeout(limits.undo_store_s_max):
+                    await engine.change(engine.tables.catalogue, command)
+        await asyncio.sleep(limits.follower_beat_s)
+
+
 def points_with(engine: Engine, snapshot: ReadSnapshot, demand: Demand) -> list[UndoPoint]:
     """Return all points, with one for a table's next change. Raises FailedPrecondition."""
     history, table = engine.history, snapshot.find(demand.name)

@@ -9,7 +9,7 @@ import asyncio
 import heapq
 import logging
 import math
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -85,7 +85,9 @@ class HistoryTrimmer:
         self.bounds = bounds
         self.holds = Holds(data, machine, self.is_off, self._on_release)
         self.protecting = asyncio.Lock()  # held while this node adds an undo point
-        self._points: dict[bytes, list[undo_points.UndoPoint]] = {}
+        self.points: dict[bytes, list[undo_points.UndoPoint]] = {}  # replaced when they change
+        self.heard_points: list[undo_points.UndoPoint] = []  # those of the leader cluster
+        self.has_heard_points = asyncio.Event()  # the catalogue may lack some of them
         self._points_record, self._points_until_ms = b"", math.inf
         self._kept: dict[bytes, Kept] = {}
         self._due: list[tuple[int, bytes]] = []  # a heap; it may have outdated entries
@@ -131,15 +133,31 @@ class HistoryTrimmer:
         """The part of the budget that undo points may reserve."""
         return int(self.budget * (1 - spare_share))
 
+    def hear_points(self, points: Iterable[undo_points.UndoPoint]) -> None:
+        """Keep the leader cluster's points from now on, unless they exceed this node's budget."""
+        now_ms = self.now_ms()
+        latest_ms = now_ms + int(1000 * limits.undo_heard_s_max)
+        accepted = (
+            one._replace(until_ms=min(one.until_ms, latest_ms))
+            for one in points
+            if one.byte_count <= self._bytes_max
+        )
+        heard = undo_points.merged(self.heard_points, accepted, now_ms)
+        if heard != self.heard_points:
+            self.heard_points, self._points_until_ms = heard, 0
+            self.load_points()
+            self.has_heard_points.set()
+
     def load_points(self) -> None:
         """Note the undo points that were added or have expired."""
         record, now_ms = self._points_record, self.now_ms()
         with suppress(RegattaError), ReadSnapshot(self._data) as snapshot:
             record = undo_points_record(snapshot)
         if record != self._points_record or now_ms >= self._points_until_ms:
-            old, new = self._points, undo_points.by_name(undo_points.read(record), now_ms)
+            points = undo_points.merged(undo_points.read(record), self.heard_points, now_ms)
+            old, new = self.points, undo_points.by_name(points, now_ms)
             self._stale.update(name for name in old | new if old.get(name) != new.get(name))
-            self._points, self._points_record = new, record
+            self.points, self._points_record = new, record
             self._points_until_ms = min(
                 (one.until_ms for some in new.values() for one in some), default=math.inf
             )
@@ -206,7 +224,7 @@ class HistoryTrimmer:
         # Writes continue while the trimmer is waiting, so the data thread's own limit is higher.
         slack = min(limits.history_trim_steps_max * limits.history_trim_bytes, self._margin_bytes)
         # A protected change must be recorded even if older history has not made room yet.
-        expected = (one.byte_count for some in self._points.values() for one in some)
+        expected = (one.byte_count for some in self.points.values() for one in some)
         room_bytes = max(self._space.room_bytes - self._margin_bytes - self.budget, 0)
         slack += min(max(expected, default=0), self.budget, room_bytes)
         self._machine.limit_history(self.budget and self.budget + slack)
@@ -246,7 +264,7 @@ class HistoryTrimmer:
         try:
             timeline, usage = Timeline(snapshot, name), history_usage(snapshot, name)
             retention_ms = self.bounds.retention_ms(timeline.retention_option)
-            points = self._points.get(name, ()) if retention_ms or timeline.remnant else ()
+            points = self.points.get(name, ()) if retention_ms or timeline.remnant else ()
             if timeline.remnant:
                 retention_ms = 0  # only what is protected stays
             eras = protected_eras(timeline, points)

@@ -9,6 +9,7 @@ import zlib
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from regatta.base import limits
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 
 HEAD = struct.Struct(">QI")  # the index of the entry that wrote the record; CRC-32 of the points
@@ -23,6 +24,14 @@ class UndoPoint(NamedTuple):
     revision: int
     until_ms: int
     byte_count: int  # the history that the change was expected to add
+
+    def covers(self, other: "UndoPoint") -> bool:
+        """Return whether another point of the same table adds nothing to this one."""
+        return (
+            self.revision == other.revision
+            and self.until_ms >= other.until_ms
+            and self.byte_count >= other.byte_count
+        )
 
 
 def read(stored: bytes) -> list[UndoPoint]:
@@ -51,3 +60,18 @@ def by_name(points: Iterable[UndoPoint], now_ms: int) -> dict[bytes, list[UndoPo
     for point in sorted(one for one in points if one.until_ms > now_ms):
         found.setdefault(point.name, []).append(point)
     return found
+
+
+def merged(own: Iterable[UndoPoint], others: Iterable[UndoPoint], now_ms: int) -> list[UndoPoint]:
+    """Return the sorted points that have not expired, with as many *others* as the limits allow."""
+    found = by_name(own, now_ms)
+    count = sum(map(len, found.values()))
+    for point in others:
+        old = found.get(point.name, [])
+        if point.until_ms <= now_ms or any(one.covers(point) for one in old):
+            continue
+        new = [*(one for one in old if not point.covers(one)), point]
+        new_count = count + len(new) - len(old)
+        if len(new) <= limits.undo_points_per_table_max and new_count <= limits.undo_points_max:
+            found[point.name], count = new, new_count
+    return sorted(point for some in found.values() for point in some)

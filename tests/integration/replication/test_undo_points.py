@@ -1,8 +1,9 @@
-"""A promised undo works through a follower cluster."""
+"""A promised undo works through a follower cluster, and after that has taken over."""
 
 import pytest
 
-from regatta_client import FailedPrecondition, PermissionDenied
+from regatta_client import Client, FailedPrecondition, PermissionDenied, Put
+from testing.waiting import wait_until
 from tests.integration.auth import files
 from tests.integration.replication.clusters import Site, wait_until_equal
 
@@ -35,3 +36,31 @@ def test_undo_is_only_promised_to_a_caller_who_may_run_it(site: Site) -> None:
     table.update(dict.fromkeys(keys, ""))
     with pytest.raises(PermissionDenied):
         table.rollback(revision, prefix="eu/")
+
+
+def wait_for_trimmer(client: Client) -> None:
+    witness = client.table("witness")
+    revision = witness.put("key", "1").revision
+    witness.set_retention(0.001)
+    wait_until(lambda: witness.history_status().oldest_revision >= revision, "the trimmer")
+
+
+@pytest.mark.parametrize("value_bytes", [1, 1_000_000], ids=["differences", "swap"])
+def test_point_reaches_every_level_and_outlasts_a_restart(site: Site, value_bytes: int) -> None:
+    core = site.member("core")
+    middle = site.member("middle", leaders=(core,))
+    edge = site.member("edge", leaders=(middle,))
+    site.start(core, middle, edge)
+    there, here = site.client(core), site.client(edge)
+    there.table(NAME).put("a", "good")
+    there.table(NAME).set_retention(0.001)
+    wait_until_equal(there, here, NAME)
+    with there.table(NAME).stage() as staging:
+        staging.write(Put(key, bytes(value_bytes)) for key in "abcde")
+        revision = staging.commit(force=True, require_undo=True).previous_revision
+    wait_until_equal(there, here, NAME)
+    here.switchover()
+    edge.restart()
+    wait_for_trimmer(here := site.client(edge))
+    here.table(NAME).rollback(revision)
+    assert [one.value for one in here.table(NAME).scan()] == [b"good"]

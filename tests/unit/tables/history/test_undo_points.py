@@ -13,6 +13,7 @@ from regatta.server.api.history import HistoryService
 from regatta.server.api.tables import TablesService
 from regatta.storage.eras import HISTORY_OFF
 from regatta.tables.engine import Engine, HistoryBounds
+from regatta.tables.history.undo_points import UndoPoint
 from regatta.tables.rollback.undeleting import last_deletion
 from testing import virtual_time
 from testing.waiting import wait_until_async
@@ -263,3 +264,17 @@ async def test_writes_after_a_point_count_against_the_same_table(engine: Engine)
     await protect(engine, key=b"000")
     await fill(engine, b"b", 45)
     await assert_refused(engine, "other recent changes")
+
+
+@with_small_budget
+async def test_points_of_the_leader_cluster_are_bounded(engine: Engine) -> None:
+    history, endless = engine.history, 2**64 - 1
+    history.hear_points([UndoPoint(TABLE, 1, endless, endless), UndoPoint(TABLE, 1, 1, 1)])
+    assert not history.points
+    history.hear_points(UndoPoint(TABLE, 1, endless, size) for size in (1, 3, 2))
+    (point,) = history.points[TABLE]
+    assert point.byte_count == 3
+    assert point.until_ms <= history.now_ms() + 1000 * limits.undo_heard_s_max
+    history.hear_points(UndoPoint(b"%d" % (one // 100), one, endless, 1) for one in range(2000))
+    counts = [len(some) for some in history.points.values()]
+    assert (max(counts), sum(counts)) == (limits.undo_points_per_table_max, limits.undo_points_max)
