@@ -55,6 +55,7 @@ REQUESTS: list[tuple[str, dict[str, Any]]] = [
     ("/v1/history/changes", {"table_text": "table", "limit": 3}),
     ("/v1/history/diff", {"table_text": "table", "from_revision": 3}),
     ("/v1/history/rollback", PAIR | {"to_revision": "3"}),
+    ("/v1/history/protect", PAIR),
     ("/v1/history/status", {}),
     ("/v1/tables/setretention", {"name": "table", "retention_ms": "3600000"}),
     ("/v1/tables/setquota", {"name": "table", "max_keys": 1000}),
