@@ -3,9 +3,9 @@
 An era only counts the total size of its records, which includes those before its first point.
 """
 
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from itertools import islice
 
 from regatta.base import limits
 from regatta.base.errors import DataLoss
@@ -13,6 +13,7 @@ from regatta.storage import ReadSnapshot
 from regatta.storage._history_reads import ChangedKeys, undo_record
 from regatta.tables.history.protected_eras import ProtectedEra
 
+slice_records = 100
 record_overhead_bytes = 56
 page_bytes = 4096  # a record of more than half a page takes whole pages
 
@@ -31,8 +32,7 @@ class PinnedScan:
 
     def work(self, slice_ns: int) -> bool:
         """Read some records, and return whether the sizes are complete."""
-        end_ns = time.perf_counter_ns() + slice_ns
-        return all(time.perf_counter_ns() < end_ns for _ in self._steps)
+        return len(list(islice(self._steps, slice_records))) < slice_records
 
     def _measure_all(self, eras: Sequence[ProtectedEra]) -> Iterator[None]:
         partly_pinned = [one for one in eras if one.era.floor < one.revision]
