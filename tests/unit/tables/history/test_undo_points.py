@@ -7,11 +7,14 @@ from pathlib import Path
 import pytest
 
 from regatta.base import limits
-from regatta.base.errors import FailedPrecondition, InvalidArgument, OutOfRange, Reason
-from regatta.pb.regatta_pb2 import ChangesRequest, ProtectRequest, RollbackRequest
+from regatta.base.errors import FailedPrecondition, InvalidArgument, NotFound, OutOfRange, Reason
+from regatta.pb.regatta_pb2 import ChangesRequest, CompactRequest, ProtectRequest, RollbackRequest
 from regatta.server.api.history import HistoryService
+from regatta.server.api.tables import TablesService
 from regatta.storage.eras import HISTORY_OFF
 from regatta.tables.engine import Engine, HistoryBounds
+from regatta.tables.history.undo_points import UndoPoint
+from regatta.tables.rollback.undeleting import last_deletion
 from testing import virtual_time
 from testing.waiting import wait_until_async
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, write
@@ -100,12 +103,47 @@ async def test_history_between_two_points_is_trimmed(engine: Engine) -> None:
     assert is_readable(engine, second)
 
 
-@with_small_budget
-async def test_detached_era_is_not_mistaken_for_the_deleted_table(engine: Engine) -> None:
-    await emptied(engine)
+async def deleted_beyond_budget(engine: Engine) -> int:
+    """Protect a state, delete the table when it no longer fits, and return that revision."""
+    revision = await emptied(engine)
     await fill(engine, b"b", LARGE)
     await engine.tables.delete(TABLE)
-    await wait_until_async(lambda: not history_bytes(engine))
+    await trimmed(engine)
+    assert is_readable(engine, revision)
+    return revision
+
+
+@with_small_budget
+async def test_point_outlasts_a_deletion_that_cannot_be_undone(engine: Engine) -> None:
+    revision = await deleted_beyond_budget(engine)
+    with pytest.raises(NotFound):  # the detached era is not the deleted table
+        last_deletion(engine, TABLE)
+    request = RollbackRequest(table=TABLE, to_revision=revision)
+    with pytest.raises(NotFound, match="tables create"):
+        await HistoryService(engine).rollback(request, caller())
+    await engine.tables.for_write(TABLE)
+    await HistoryService(engine).rollback(request, caller())
+    assert marks(await read(engine)) == b"a" * LARGE
+
+
+@pytest.mark.parametrize("compacts", [False, True])
+def test_remnant_of_a_deleted_table_ends_with_its_point(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, compacts: bool
+) -> None:
+    if not compacts:
+        monkeypatch.setattr(limits, "undo_protection_s", 30)
+        monkeypatch.setattr(limits, "undo_grace_s", 0)
+
+    @with_small_budget
+    async def run(engine: Engine) -> None:
+        await deleted_beyond_budget(engine)
+        if compacts:
+            await TablesService(engine).compact(CompactRequest(name=TABLE), caller())
+        else:
+            await asyncio.sleep(limits.undo_protection_s)
+        await wait_until_async(lambda: not history_bytes(engine))
+
+    run(tmp_path)
 
 
 @with_small_budget
@@ -183,3 +221,60 @@ def test_point_outlasts_retention_and_restart_until_it_expires(
             await wait_until_async(lambda: not is_readable(engine, revision))
 
     virtual_time.run(run())
+
+
+@pytest.mark.parametrize("measured_max", [5, limits.undo_measured_max])
+@pytest.mark.parametrize("has_ended", [False, True])
+@pytest.mark.parametrize(("before", "after"), [(0, 45), (20, 45), (55, 10)])
+def test_only_writes_after_a_point_count_against_the_next_one(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    measured_max: int,
+    has_ended: bool,
+    before: int,
+    after: int,
+) -> None:
+    monkeypatch.setattr(limits, "undo_measured_max", measured_max)
+
+    @with_small_budget
+    async def run(engine: Engine) -> None:
+        for _ in range(1 + before):
+            revision = await fill(engine, b"a", 1)
+        await protect(engine, key=b"000")
+        for _ in range(after):
+            await fill(engine, b"b", 1)
+        if has_ended:
+            await engine.empty_table(TABLE)
+        other = await fill(engine, b"a", LARGE, OTHER)
+        if fits := after < before:
+            await protect(engine, OTHER)
+        else:
+            await assert_refused(engine, "other recent changes", table=OTHER, dry_run=True)
+            await assert_refused(engine, "other recent changes", table=OTHER)
+        await engine.tables.delete(OTHER)
+        await trimmed(engine)
+        assert (is_readable(engine, revision), is_readable(engine, other, OTHER)) == (True, fits)
+
+    run(tmp_path)
+
+
+@with_small_budget
+async def test_writes_after_a_point_count_against_the_same_table(engine: Engine) -> None:
+    await fill(engine, b"a", LARGE)
+    await protect(engine, key=b"000")
+    await fill(engine, b"b", 45)
+    await assert_refused(engine, "other recent changes")
+
+
+@with_small_budget
+async def test_points_of_the_leader_cluster_are_bounded(engine: Engine) -> None:
+    history, endless = engine.history, 2**64 - 1
+    history.hear_points([UndoPoint(TABLE, 1, endless, endless), UndoPoint(TABLE, 1, 1, 1)])
+    assert not history.points
+    history.hear_points(UndoPoint(TABLE, 1, endless, size) for size in (1, 3, 2))
+    (point,) = history.points[TABLE]
+    assert point.byte_count == 3
+    assert point.until_ms <= history.now_ms() + 1000 * limits.undo_heard_s_max
+    history.hear_points(UndoPoint(b"%d" % (one // 100), one, endless, 1) for one in range(2000))
+    counts = [len(some) for some in history.points.values()]
+    assert (max(counts), sum(counts)) == (limits.undo_points_per_table_max, limits.undo_points_max)
