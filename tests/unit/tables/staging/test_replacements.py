@@ -10,9 +10,12 @@ from regatta.base.errors import Aborted, FailedPrecondition, InvalidArgument, Re
 from regatta.pb.members_pb2 import STAGING_PURPOSES
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.tables.staging.abandoned import cancel_abandoned, unfinished
+from regatta.tables.staging.policy import Purpose
+from regatta.tables.staging.staged_table import StagedTable
 from tests.unit.cluster.replica.nodes import TABLE, pairs, put, write
 from tests.unit.storage.key_spaces import etcd_put, grant, revoke
 from tests.unit.tables.backups.streams import backup, put_back
+from tests.unit.tables.history.scenes import history_bytes
 from tests.unit.tables.replacement.running import on_engine
 from tests.unit.tables.replacement.staged import Staged, counts
 from tests.unit.tables.staging.scene import (
@@ -148,3 +151,21 @@ async def test_restore_over_a_copy_without_a_purpose_keeps_leased_keys(
         monkeypatch.undo()
     await put_back(engine, chunks)
     assert observe(engine).keys == saved.keys
+
+
+@pytest.mark.parametrize("is_stated", [True, False])
+@on_engine
+async def test_staged_ttl_leaves_no_trace_in_history(engine, is_stated):
+    revision, before = await fill(engine), history_bytes(engine)
+    staged = StagedTable(engine, engine.tables.intact[TABLE], Purpose.RESTORE)
+    staged.is_stated = is_stated
+    ttl = KeyValue(key=KEYS[0], deadline_ms=now_ms() + HOUR_MS)
+    commands = [
+        Command(type=Command.PUT_BATCH, batch=[KeyValue(key=KEYS[0], value=b"staged")]),
+        Command(type=Command.ADD_TTL, kv=ttl),
+    ]
+    await staged.append([staged.step(one.SerializeToString()) for one in commands])
+    assert history_bytes(engine) == before
+    assert observe(engine).table.era.changed <= revision
+    await staged.finish(Command())
+    assert observe(engine).keys[KEYS[0]].deadline_ms == ttl.deadline_ms
