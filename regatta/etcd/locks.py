@@ -2,7 +2,7 @@
 
 Both keep a queue of keys under a name, in the order of their create revisions. The keys are those
 that Go's client makes by itself, so both kinds of clients exclude each other. Keys that one
-revision has created, such as a rollback, are in the order of their names.
+revision has created, such as a restore, are in the order of their names.
 """
 
 import asyncio

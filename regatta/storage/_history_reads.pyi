@@ -23,9 +23,6 @@ def era_before(
 def names_with_ended_eras(snapshot: ReadSnapshot) -> list[bytes]:
     """Return the names of the tables, existing or deleted, that have ended eras."""
 
-def undo_points_record(snapshot: ReadSnapshot) -> bytes:
-    """Return the record of the protected revisions, empty if there is none."""
-
 def history_usage(snapshot: ReadSnapshot, name: bytes, first: int = 0) -> HistoryUsage | None:
     """Return the disk space of a table name's history; None if it has nothing to trim.
 

@@ -22,7 +22,7 @@ class TableState(NamedTuple):
     meta: TableMeta = ...
     era: Era = ...
     hold: int = 0  # unless 0, history is recorded for running scans even if it is off
-    is_staging: bool = False  # its restore in progress is a rollback
+    is_staging: bool = False  # its writes also reach its staged table
     logical_bytes: int = 0  # the size without revisions, versions, expiry times and lease ids
     is_size_estimated: bool = False  # logical_bytes is not exact until the node starts again
 
@@ -133,6 +133,8 @@ class ReadSnapshot:
         """Return the record of the cluster's role, empty if there is none."""
     def last_backup(self) -> bytes:
         """Return the record of the last complete backup, empty if there is none."""
+    def undo_points(self) -> bytes:
+        """Return the record of the protected revisions, empty if there is none."""
     def compacted_revision(self, group_id: int) -> int:
         """Return the revision up to which a compaction has dropped the changes; 0 for none."""
     def swap(self, group_id: int, index: int) -> bytes:

@@ -11,8 +11,7 @@ from regatta.base.wire._command cimport (
     COMMAND_GRANT_LEASE, COMMAND_HAND_OVER, COMMAND_INCREMENT, COMMAND_INCREMENT_WITH_TTL, COMMAND_PUT, COMMAND_PUT_BATCH,
     COMMAND_RAISE_REVISION, COMMAND_REPLICATED, COMMAND_SEQUENCE, COMMAND_SEQUENCE_FIELD,
     COMMAND_SET_ROLE, COMMAND_STAGE_KEYS, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT,
-    PURPOSE_DRY_RUN, PURPOSE_FOLLOWER_COPY, PURPOSE_REPLACEMENT, PURPOSE_ROLLBACK, PURPOSE_SYNC, PURPOSE_UNDELETE,
-    PURPOSE_UNSTATED,
+    PURPOSE_DRY_RUN, PURPOSE_FOLLOWER_COPY, PURPOSE_ROLLBACK, PURPOSE_SYNC, PURPOSE_UNDELETE, PURPOSE_UNSTATED,
     RESULT_MORE_FIELD, RESULT_NUMBER_FIELD, RESULT_REST_FIELD, Command, Pair, Restore,
     changes_origin, changes_pairs, command_decode, count_version, empties_table, is_known, is_of_key_space,
     next_message, pair_decode,
@@ -76,7 +75,7 @@ from regatta.storage._scan cimport Query, compare_bytes
 from regatta.storage._staging cimport (
     staging_check, staging_copy, staging_drop_expired, staging_load, staging_write,
 )
-from regatta.storage._swaps cimport line_end
+from regatta.storage._swaps cimport is_staged_write, line_end
 from regatta.storage._txn cimport transact
 from regatta.storage._undo_points cimport UNDO_POINTS_KEY, undo_points_key
 from regatta.storage._writer_thread cimport ITEM_UNDONE
@@ -719,8 +718,7 @@ cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
     if command.type == COMMAND_FINISH_RESTORE:
         if found.purpose:
             code = staging_check(txn, run.tables.meta, group, &found, &is_behind)
-            is_behind |= (found.purpose in (PURPOSE_ROLLBACK, PURPOSE_SYNC, PURPOSE_REPLACEMENT)
-                          and 0 < found.revision_floor < revision)
+            is_behind |= is_staged_write(found.purpose) and 0 < found.revision_floor < revision
             if is_behind or command.is_replacement and command.previous_revision not in (0, revision - 1):
                 status.code, status.text = CONFLICT, b"another entry was applied first"
                 return code

@@ -1,5 +1,5 @@
 from regatta.base.wire._command cimport next_message
-from regatta.base.wire._reader cimport KIND_VARINT, Field, field_next
+from regatta.base.wire._table_meta cimport numbers_merge
 from regatta.storage._catalogue cimport group_revision
 from regatta.storage._era_commands cimport era_begin, era_end
 from regatta.storage._eras cimport END_COPIED
@@ -17,7 +17,10 @@ cdef struct Gap:                # a mvcc.v1.CopyGap
 cdef int era_follow_copy(Tables *tables, MDB_txn *txn, Group *group, const Table *old, int cause,
                          uint64_t last, Slice finish) noexcept nogil:
     cdef uint64_t end = group_revision(group)
-    cdef Gap gap = gap_in(finish)
+    cdef Gap gap = Gap(0, 0, 0, 0)
+    cdef Slice message
+    if next_message(&finish, GAP_FIELD, &message) > 0:
+        numbers_merge(message, &gap.old_until, 4)
     if 0 < gap.new_since <= end:
         end = min(max(gap.new_since, last + 1), end) if cause == END_COPIED else gap.new_since
         tables.recorder.time_ms = gap.new_since_ms
@@ -27,14 +30,3 @@ cdef int era_follow_copy(Tables *tables, MDB_txn *txn, Group *group, const Table
         group.local.era.changed_ms = max(group.local.era.changed_ms, gap.old_until_ms)
     return (era_end(tables, txn, group, old, cause, last, end)
             or era_begin(tables, txn, group, end, tables.recorder.time_ms))
-
-
-cdef Gap gap_in(Slice command) noexcept nogil:
-    cdef uint64_t[4] numbers = [0, 0, 0, 0]
-    cdef Slice message
-    cdef Field field
-    if next_message(&command, GAP_FIELD, &message) > 0:
-        while field_next(&message, &field) > 0:
-            if field.kind == KIND_VARINT and 1 <= field.number <= 4:
-                numbers[field.number - 1] = field.value
-    return Gap(numbers[0], numbers[1], numbers[2], numbers[3])

@@ -25,7 +25,6 @@ from regatta.storage._undo cimport (
     PAST_WALKING, UNDO_DAMAGED, UNDO_EXPIRED, UNDO_KEY_MAX, Era, Past, Undo, change_up_to,
     past_find, past_step, undo_key, undo_key_parse, undo_load, undo_open,
 )
-from regatta.storage._undo_points cimport undo_points_key
 
 from regatta.base import limits
 from regatta.base.errors import Reason, ResourceExhausted
@@ -119,17 +118,6 @@ def restoring_groups(ReadSnapshot snapshot not None):
         code = cursor_get(on.cursor, &key, &value, MDB_NEXT)
     check(0 if code == MDB_NOTFOUND else code)
     return groups
-
-
-def undo_points_record(ReadSnapshot snapshot not None):
-    cdef MDB_val key, value
-    undo_points_key(&key)
-    snapshot.check_open()
-    cdef int code = get(snapshot.txn, snapshot.environment.meta, &key, &value)
-    if code == MDB_NOTFOUND:
-        return b""
-    check(code)
-    return (<char *>value.mv_data)[:value.mv_size]
 
 
 def history_usage(ReadSnapshot snapshot not None, bytes name not None, uint64_t first=0):

@@ -30,6 +30,7 @@ cdef struct StoredTable:        # the part of a Table that all formats store; li
 cdef enum:
     LOGICAL_OVERHEAD = 16       # a table id, a checksum and two revisions below 128
     LOGICAL_FIELD_SIZE = 8
+    STEP_PAGE_BYTES = 4096      # as in lmdb-leaves.patch
 
 # Return what a user key and its value count against a byte quota: the size of their smallest
 # possible record. Log entries depend on it, so it must not follow changes of the record format.
@@ -39,16 +40,21 @@ cdef inline uint64_t logical_size(size_t key_size, size_t value_size) noexcept n
 cdef inline Table empty_table(uint64_t id) noexcept nogil:
     return Table(id, 0, 0, 0, False)
 
-# Add a stored record to a table's counters.
-cdef inline void count_added(Table *table, const MDB_val *key, const MDB_val *value) noexcept nogil:
-    cdef Record record
+# Add a stored record to a table's counters. *record* is the parsed *value*, or NULL if that is damaged.
+cdef inline void count_record(Table *table, const MDB_val *key, const MDB_val *value,
+                              const Record *record) noexcept nogil:
     table.key_count += 1
     table.byte_count += key.mv_size + value.mv_size
-    if record_parse(value, &record) == 0:
+    if record != NULL:
         table.logical_bytes += logical_size(key.mv_size - TABLE_ID_SIZE, record.value.size)
     else:
         table.logical_bytes += key.mv_size + value.mv_size
         table.is_estimate = True
+
+# Do the same for a record that is not parsed yet.
+cdef inline void count_added(Table *table, const MDB_val *key, const MDB_val *value) noexcept nogil:
+    cdef Record record
+    count_record(table, key, value, &record if record_parse(value, &record) == 0 else NULL)
 
 cdef inline StoredTable table_head(const Table *table) noexcept nogil:
     return StoredTable(table.id, table.key_count, table.byte_count)
@@ -67,6 +73,10 @@ cdef inline Table table_read(StoredTable head, const uint8_t *field) noexcept no
     if field != NULL:
         memcpy(&table.logical_bytes, field, LOGICAL_FIELD_SIZE)
     return table
+
+# Return how many keys of a step a record counts as: one more for each page that it fills.
+cdef inline size_t step_weight(size_t record_bytes) noexcept nogil:
+    return 1 + record_bytes // STEP_PAGE_BYTES
 
 cdef struct Step:               # one step of a range delete that takes several steps
     size_t left                 # keys that this step may still delete

@@ -29,9 +29,6 @@ from regatta.storage._undo cimport UNDO_DELETED, UNDO_TTL_ADDED
 from regatta.base.error_encoding import rejection
 from regatta.base.errors import Code, Reason
 
-cdef enum:
-    STEP_PAGE_BYTES = 4096      # as in lmdb-leaves.patch
-
 cdef int CANCELLED = Code.CANCELLED
 cdef int DATA_LOSS = Code.DATA_LOSS
 cdef int RESPONSE_TOO_LARGE = rejection(Code.RESOURCE_EXHAUSTED, Reason.RESPONSE_TOO_LARGE)
@@ -68,9 +65,7 @@ cdef int pair_put_at(MDB_cursor *cursor, Table *table, Recorder *recorder, const
     if code != 0:
         return code
     record_write(&stored, &room, &record)
-    table.key_count += 1
-    table.byte_count += stored.mv_size + room.mv_size
-    table.logical_bytes += logical_size(pair.key.size, record.value.size)
+    count_record(table, &stored, &room, &record)
     return _record_put(recorder, &stored, NULL, &record, False) or pair_index(cursor, table.id, pair.key, &record)
 
 
@@ -303,7 +298,7 @@ cdef int _delete_indexed(MDB_cursor *cursor, Table *table, Recorder *recorder, S
     if code != 0 or record_parse(&value, &record) < 0 or (
             record.lease != lease if lease else record.deadline_ms != deadline_ms):
         return 0 if code == MDB_NOTFOUND else code
-    count_added(&removed, &stored, &value)
+    count_record(&removed, &stored, &value, &record)
     code = _delete_record(cursor, recorder, &stored, &value)
     if code != 0:
         return code
@@ -376,7 +371,7 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
     cdef Slice first
     cdef uint64_t deadline_ms
     cdef bint ranged = query.range_end.size > 0
-    cdef bint is_indexed
+    cdef bint is_parsed, is_indexed
     cdef bint has_indexes = False       # if so, each key must be visited: no leaves are dropped
     cdef Table removed
     cdef size_t dropped
@@ -417,8 +412,9 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
                     stored_key(key_bytes, table.id, query.key, &key)
                     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
                 continue
-        count_added(&removed, &key, &value)
-        is_indexed = record_parse(&value, &record) == 0 and (record.deadline_ms or record.lease)
+        is_parsed = record_parse(&value, &record) == 0
+        count_record(&removed, &key, &value, &record if is_parsed else NULL)
+        is_indexed = is_parsed and (record.deadline_ms or record.lease)
         if is_indexed:
             memcpy(key_bytes, key.mv_data, key.mv_size)
             key.mv_data = key_bytes
@@ -437,7 +433,7 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
         _subtract(table, &removed)
         if not ranged:
             return 0
-        step.left -= min(step.left, 1 + <size_t>removed.byte_count // STEP_PAGE_BYTES)
+        step.left -= min(step.left, step_weight(removed.byte_count))
         # If the key was in an index, the cursor has moved there.
         code = cursor_get(cursor, &key, &value, MDB_SET_RANGE if is_indexed else MDB_NEXT)
         code = pass_leases(cursor, query, code, &key, &value)

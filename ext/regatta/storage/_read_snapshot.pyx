@@ -29,6 +29,7 @@ from regatta.storage._scan cimport (
     scan_look_back, scan_next_page, scan_step,
 )
 from regatta.storage._undo cimport UNDO_DAMAGED, Past, user_key
+from regatta.storage._undo_points cimport undo_points_key
 
 from typing import NamedTuple
 
@@ -258,6 +259,11 @@ cdef class ReadSnapshot:
     def last_backup(self):
         cdef MDB_val key
         last_backup_key(&key)
+        return _record(self, &key)
+
+    def undo_points(self):
+        cdef MDB_val key
+        undo_points_key(&key)
         return _record(self, &key)
 
     def marks(self, uint64_t group_id, uint64_t index):

@@ -3,7 +3,6 @@
 A key that equals the table's gets the table's record. Any other key continues that record, or is new.
 So a swap leaves the same keys as a write of the differences. Functions return 0 or an LMDB code.
 """
-from libc.stddef cimport size_t
 from libc.stdint cimport uint64_t
 
 from regatta.base.wire._command cimport Pair
@@ -37,8 +36,3 @@ cdef int rebase_delete(Rebase *rebase, Slice key) noexcept nogil
 cdef int rebase_find(Rebase *rebase, Slice key, Record *record) noexcept nogil
 # Stage a key or the keys of a range again, because the table's have changed. *step* limits their number.
 cdef int rebase_range(Rebase *rebase, Slice key, Slice range_end, Step *step) noexcept nogil
-
-
-# Return how many keys of a step a record counts as: one more for each page that it fills.
-cdef inline size_t step_weight(size_t record_bytes) noexcept nogil:
-    return 1 + record_bytes // 4096

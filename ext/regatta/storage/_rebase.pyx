@@ -8,7 +8,7 @@ from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, cursor_
 from regatta.storage._lmdb_h cimport (
     MDB_KEYEXIST, MDB_NEXT, MDB_NOOVERWRITE, MDB_NOTFOUND, MDB_RESERVE, MDB_SET_KEY, MDB_SET_RANGE, MDB_val,
 )
-from regatta.storage._pairs cimport count_added, pair_index, pairs_delete
+from regatta.storage._pairs cimport count_record, pair_index, pairs_delete, step_weight
 from regatta.storage._record cimport (
     STORED_KEY_MAX, new_record, record_open, record_parse, record_size, record_write, stored_key, version_of,
 )
@@ -87,7 +87,7 @@ cdef int _store(Rebase *rebase, Slice key, const Record *record) noexcept nogil:
     if code != 0:
         return code
     record_write(&stored, &room, record)
-    count_added(rebase.staged, &stored, &room)
+    count_record(rebase.staged, &stored, &room, record)
     return pair_index(rebase.target, rebase.staged.id, key, record)
 
 

@@ -22,7 +22,7 @@ from regatta.storage._lmdb_h cimport MDB_RESERVE, MDB_cursor, MDB_val
 from regatta.storage._outcomes cimport (
     MARK_KEY_SPACE, MARK_NOTHING, MARK_OTHERWISE, MARK_PART, MARK_REFUSED, mark_next,
 )
-from regatta.storage._pairs cimport Touched, count_added, pair_index, pair_put, pairs_delete, pairs_touch
+from regatta.storage._pairs cimport Touched, count_record, pair_index, pair_put, pairs_delete, pairs_touch
 from regatta.storage._record cimport (
     STORED_KEY_MAX, USER_KEY_MAX, Record, new_record, number_read, record_size, record_write, stored_key,
 )
@@ -444,7 +444,7 @@ cdef int _load_pair(MDB_txn *txn, MDB_dbi data, Table *table, const Pair *pair) 
     code = cursor_put(cursor, &key, &stored, MDB_RESERVE)
     if code == 0:
         record_write(&key, &stored, &record)
-        count_added(table, &key, &stored)
+        count_record(table, &key, &stored, &record)
         code = pair_index(cursor, table.id, pair.key, &record)
     cursor_close(cursor)
     return code

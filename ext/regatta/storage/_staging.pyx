@@ -13,10 +13,9 @@ from regatta.storage._env cimport cursor_get, cursor_put, delete, get, put
 from regatta.storage._leases cimport lease_find, lease_of, lease_release
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_val
 from regatta.storage._lock_keys cimport is_lock, is_stored_lock, named_lease
-from regatta.storage._pairs cimport Step, Table, count_added, pair_index, pair_put_at
+from regatta.storage._pairs cimport Step, Table, count_added, pair_index, pair_put_at, step_weight
 from regatta.storage._rebase cimport (
     Rebase, rebase_close, rebase_delete, rebase_find, rebase_load, rebase_open, rebase_put, rebase_range,
-    step_weight,
 )
 from regatta.storage._record cimport (
     CHECKSUM_SIZE, LEASE_PREFIX_SIZE, STORED_KEY_MAX, TABLE_ID_SIZE, USER_KEY_MAX, Record, checksum_matches,

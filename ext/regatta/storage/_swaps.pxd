@@ -6,7 +6,7 @@ an outcome, and is removed together with its log entry.
 """
 from libc.stdint cimport uint64_t
 
-from regatta.base.wire._command cimport Command
+from regatta.base.wire._command cimport PURPOSE_REPLACEMENT, PURPOSE_ROLLBACK, PURPOSE_SYNC, Command
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._catalogue cimport Group
 from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
@@ -15,3 +15,7 @@ from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
 # *finish*, decoded from *message*, changes the group. Returns 0 or an LMDB code.
 cdef int line_end(MDB_txn *txn, MDB_dbi meta, Group *group, Slice message, const Command *finish,
                   uint64_t revision_floor) noexcept nogil
+
+# Return whether a swap stands for a write that was too large for one entry.
+cdef inline bint is_staged_write(uint64_t purpose) noexcept nogil:
+    return purpose in (PURPOSE_SYNC, PURPOSE_ROLLBACK, PURPOSE_REPLACEMENT)

@@ -3,9 +3,7 @@ from libc.stdint cimport uint8_t
 from libc.string cimport memcpy
 
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
-from regatta.base.wire._command cimport (
-    PURPOSE_FOLLOWER_COPY, PURPOSE_REPLACEMENT, PURPOSE_ROLLBACK, PURPOSE_SYNC,
-)
+from regatta.base.wire._command cimport PURPOSE_FOLLOWER_COPY
 from regatta.base.wire._table_meta cimport ROLE_FOLLOWED, Promotion
 from regatta.storage._catalogue cimport INCARNATION_SIZE, group_revision, has_upstream_revisions
 from regatta.storage._outcomes cimport SWAP, History, history_begin, history_load, history_store, outcome_store
@@ -27,21 +25,16 @@ cdef int line_end(MDB_txn *txn, MDB_dbi meta, Group *group, Slice message, const
         revision, group.meta.key_space = finish.meta.upstream.revision, finish.meta.key_space
     elif group.meta.key_space.changed:
         group.meta.key_space.changed = revision
-        if not _is_write(finish):
+        if not is_staged_write(finish.restore.purpose):
             group.meta.key_space.compacted = revision
     if _names_changed_keys(group, finish):
         return _link(txn, meta, group, message, revision)
     return history_begin(txn, meta, group.id, group.applied_index, True)
 
 
-cdef inline bint _is_write(const Command *finish) noexcept nogil:
-    """Return whether a swap stands for a write that was too large for one entry."""
-    return finish.restore.purpose in (PURPOSE_SYNC, PURPOSE_ROLLBACK, PURPOSE_REPLACEMENT)
-
-
 cdef bint _names_changed_keys(const Group *group, const Command *finish) noexcept nogil:
     if finish.meta.role != ROLE_FOLLOWED:
-        return group.meta.role != ROLE_FOLLOWED and _is_write(finish) and finish.kv.key.size > 0
+        return group.meta.role != ROLE_FOLLOWED and is_staged_write(finish.restore.purpose) and finish.kv.key.size > 0
     return (finish.restore.purpose == PURPOSE_FOLLOWER_COPY and has_upstream_revisions(group)
             and not group.meta.upstream.has_diverged and not group.meta.upstream.needs_copy
             and 0 < finish.previous_revision <= group.meta.upstream.revision < finish.meta.upstream.revision)

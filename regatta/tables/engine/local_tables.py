@@ -640,8 +640,6 @@ class Tables:
 
         The history of its name is not changed. Raises write errors.
         """
-        if name not in self and name not in self.hidden:
-            await self.refresh()
         return name in self.hidden and await self.discard(self.hidden[name])
 
     async def discard(self, replica: Replica, *, cancels: bool = False) -> bool:

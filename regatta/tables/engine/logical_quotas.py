@@ -20,6 +20,7 @@ async def switch_quotas(engine: Engine) -> None:
     """Wait until all members support logical sizes, and return once all tables use them."""
     while not engine.peers.all_have(STAGING_PURPOSES):
         await asyncio.sleep(poll_s)
+    # A member that has not yet noticed the upgrade may set a quota during the first pass.
     for pause_s in 0, limits.quota_recheck_s:
         await asyncio.sleep(pause_s)
         while not await switch_led_tables(engine):

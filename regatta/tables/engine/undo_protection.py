@@ -10,7 +10,6 @@ from regatta.base import limits
 from regatta.base.errors import Aborted, DataLoss, FailedPrecondition, Outcome, Reason, RegattaError
 from regatta.pb.members_pb2 import STAGING_PURPOSES
 from regatta.storage import ReadSnapshot, TableState
-from regatta.storage._history_reads import undo_points_record
 from regatta.storage._undo_costs import batch_cost, ended_era_bytes, range_cost
 from regatta.tables.engine.engine import Engine
 from regatta.tables.history import undo_points
@@ -128,7 +127,7 @@ async def measure_demand(engine: Engine, client: Hashable, name: bytes, byte_cou
 
 def stored_points(engine: Engine, snapshot: ReadSnapshot) -> dict[bytes, list[UndoPoint]]:
     """Return the points in the catalogue that have not expired."""
-    points = undo_points.read(undo_points_record(snapshot))
+    points = undo_points.read(snapshot.undo_points())
     return undo_points.by_name(points, engine.history.now_ms())
 
 
@@ -149,7 +148,7 @@ async def store_point(engine: Engine, demand: Demand) -> None:
                 await engine.tables.refresh()
                 with engine.snapshot() as snapshot:
                     points = points_with(engine, snapshot, demand)
-                    command = undo_points.replace_command(undo_points_record(snapshot), points)
+                    command = undo_points.replace_command(snapshot.undo_points(), points)
                 with suppress(Aborted):  # another node has changed the record
                     await engine.change(engine.tables.catalogue, command)
                     return
@@ -166,7 +165,7 @@ async def store_heard_points(engine: Engine) -> None:
         await history.has_heard_points.wait()
         with suppress(RegattaError, TimeoutError):  # another node may have been first
             with engine.snapshot() as snapshot:
-                record = undo_points_record(snapshot)
+                record = snapshot.undo_points()
             stored = undo_points.read(record)
             points = undo_points.merged(stored, history.heard_points, history.now_ms())
             if set(points) <= set(stored):

@@ -19,7 +19,7 @@ from regatta.base.errors import DataLoss, RegattaError, ResourceExhausted, Start
 from regatta.base.printable import table_name
 from regatta.storage import ReadSnapshot, StateMachine, TableState
 from regatta.storage._env import Environment
-from regatta.storage._history_reads import history_usage, names_with_ended_eras, undo_points_record
+from regatta.storage._history_reads import history_usage, names_with_ended_eras
 from regatta.storage._scrub import ScrubFinding
 from regatta.storage.disk_reserve import FreeSpace
 from regatta.storage.eras import HISTORY_OFF, HistoryUsage
@@ -152,7 +152,7 @@ class HistoryTrimmer:
         """Note the undo points that were added or have expired."""
         record, now_ms = self._points_record, self.now_ms()
         with suppress(RegattaError), ReadSnapshot(self._data) as snapshot:
-            record = undo_points_record(snapshot)
+            record = snapshot.undo_points()
         if record != self._points_record or now_ms >= self._points_until_ms:
             points = undo_points.merged(undo_points.read(record), self.heard_points, now_ms)
             old, new = self.points, undo_points.by_name(points, now_ms)

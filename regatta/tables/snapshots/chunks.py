@@ -16,7 +16,6 @@ from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
 from regatta.raft import Entry
 from regatta.storage import META_GROUP, ReadSnapshot, TableState
-from regatta.storage._history_reads import undo_points_record
 from regatta.storage._raftlog import RaftLog
 from regatta.tables.history import ReadCursor, chunk_after, next_part
 from regatta.tables.history.continuation import IndexPosition, open_log
@@ -116,7 +115,7 @@ def make_catalogue(snapshot: ReadSnapshot, request: PieceRequest) -> PieceAnswer
         (MEMBERS_FOLLOW, members),
         (ROLE_FOLLOWS, snapshot.cluster_role()),
         (LAST_BACKUP_FOLLOWS, snapshot.last_backup()),
-        (UNDO_POINTS_FOLLOW, undo_points_record(snapshot)),
+        (UNDO_POINTS_FOLLOW, snapshot.undo_points()),
     ):
         if record:
             content += TABLE_HEAD.pack(kind, 0, catalogue.incarnation, len(record), 0) + record

@@ -61,7 +61,7 @@ class Fate(Enum):
     KEPT = "the table keeps its own"
     SOURCE = "it is taken from the backup, the topic, the leader or the deleted table"
     IF_NEW = "the same, but only for a table that is created"
-    RESET = "it starts anew"
+    RESET = "it gets its initial value"
 
 
 KEPT, SOURCE, IF_NEW, RESET = Fate

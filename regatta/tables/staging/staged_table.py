@@ -380,10 +380,9 @@ class StagedTable:
 
 async def discard_if_hidden(engine: Engine, name: bytes) -> None:
     """Delete the table that a failed operation has created. If that fails, a sweep does it."""
-    if name in engine.tables.hidden:
-        with suppress(RegattaError, TimeoutError):
-            async with asyncio.timeout(limits.leader_wait_s):
-                await engine.tables.discard_hidden(name)
+    with suppress(RegattaError, TimeoutError):
+        async with asyncio.timeout(limits.leader_wait_s):
+            await engine.tables.discard_hidden(name)
 
 
 async def cancel_any(engine: Engine, replica: Replica) -> None:

@@ -57,3 +57,5 @@ cdef inline bint is_history_off(const TableOptions *options, bint is_on_by_defau
 
 # Merge an encoded TableMeta into *meta*. Returns -1 if it is malformed.
 cdef int meta_merge(Slice message, TableMeta *meta) noexcept nogil
+# Do the same for a message of *count* integers, and a struct with the same field order.
+cdef int numbers_merge(Slice message, uint64_t *numbers, uint32_t count) noexcept nogil

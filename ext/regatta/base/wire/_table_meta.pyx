@@ -12,13 +12,13 @@ cdef int meta_merge(Slice message, TableMeta *meta) noexcept nogil:
         elif field.kind == KIND_BYTES and field.number == 2:
             code = _upstream_merge(field.bytes, &meta.upstream)
         elif field.kind == KIND_BYTES and field.number == 3:
-            code = _numbers_merge(field.bytes, &meta.promotion.revision, 3)
+            code = numbers_merge(field.bytes, &meta.promotion.revision, 3)
         elif field.kind == KIND_VARINT and field.number == 4:
             meta.revision_offset = field.value
         elif field.kind == KIND_BYTES and field.number == 5:
             code = _options_merge(field.bytes, meta)
         elif field.kind == KIND_BYTES and field.number == 6:
-            code = _numbers_merge(field.bytes, &meta.key_space.changed, 2)
+            code = numbers_merge(field.bytes, &meta.key_space.changed, 2)
         elif field.kind == KIND_VARINT and field.number == 7:
             meta.is_hidden = field.value != 0
         elif field.kind == KIND_VARINT and field.number == 8:
@@ -53,13 +53,12 @@ cdef int _upstream_merge(Slice message, Upstream *upstream) noexcept nogil:
 
 cdef int _options_merge(Slice message, TableMeta *meta) noexcept nogil:
     cdef uint64_t[3] numbers = [meta.options.history_retention_ms, meta.options.quota_bytes, meta.quota_keys]
-    cdef int code = _numbers_merge(message, numbers, 3)
+    cdef int code = numbers_merge(message, numbers, 3)
     meta.options, meta.quota_keys = TableOptions(numbers[0], numbers[1]), <uint32_t>numbers[2]
     return code
 
 
-cdef int _numbers_merge(Slice message, uint64_t *numbers, uint32_t count) noexcept nogil:
-    """Merge a message of *count* integers into a struct with the same field order."""
+cdef int numbers_merge(Slice message, uint64_t *numbers, uint32_t count) noexcept nogil:
     cdef Field field
     cdef int code = field_next(&message, &field)
     while code > 0:
