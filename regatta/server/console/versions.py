@@ -9,6 +9,7 @@ value_bytes_max = 256 * limits.KIB  # the most that is shown, and the largest ed
 changes_max = 50  # per page
 change_reads_max = 20  # per page, since a page of the History service may be empty
 EXPIRED = "its expiry time has passed"
+LOCK = "it is the key of an etcd lock or election"
 SAME = "the key already has this value"
 
 
@@ -41,7 +42,7 @@ def describe_preview(dry_run: RollbackResponse) -> Json:
     if dry_run.expired:
         return {"obstacle": EXPIRED}
     if not dry_run.differences:
-        return {"obstacle": SAME}
+        return {"obstacle": LOCK if dry_run.locks else SAME}
     (one,) = dry_run.differences
     if not one.HasField("after"):
         return {"obstacle": "the key did not exist at this revision"}

@@ -1,6 +1,7 @@
 """Brings a deleted table back from this node's history, with its revisions, leases and options."""
 
 import logging
+import re
 
 from regatta.base import limits
 from regatta.base.errors import Aborted, FailedPrecondition, NotFound, Reason, RegattaError
@@ -48,7 +49,7 @@ class UndeletePlan(RollbackPlan):
             table, ended = snapshot.find(self.name), era_before(snapshot, self.name)
         is_replaced = ended is not None and ended.last != self.to_revision
         if table is not None and (table.key_count or table.era.changed_ms or is_replaced):
-            raise exists_again(self.to_revision)
+            raise exists_again(self.name, self.to_revision)
 
 
 async def undelete(engine: Engine, requester: Requester, name: bytes) -> UndeleteTableResponse:
@@ -101,15 +102,17 @@ def explained(engine: Engine, plan: UndeletePlan, error: RegattaError) -> Regatt
             "back, and run `regatta tables undelete` again"
         )
     if isinstance(error, Aborted) and error.reason == Reason.CONFLICT:
-        return error.replace(str(exists_again(plan.to_revision)))
+        return error.replace(str(exists_again(plan.name, plan.to_revision)))
     return error
 
 
-def exists_again(revision: int) -> FailedPrecondition:
+def exists_again(name: bytes, revision: int) -> FailedPrecondition:
     """Return the error for a table that was deleted after *revision*, and has new keys."""
+    # The command line inserts a name that needs quotes.
+    operand = f" {name.decode()}" if re.fullmatch(rb"\w[\w./-]*", name) else ""
     return FailedPrecondition(
         "the table exists again: to replace its keys with the deleted ones, run "
-        f"`regatta rollback --to={revision}`",
+        f"`regatta rollback{operand} --to={revision}`",
         reason=Reason.TABLE_EXISTS,
     )
 
@@ -126,7 +129,7 @@ def last_deletion(engine: Engine, name: bytes) -> EndedEra:
         if ended == newest:
             return ended
         if engine.tables.has(name):
-            raise exists_again(ended.last)
+            raise exists_again(name, ended.last)
     if engine.tables.has(name):
         raise FailedPrecondition(
             "the table exists: there is nothing to undelete", reason=Reason.TABLE_EXISTS

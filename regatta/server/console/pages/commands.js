@@ -19,6 +19,12 @@ export function withConnection(message) {
   });
 }
 
+// Returns a table's name for a command in a message, or a placeholder if it cannot stand there.
+export function tableOperand(table) {
+  const text = toText(table);
+  return isText(text) && !/^-|`/.test(text) ? quoted(text) : "TABLE";
+}
+
 export function commands(client, table, key) {
   const found = { curl: curl(client, table, key), grpcurl: grpcurl(client, table, key) };
   const own = get(client, table, key);

@@ -1,6 +1,7 @@
 // Lists the recent changes of a table, or the versions of a key.
 
 import { call } from "./api.js";
+import { tableOperand } from "./commands.js";
 import { facts, fill, h, note } from "./dom.js";
 import { selectedTable } from "./edit.js";
 import { address, count, duration, fromBase64, historyAddress, time, toBase64 } from "./format.js";
@@ -73,7 +74,7 @@ class History {
     this.changes.push(...page.changes);
     if (this.key) this.addVersions(page);
     else this.list.append(...page.changes.map((change) => h("li", null, this.link(change))));
-    fill(this.extent, describeExtent(page, selectedTable(this.state)?.following));
+    fill(this.extent, describeExtent(page, this.table, selectedTable(this.state)?.following));
     const older = ({ currentTarget }) => {
       currentTarget.onclick = null;
       this.load(page.after);
@@ -137,10 +138,10 @@ class History {
   }
 }
 
-function describeExtent({ retention_ms, oldest_revision, oldest_time_ms }, following) {
+function describeExtent({ retention_ms, oldest_revision, oldest_time_ms }, table, following) {
   const where = following?.is_local === false ? " at the leader cluster" : "";
   if (retention_ms === 0) {
-    const command = "`regatta tables set-retention TABLE --to=1d`";
+    const command = `\`regatta tables set-retention ${tableOperand(table)} --to=1d\``;
     return note(`This table's history is off. To switch it on, run ${command}${where}.`);
   }
   return facts(
