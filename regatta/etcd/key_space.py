@@ -24,7 +24,6 @@ from regatta.etcd.pb.rpc_pb2 import ResponseHeader
 from regatta.pb.members_pb2 import KEY_SPACES
 from regatta.pb.mvcc_pb2 import Command, CommandResult
 from regatta.storage import TableState
-from regatta.storage.table_meta import TableRole
 from regatta.tables.engine import Engine, Moment, ReadSnapshot, Replica, Timeline, readable
 
 T = TypeVar("T")
@@ -233,15 +232,9 @@ class KeySpace:
         local: Callable[[], Awaitable[Response]],
     ) -> Response:
         """Route a client's write, and return its response with this cluster's header."""
-
-        async def unless_read_only() -> Response:
-            if self.state().meta.role == TableRole.KAFKA:
-                raise table_read_only()
-            return await local()
-
         if self._is_topic:
             raise table_read_only()
-        response = await self.route(operation, request, kind, caller.author, unless_read_only)
+        response = await self.route(operation, request, kind, caller.author, local)
         header: ResponseHeader = response.header  # type: ignore[attr-defined]
         header.CopyFrom(self.header(header.revision))
         return response

@@ -173,7 +173,7 @@ async def swap(staged: StagedTable, found: Differences) -> int:
         if staged.purpose == Purpose.SYNC:  # other writes reach a copy, too
             return fields
         fields.previous_revision = table.local_revision
-        return fields if attempt < proposals_max and found.is_current(table) else Command()
+        return fields if attempt < proposals_max and found.is_current(table) else limited_to(None)
 
     return await staged.finish_write(fields_for)
 

@@ -11,19 +11,12 @@ from itertools import count
 from typing import NamedTuple
 
 from regatta.base import effects, limits
-from regatta.base.errors import (
-    NO_FEATURE,
-    FailedPrecondition,
-    PermissionDenied,
-    Reason,
-    table_read_only,
-)
+from regatta.base.errors import NO_FEATURE, FailedPrecondition, PermissionDenied, Reason
 from regatta.base.printable import client_name, table_name
 from regatta.pb.members_pb2 import STAGING_PURPOSES
 from regatta.pb.regatta_pb2 import RollbackResponse
 from regatta.storage import TableState
 from regatta.storage._quotas import check_quota
-from regatta.storage.table_meta import TableRole
 from regatta.tables.engine import Engine, readable
 from regatta.tables.engine.client_changes import before_last_change
 from regatta.tables.engine.undo_protection import WHOLE_TABLE, ChangedKeys, protect_undo
@@ -126,8 +119,7 @@ def plan_of(
     with engine.snapshot() as snapshot:
         timeline = Timeline(snapshot, name)
         timeline.check_not_deleted()
-        if readable(timeline.table).meta.role == TableRole.KAFKA:
-            raise table_read_only()
+        readable(timeline.table)
         revisions = timeline.newest, timeline.view(to).revision
     return RollbackPlan(engine, requester.client, name, keys, *revisions, engine.time_ms())
 

@@ -70,10 +70,10 @@ _FATES = {
     #                     restore refill  copy    undelete rollback sync  replacement dry run
     "leases":            (SOURCE, RESET,  SOURCE, SOURCE,  KEPT,    KEPT,  KEPT,      KEPT),
     "key_revisions":     (SOURCE, RESET,  SOURCE, SOURCE,  KEPT,    KEPT,  KEPT,      KEPT),
-    "kafka_positions":   (RESET,  SOURCE, RESET,  RESET,   RESET,   RESET, RESET,     KEPT),
+    "kafka_positions":   (RESET,  SOURCE, RESET,  RESET,   KEPT,    KEPT,  KEPT,      KEPT),
     "history":           (KEPT,   KEPT,   KEPT,   KEPT,    KEPT,    KEPT,  KEPT,      KEPT),
     "incarnation":       (RESET,  RESET,  SOURCE, RESET,   RESET,   RESET, RESET,     KEPT),
-    "role":              (RESET,  SOURCE, KEPT,   RESET,   RESET,   RESET, RESET,     KEPT),
+    "role":              (RESET,  SOURCE, KEPT,   RESET,   KEPT,    KEPT,  KEPT,      KEPT),
     "upstream":          (RESET,  RESET,  SOURCE, RESET,   RESET,   RESET, RESET,     KEPT),
     "promotion":         (RESET,  RESET,  RESET,  RESET,   RESET,   RESET, RESET,     KEPT),
     "revision_offset":   (RESET,  KEPT,   KEPT,   RESET,   RESET,   RESET, RESET,     KEPT),

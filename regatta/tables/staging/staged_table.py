@@ -21,6 +21,7 @@ from regatta.base.errors import (
     RegattaError,
     Unavailable,
 )
+from regatta.cluster.replica.table_commands import sources_of
 from regatta.pb.members_pb2 import REPLACEMENTS, STAGING_PURPOSES
 from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue
 from regatta.storage import ReadSnapshot, TableState
@@ -43,7 +44,7 @@ NOTHING = Command(type=Command.PUT_BATCH).SerializeToString()
 DISCARDED = (
     "the staged keys were discarded, and the table was not changed: another replacement, a "
     "rollback or a restore has begun, someone has written to the selected keys, or the client was "
-    "idle for too long. Start again. A switchover discards staged keys too"
+    "idle for too long. Start again. A switchover or a raised revision discards staged keys too"
 )
 SUPERSEDED = (
     "this restore was cancelled, or superseded by another restore of the table or by a switchover"
@@ -308,6 +309,7 @@ class StagedTable:
                 pass
             with self.engine.snapshot() as snapshot:
                 table, record = self.find(snapshot)
+                positions = sources_of(snapshot.positions(table.group))
             if 0 < record.revision_floor <= table.local_revision:  # other writes have used it up
                 overrun = table.local_revision - record.revision_floor
                 margin = 2 * (max(margin, reserve_for(record.key_count)) + overrun)
@@ -317,6 +319,7 @@ class StagedTable:
                 continue
             try:
                 fields = fields_for(table, attempt) if self.is_stated else Command()
+                fields.positions.extend(positions)
                 return max(await self.finish(fields), record.revision_floor)
             except Aborted as error:
                 if error.reason != Reason.CONFLICT:
@@ -401,9 +404,12 @@ def new_id() -> bytes:
 
 
 def limited_to(changed: tuple[bytes, bytes] | None) -> Command:
-    """Return the fields of a swap that changes only the keys from the first to the last one."""
+    """Return the fields of a swap that changes only the keys from the first to the last one.
+
+    With None it may change any key. It still links the two lines of history, for followers.
+    """
     if changed is None:
-        return Command()
+        return Command(kv=KeyValue(key=ALL_KEYS.key), range_end=ALL_KEYS.range_end)
     return Command(kv=KeyValue(key=changed[0]), range_end=changed[1] + b"\0")
 
 

@@ -180,3 +180,18 @@ def test_kafka_table_is_read_only(site: EtcdSite) -> None:
         assert (put.prev_kv, put.kv.version, put.kv) == (before, 2, get(client, b"key"))
         kafka.produce(TABLE, [(b"key", None)])
         assert changes(next_events(stream)) == [(b"key", None)]
+
+
+@pytest.mark.long
+def test_former_kafka_table_accepts_all_writes(site: EtcdSite) -> None:
+    kafka = MockCluster()
+    kafka.produce(TABLE, [(b"key", b"1")])
+    node = site.started("node", f"--kafka.brokers={kafka.address}", f"--kafka.topics={TABLE}")
+    wait_until(lambda: once_available(get, site.etcd(node), b"key"), "the record")
+    assert node.stop() == 0
+    node.flags = tuple(flag for flag in node.flags if not flag.startswith("--kafka."))
+    node.start()
+    client = site.etcd(node)
+    lease = client.lease_grant(TTL=LONG_TTL_S).ID
+    client.put(key=b"key", value=b"2", lease=lease)
+    assert get(client, b"key").lease == lease

@@ -66,6 +66,7 @@ async def fill(engine):
     await write(
         engine,
         *(grant(lease, later_ms) for lease in (0xA, 0xB)),
+        Command(type=Command.SEQUENCE, source={"topic": "former", "next": 5, "skipped": 1}),
         etcd_put(LOCKS[0], lease=0xA),
         etcd_put(LOCKS[1], lease=0xB),
         etcd_put(b"k/0leased", lease=0xA),

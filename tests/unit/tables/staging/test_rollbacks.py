@@ -19,6 +19,7 @@ from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.regatta_pb2 import HistoryStatusRequest
 from regatta.replication.copy_gaps import copy_gap
 from regatta.server.api.history import HistoryService
+from regatta.storage.table_meta import TableRole
 from regatta.tables.engine import Timeline
 from regatta.tables.rollback.rolling_back import Requester
 from regatta.tables.rollback.undeleting import undelete
@@ -215,7 +216,7 @@ async def test_deletion_is_known_behind_a_swap_of_the_next_table(engine):
     last = await fill(engine)
     await engine.tables.delete(TABLE)
     await (await Staged(engine).write(dict.fromkeys(KEYS, b"new"))).commit()
-    with pytest.raises(FailedPrecondition, match=f"`regatta rollback --to={last}`"):
+    with pytest.raises(FailedPrecondition, match=f"`regatta rollback table --to={last}`"):
         await undelete(engine, Requester(0, "", b""), TABLE)
     with engine.snapshot() as snapshot:  # a follower has the entry that closed the old table
         assert copy_gap(Timeline(snapshot, TABLE), last + 1).old_until == 0
@@ -271,3 +272,13 @@ async def test_undelete_leaves_out_what_has_expired_and_ignores_the_quota(engine
     found = observe(engine)
     assert (found.records, found.table.meta.options.quotas) == (lasting, (10, 1))
     assert response.key_count == len(found.keys)
+
+
+@on_engine
+async def test_former_kafka_table_can_be_rolled_back(engine, both_sizes):
+    await fill(engine)
+    assert observe(engine).table.meta.role == TableRole.KAFKA
+    revision, before = newest(engine), (pairs(engine), observe(engine).positions)
+    await write(engine, put(KEYS[0], b"bad"))
+    await roll_back(engine, revision)
+    assert (pairs(engine), observe(engine).positions) == before
