@@ -24,6 +24,7 @@ from regatta.storage._expiry_reader import first_deadlines
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.revisions import copied_revision
+from regatta.tables.staging.staged_table import cancel_any
 
 ttl_tables_max = 100  # named in a response
 
@@ -74,6 +75,7 @@ async def release_net(engine: Engine, follower: Follower, names: Sequence[bytes]
         if revisions[name] == upstream.revision or upstream.has_diverged:
             await engine.change(replica, Command(type=Command.RELEASE))
         else:
+            await cancel_any(engine, replica)  # an earlier copy may have the values to skip
             await require_copy(engine, replica, upstream)
     return len(held)
 
