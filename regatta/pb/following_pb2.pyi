@@ -183,23 +183,25 @@ class FollowResponse(_message.Message):
     def __init__(self, path: _Optional[_Iterable[bytes]] = ..., tables: _Optional[_Iterable[_Union[FollowResponse.Table, _Mapping]]] = ..., as_of_ms: _Optional[int] = ..., batches: _Optional[_Iterable[_Union[FollowResponse.Batch, _Mapping]]] = ..., ends: _Optional[_Iterable[_Union[FollowResponse.End, _Mapping]]] = ..., listed_ms: _Optional[int] = ..., origin_time_ms: _Optional[int] = ..., names: _Optional[_Iterable[str]] = ..., generation: _Optional[int] = ..., undo_points: _Optional[_Iterable[_Union[FollowResponse.UndoPoint, _Mapping]]] = ...) -> None: ...
 
 class CopyRequest(_message.Message):
-    __slots__ = ("position", "last_key", "origin", "known", "knows_added_ttls", "knows_key_spaces")
+    __slots__ = ("position", "last_key", "origin", "known", "knows_added_ttls", "knows_key_spaces", "stops_at_swap")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     LAST_KEY_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
     KNOWN_FIELD_NUMBER: _ClassVar[int]
     KNOWS_ADDED_TTLS_FIELD_NUMBER: _ClassVar[int]
     KNOWS_KEY_SPACES_FIELD_NUMBER: _ClassVar[int]
+    STOPS_AT_SWAP_FIELD_NUMBER: _ClassVar[int]
     position: TablePosition
     last_key: bytes
     origin: bytes
     known: TablePosition
     knows_added_ttls: bool
     knows_key_spaces: bool
-    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., last_key: _Optional[bytes] = ..., origin: _Optional[bytes] = ..., known: _Optional[_Union[TablePosition, _Mapping]] = ..., knows_added_ttls: _Optional[bool] = ..., knows_key_spaces: _Optional[bool] = ...) -> None: ...
+    stops_at_swap: bool
+    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., last_key: _Optional[bytes] = ..., origin: _Optional[bytes] = ..., known: _Optional[_Union[TablePosition, _Mapping]] = ..., knows_added_ttls: _Optional[bool] = ..., knows_key_spaces: _Optional[bool] = ..., stops_at_swap: _Optional[bool] = ...) -> None: ...
 
 class CopyResponse(_message.Message):
-    __slots__ = ("position", "entries", "pairs", "last_key", "is_last", "key_count", "known_revision", "known_checksum", "oldest_revision", "key_space", "unchanged_ms", "changed", "gap")
+    __slots__ = ("position", "entries", "pairs", "last_key", "is_last", "key_count", "known_revision", "known_checksum", "oldest_revision", "key_space", "unchanged_ms", "changed", "gap", "is_as_of_swap")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     PAIRS_FIELD_NUMBER: _ClassVar[int]
@@ -213,6 +215,7 @@ class CopyResponse(_message.Message):
     UNCHANGED_MS_FIELD_NUMBER: _ClassVar[int]
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     GAP_FIELD_NUMBER: _ClassVar[int]
+    IS_AS_OF_SWAP_FIELD_NUMBER: _ClassVar[int]
     position: TablePosition
     entries: bytes
     pairs: bytes
@@ -226,7 +229,8 @@ class CopyResponse(_message.Message):
     unchanged_ms: int
     changed: _containers.RepeatedCompositeFieldContainer[_mvcc_pb2.KeyRange]
     gap: _mvcc_pb2.CopyGap
-    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., entries: _Optional[bytes] = ..., pairs: _Optional[bytes] = ..., last_key: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., key_count: _Optional[int] = ..., known_revision: _Optional[int] = ..., known_checksum: _Optional[int] = ..., oldest_revision: _Optional[int] = ..., key_space: _Optional[_Union[_mvcc_pb2.TableMeta.KeySpace, _Mapping]] = ..., unchanged_ms: _Optional[int] = ..., changed: _Optional[_Iterable[_Union[_mvcc_pb2.KeyRange, _Mapping]]] = ..., gap: _Optional[_Union[_mvcc_pb2.CopyGap, _Mapping]] = ...) -> None: ...
+    is_as_of_swap: bool
+    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., entries: _Optional[bytes] = ..., pairs: _Optional[bytes] = ..., last_key: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., key_count: _Optional[int] = ..., known_revision: _Optional[int] = ..., known_checksum: _Optional[int] = ..., oldest_revision: _Optional[int] = ..., key_space: _Optional[_Union[_mvcc_pb2.TableMeta.KeySpace, _Mapping]] = ..., unchanged_ms: _Optional[int] = ..., changed: _Optional[_Iterable[_Union[_mvcc_pb2.KeyRange, _Mapping]]] = ..., gap: _Optional[_Union[_mvcc_pb2.CopyGap, _Mapping]] = ..., is_as_of_swap: _Optional[bool] = ...) -> None: ...
 
 class DigestsRequest(_message.Message):
     __slots__ = ("position", "last_key")

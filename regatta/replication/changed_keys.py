@@ -1,4 +1,7 @@
-"""Finds the keys that a follower's new copy changes, so that its watches of other keys continue."""
+"""Finds the keys that a copy of the newest state changes, so that watches of others continue.
+
+This is the fallback for a follower that cannot copy the table as of a swap (see `swap_copies`).
+"""
 
 import asyncio
 from contextlib import suppress
@@ -13,10 +16,10 @@ from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.continuation import RevisionPosition, open_log
 from regatta.tables.history.entry_batches import position_in
 from regatta.tables.history.key_ranges import ALL_KEYS, Span, covering
+from regatta.tables.history.log_reader import log_wait_s
 from regatta.tables.history.revisions import swaps_of
 
 NO_KEYS = b"\1", b"\1"  # an empty range, whose reader crosses every linked swap
-log_wait_s = 0.001  # until the event loop learns of an applied entry
 
 
 async def add_changed_keys(
@@ -26,12 +29,12 @@ async def add_changed_keys(
     table: TableState,
     known: TablePosition,
 ) -> None:
-    """Tell the last chunk which keys have changed since *known*, if the log shows all of them."""
+    """Add the keys that have changed since *known* to the last chunk, if the log has them all."""
     with suppress(OutOfRange, TimeoutError):
         async with asyncio.timeout(limits.changed_keys_s_max):
             for span in await changed_since(snapshot, replica, table, position_in(known)):
                 last.changed.add(key=span.low, range_end=span.range_end)
-    if last.changed:  # the follower compacts its table up to there, which would end watches
+    if last.changed:  # the follower compacts up to oldest_revision, and that ends watches
         last.oldest_revision = snapshot.compacted_revision(table.group)
 
 
@@ -61,7 +64,7 @@ async def changed_since(
 
 
 def spans_in(responses: list[bytes], floor: int) -> set[Span]:
-    """Return the changed keys in WatchResponses. Raises OutOfRange for any up to *floor*."""
+    """Return the keys in WatchResponses. Raises OutOfRange for a change up to revision *floor*."""
     changes = [change for one in responses for change in WatchResponse.FromString(one).changes]
     if changes and (changes[0].revision or changes[0].put.mod_revision) <= floor:
         raise OutOfRange("the changes have been compacted")

@@ -16,13 +16,13 @@ from regatta.replication.copy_gaps import copy_gap
 from regatta.replication.downgrade import CannotHaveKeySpace, without_added_ttls
 from regatta.replication.known_values import PAIRS_FIELD, leave_out
 from regatta.replication.offers import Offer, Offers
+from regatta.replication.swap_copies import swap_chunk
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.engine import Engine, Timeline
 from regatta.tables.history import chunk_after
 from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.entry_batches import BatchCursor, position_in, position_message
-
-log_wait_s = 0.001  # until the event loop learns of an applied entry
+from regatta.tables.history.log_reader import log_wait_s
 
 
 class TableSender:
@@ -36,6 +36,7 @@ class TableSender:
         self._origin, self._known = request.origin, request.known
         self._knows_added_ttls = request.knows_added_ttls
         self._knows_key_spaces = request.knows_key_spaces
+        self._stops_at_swap = request.stops_at_swap
         self._cursor: BatchCursor | None = None
 
     async def pieces(self) -> AsyncGenerator[CopyResponse]:
@@ -58,10 +59,25 @@ class TableSender:
 
     async def _next(self, snapshot: ReadSnapshot) -> CopyResponse:
         offer = self._offers.require(snapshot, self._position.table)
-        table, cursor = offer.table, self._cursor_of(snapshot, offer)
-        key_space = table.meta.key_space
-        if key_space.changed and not self._knows_key_spaces:
+        if offer.table.meta.key_space.changed and not self._knows_key_spaces:
             raise FailedPrecondition(str(CannotHaveKeySpace()), reason=Reason.UPGRADE_REQUIRED)
+        chunk = await self._as_of_swap(snapshot, offer) or await self._newest(snapshot, offer)
+        self._last_key = chunk.last_key
+        if changed_ms := chunk.gap.new_since_ms:
+            chunk.unchanged_ms = max(self._offers.origin_time_ms() - changed_ms, 0)
+        return chunk
+
+    async def _as_of_swap(self, snapshot: ReadSnapshot, offer: Offer) -> CopyResponse | None:
+        """Return the next chunk as of the follower's next swap, if the copy can stop there."""
+        if not self._stops_at_swap or self._cursor is not None:
+            return None
+        if chunk := await swap_chunk(snapshot, offer, self._known, self._position, self._last_key):
+            self._position.CopyFrom(chunk.position)
+        return chunk
+
+    async def _newest(self, snapshot: ReadSnapshot, offer: Offer) -> CopyResponse:
+        """Return the entries since the previous chunk and, if those are all, the next keys."""
+        table, cursor = offer.table, self._cursor_of(snapshot, offer)
         entries = bytearray()
         while cursor.index < table.applied_index and len(entries) < limits.follower_piece_bytes:
             index = cursor.index
@@ -74,17 +90,15 @@ class TableSender:
             chunk.entries = await asyncio.to_thread(without_added_ttls, chunk.entries)
         if cursor.index >= table.applied_index:
             await asyncio.to_thread(add_pairs, chunk, snapshot, table)
-            self._last_key, known = chunk.last_key, self._known
+            known = self._known
             if known.incarnation == table.incarnation and 0 < known.revision <= offer.revision:
                 await asyncio.to_thread(leave_out, chunk, known.revision)
         if chunk.is_last:
             timeline = Timeline(snapshot, table.name)
             chunk.oldest_revision = timeline.oldest.floor
             chunk.gap.CopyFrom(copy_gap(timeline, self._known.revision))
-            if changed_ms := chunk.gap.new_since_ms:
-                chunk.unchanged_ms = max(self._offers.origin_time_ms() - changed_ms, 0)
-            if key_space.changed:
-                chunk.key_space.changed, chunk.key_space.compacted = key_space
+            if table.meta.key_space.changed:
+                chunk.key_space.changed, chunk.key_space.compacted = table.meta.key_space
             await add_changed_keys(chunk, snapshot, offer.replica, table, self._known)
         return chunk
 

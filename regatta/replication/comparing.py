@@ -20,10 +20,10 @@ from regatta.replication.offers import Offers
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.engine import Engine
 from regatta.tables.history.continuation import WAS_REPLACED
+from regatta.tables.history.key_ranges import NO_END
 from regatta.tables.history.revisions import newest_revision
 
 HEAD = struct.Struct("<QQI")  # a record's two revisions, and the size of its key
-NO_END = b"\0"
 Ask = Callable[[DigestsRequest], Awaitable[DigestsResponse]]
 
 

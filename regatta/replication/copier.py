@@ -3,6 +3,7 @@
 import asyncio
 import logging
 
+from regatta.base.errors import OutOfRange
 from regatta.base.printable import table_name
 from regatta.replication.follower_node import Follower
 from regatta.replication.initial_copy import HistoryMismatch, TableCopy
@@ -20,6 +21,7 @@ class Copier:
         self._engine, self._follower = engine, follower
         self._copies = asyncio.Semaphore(follower.options.copies_max)
         self._throttle = Throttle(follower.options.copy_bytes_per_s)
+        self._restarted: set[bytes] = set()  # tables whose copy the leader could not continue
 
     async def copy(self, replica: Replica, name: bytes) -> None:
         """Replace a table with a full copy. Raises RegattaError."""
@@ -32,13 +34,25 @@ class Copier:
                 return
             source = follower.poller.copy if follower.follows_original else follower.link.copy
             copy = TableCopy(self._engine, replica, name, follower.path[0], received)
-            last = await copy.stage(source, self._throttle)
+            try:
+                last = await copy.stage(
+                    source, self._throttle, stops_at_swap=self._may_stop_at_swap(name)
+                )
+            except OutOfRange:
+                self._restarted.add(name)
+                raise
+            self._restarted.discard(name)
         await asyncio.sleep(follower.delay_of(name) - last.unchanged_ms / 1000)
         await copy.finish(last)
         log.info(
             "copied table %s from %s, which sent %d bytes",
             *(table_name(name), follower.link.address, copy.byte_count),
         )
+
+    def _may_stop_at_swap(self, name: bytes) -> bool:
+        """Return False if an operator wants the newest state, or the history may fail again."""
+        upstream = self._follower.tables[name].origin()[0]
+        return upstream is not None and not upstream.needs_copy and name not in self._restarted
 
     async def _check_or_rewind(self, replica: Replica, name: bytes) -> bool:
         """Return True if a table that has diverged could be rewound without a copy.

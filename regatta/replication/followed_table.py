@@ -25,7 +25,7 @@ from regatta.replication.lag import Lag, Shortfall
 from regatta.replication.proposals import Proposals, check_entries
 from regatta.replication.table_states import Availability, FollowState, can_change
 from regatta.storage.table_meta import TableOptions, Upstream
-from regatta.tables.engine import Engine, Replica, newest_revision
+from regatta.tables.engine import Applied, Engine, Replica, newest_revision
 from regatta.tables.history.lineage import last_write
 
 log = logging.getLogger("regatta.following")
@@ -82,6 +82,7 @@ class FollowedTable:
         self.position: TablePosition | None = None  # last proposed entry; set only in STREAMING
         self._job: asyncio.Task[None] | None = None  # set only in CREATING, COPYING and DELETING
         self._replica: Replica | None = None  # that the state refers to
+        self._last_batch: asyncio.Future[Applied] | None = None  # the result of its proposal
         self.copied_write = LastWrite()  # as of the last chunk of a copy, for resuming it
 
         self.lag = Lag()
@@ -377,7 +378,7 @@ class FollowedTable:
             self._enter(FollowState.STREAMING, position)
             self._problem = ""
         else:
-            self._start(FollowState.COPYING, partial(self._copy, copy, replica, upstream))
+            self._start(FollowState.COPYING, partial(self._copy, copy, replica))
 
     def _start(self, state: FollowState, work: Callable[[], Awaitable[object]]) -> None:
         """Run *work* in *state*. Success leads to IDLE, and an error back to the current state."""
@@ -400,13 +401,16 @@ class FollowedTable:
         self._enter(state)
         self._job = asyncio.create_task(run())
 
-    async def _copy(self, copy: Copy, replica: Replica, upstream: Upstream) -> None:
+    async def _copy(self, copy: Copy, replica: Replica) -> None:
+        if self._last_batch is not None:  # the copy would skip the entries that are pending
+            await asyncio.wait([self._last_batch])
         try:
             await copy(replica, self.name)
             self.difference = ""
         except HistoryMismatch as error:
             self._log_divergence(str(error))
-            await self._engine.change(replica, divergence_command(upstream, checksum=0))
+            if upstream := self.origin()[0]:
+                await self._engine.change(replica, divergence_command(upstream, checksum=0))
 
     def _log_divergence(self, reason: str) -> None:
         name = table_name(self.name)
@@ -467,7 +471,9 @@ class FollowedTable:
     ) -> None:
         assert self._replica is not None
         head = upstream_command(Command.REPLICATED, upstream, previous)
-        proposals.add(self._replica, head, entries, partial(self._on_rejected, position))
+        self._last_batch = proposals.add(
+            self._replica, head, entries, partial(self._on_rejected, position)
+        )
 
     def _on_rejected(self, position: TablePosition, error: RegattaError) -> None:
         """Restart the stream of *position* from the stored revision: a batch was not applied."""

@@ -16,6 +16,7 @@ from regatta.pb.members_pb2 import ADDED_TTLS, COPIED_WRITES, HISTORY, KEY_SPACE
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.known_values import put_back
 from regatta.replication.proposals import check_entries
+from regatta.replication.swap_copies import with_kept_state
 from regatta.replication.throttle import Throttle
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine, Replica
@@ -67,12 +68,18 @@ class TableCopy:
         self._known_revision = 0  # of the old table, as sent to the leader
         self.byte_count = 0  # received from the leader
 
-    async def stage(self, source: Source, throttle: Throttle) -> CopyResponse:
-        """Store the copy beside the table, and return its last chunk. Raises RegattaError."""
+    async def stage(
+        self, source: Source, throttle: Throttle, *, stops_at_swap: bool = False
+    ) -> CopyResponse:
+        """Store the copy beside the table, and return its last chunk. Raises RegattaError.
+
+        *stops_at_swap* allows a copy as of the leader's next swap (see `swap_copies`).
+        """
         await self._engine.catch_up(self._name)
         request = self._request()
+        request.stops_at_swap = stops_at_swap and self._staged.is_stated
         try:
-            async with aclosing(source(request)) as chunks:
+            async with aclosing(with_kept_state(self._engine, request, source(request))) as chunks:
                 async for chunk in chunks:
                     if not chunk.HasField("position"):  # a keepalive
                         continue
@@ -155,7 +162,7 @@ class TableCopy:
         """Raise DataLoss unless the copy has the expected number of keys."""
         with self._engine.snapshot() as snapshot:
             key_count = self._staged.record(snapshot).key_count
-        if key_count != last.key_count:
+        if key_count != last.key_count and not last.is_as_of_swap:  # the history has no counts
             raise DataLoss(f"the copy has {key_count} keys instead of {last.key_count}")
 
     async def finish(self, last: CopyResponse) -> None:
@@ -165,11 +172,13 @@ class TableCopy:
         end.restore.incarnation = self._staged.id
         if self._engine.peers.all_have(COPIED_WRITES):
             end.restore.last_write_ms = last.position.last_write.written_ms
-        if last.changed and self._staged.is_stated:
-            end.previous_revision = self._known_revision
-            end.restore.changed.extend(last.changed)
         if self._staged.is_stated:
             end.gap.CopyFrom(last.gap)
+        if self._staged.is_stated and last.changed:
+            end.previous_revision = self._known_revision
+            end.restore.changed.extend(last.changed)
+            if last.is_as_of_swap:  # as in the leader's entry, so that followers can stop here too
+                end.kv.key, end.range_end = last.changed[0].key, last.changed[0].range_end
         if last.HasField("key_space"):
             end.meta.key_space.CopyFrom(last.key_space)
         changes: list[Awaitable[object]] = [self._staged.finish(end)]

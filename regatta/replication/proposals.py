@@ -21,16 +21,20 @@ class Proposals:
 
     def add(
         self, replica: Replica, head: Command, rest: bytes, on_error: Callable[[RegattaError], None]
-    ) -> None:
-        """Propose a command made of the fields of *head* and the encoded fields in *rest*."""
+    ) -> asyncio.Future[Applied] | None:
+        """Propose a command made of the fields of *head* and the encoded fields in *rest*.
+
+        Returns the pending result, unless the command was rejected at once.
+        """
         command = rest + self._engine.encode(head)  # if both have a field, the last one wins
         try:
             applied = self._engine.propose(replica, command, adds_data=True)
         except RegattaError as error:
             on_error(error)
-            return
+            return None
         self._bytes += len(command)
         applied.add_done_callback(partial(self._end, len(command), on_error))
+        return applied
 
     def _end(
         self, size: int, on_error: Callable[[RegattaError], None], applied: asyncio.Future[Applied]

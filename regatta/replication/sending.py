@@ -17,16 +17,17 @@ from regatta.replication.downgrade import CannotAddTtl, CannotHaveKeySpace, with
 from regatta.replication.lag import Shortfall, relative_ms
 from regatta.replication.offers import Offer, Offers
 from regatta.replication.selection import TablePatterns
+from regatta.replication.swap_copies import pending_swap
 from regatta.storage import ReadSnapshot
 from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.compacted import Clearance
-from regatta.tables.history.continuation import DifferentWrite, Diverged
+from regatta.tables.history.continuation import DifferentWrite, Diverged, TableReplaced
 from regatta.tables.history.entry_batches import BatchCursor, position_in
 from regatta.tables.history.log_reader import ENDLESS
 from regatta.tables.history.undo_points import UndoPoint
 
 Listener = Callable[..., None]
-NEEDS_COPY = "it was restored or reset, or the leader's log no longer has its changes"
+NEEDS_COPY = "it was swapped, restored or reset, or the leader's log no longer has its changes"
 WAS_COMPACTED = "its history was compacted, and those changes need the admin permission"
 busy_revisions = 4  # after a response with this many, pause so that the next batch is larger
 
@@ -264,9 +265,13 @@ class ChangeStream:
         wanted, offer = self.wanted[name], self._offers.find(snapshot, name)
         if offer is None or not self._may_read(name):
             return 0
+        if pending := pending_swap(snapshot, offer, wanted.position):  # first send what precedes it
+            offer = Offer(offer.replica, pending.old, pending.swap.last_revision)
         if wanted.cursor is None and not self._begin(snapshot, offer, wanted):
             return 0
         assert wanted.cursor is not None
+        if pending and wanted.cursor.index >= pending.old.applied_index:
+            raise TableReplaced
         if offer.table.meta.key_space.changed and not self._knows_key_spaces:
             raise CannotHaveKeySpace
         until_ms = ENDLESS

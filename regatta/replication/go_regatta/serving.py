@@ -20,7 +20,7 @@ from regatta.pb.replication_pb2 import (
     ReplicateResponse,
     SnapshotChunk,
 )
-from regatta.replication.chunks import add_pairs, log_wait_s
+from regatta.replication.chunks import add_pairs
 from regatta.replication.offers import Offer, Offers
 from regatta.storage import ReadSnapshot, leases
 from regatta.tables.backups import snappy_frames
@@ -30,6 +30,7 @@ from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.continuation import PositionAhead, RevisionPosition, open_log
 from regatta.tables.history.epochs import block_of
 from regatta.tables.history.key_ranges import ALL_KEYS
+from regatta.tables.history.log_reader import log_wait_s
 
 
 class TableServer:

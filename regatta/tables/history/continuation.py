@@ -152,7 +152,7 @@ def open_across_swaps(
             line, following, ahead = swap.table_before(table), line, swap
         elif position.incarnation in (b"", line.incarnation):
             break
-        elif position.incarnation == swap.old_incarnation:  # the client has kept its first one
+        elif position.incarnation == swap.old_incarnation:  # the client has not updated it
             position = position._replace(incarnation=line.incarnation)
     if ahead is None:
         return open_line(snapshot, replica, table, position)
@@ -168,8 +168,9 @@ def open_across_swaps(
 
 def is_within_swap(position: RevisionPosition, swap: Swap) -> bool:
     """Return whether a revision that a swap has skipped can be trusted to be the table's."""
+    # Clients name the state before a swap by the preceding revision.
     return (
-        (swap.was_followed or position.revision == swap.revision - 1)  # as its undo names it
+        (swap.was_followed or position.revision == swap.revision - 1)
         and position.incarnation in (b"", swap.old_incarnation, swap.incarnation)
         and block_of(swap.last_revision) == block_of(swap.revision)  # no promotion has lost it
         and not (position.needs_proof or position.checksum)

@@ -34,7 +34,7 @@ class Span(NamedTuple):
 
 
 def covering(spans: Iterable[Span], count_max: int) -> list[Span]:
-    """Return up to *count_max* spans that include all *spans*, by joining the most similar keys."""
+    """Merge *spans* into at most *count_max*, by closing the gaps between similar keys."""
     first, *others = sorted(spans)
     high, gaps = first.high, []
     for span in others:

@@ -13,6 +13,7 @@ from regatta.tables.history._entry_batches import encode_batches
 from regatta.tables.history.revisions import Segment, segment_after
 
 ENDLESS = 1 << 63  # above all revisions and times
+log_wait_s = 0.001  # until the event loop learns of an applied entry
 
 
 class EntryBatch(NamedTuple):

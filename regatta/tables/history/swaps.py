@@ -31,6 +31,7 @@ class Swap(NamedTuple):
     old_incarnation: bytes
     promotion: Promotion | None
     was_followed: bool
+    is_one_write: bool  # false for a follower's copy that may have skipped other entries
 
     def changes(self, keys: Span) -> bool:
         """Return whether the swap may have changed any of *keys*."""
@@ -73,4 +74,5 @@ def decoded(index: int, record: bytes) -> Swap:
         *(begin, last, offset, checksum, old_incarnation),
         Promotion(*promotion) if promotion[0] else None,
         was_followed,
+        is_one_write=bool(finish.kv.key),
     )

@@ -34,7 +34,7 @@ IS_AWAITED, IS_HIDDEN = 1, 2
 MEMBERS_FOLLOW = 1  # in place of a group: the membership record follows
 ROLE_FOLLOWS = 2  # likewise for the record of the cluster's role
 LAST_BACKUP_FOLLOWS = 3  # likewise for the record of the last backup
-UNDO_POINTS_FOLLOW = 4  # and for that of the undo points
+UNDO_POINTS_FOLLOW = 4  # likewise for the record of the undo points
 # A snapshot would lack the staged keys of an unfinished restore, which later entries need.
 IS_RESTORED = "the table is being restored"
 

@@ -1,4 +1,4 @@
-"""Watches without the client's reconnects, which would hide that one has ended."""
+"""Starts plain gRPC watches. The Python client would resume a watch, and so hide its end."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -14,7 +14,10 @@ from tests.integration.replication.clusters import Site
 def stream(
     site: Site, node: Daemon, timeout_s: float | None = None, metadata: Metadata = (), **fields: Any
 ) -> Iterator[WatchResponse]:
-    """Start a watch. Without a timeout it waits in native code. Unread responses hold it up."""
+    """Start a watch, which stalls while its responses are not read.
+
+    The node serves a watch with a timeout in Python, and any other in native code.
+    """
     credentials = node.certificate.client_credentials()
     options = [("grpc.http2.bdp_probe", 0), ("grpc.use_local_subchannel_pool", 1)]
     channel = grpc.secure_channel(f"localhost:{node.port}", credentials, options)

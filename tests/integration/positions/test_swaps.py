@@ -1,13 +1,16 @@
 """Readers of other keys continue when a large change swaps the table; all others start over."""
 
 import os
+import random
 from collections.abc import Iterator
+from contextlib import closing
 from itertools import count
 from pathlib import Path
 
 import pytest
 
 from regatta.pb.regatta_pb2 import WatchResponse
+from regatta.replication.swap_copies import pending_swaps_max
 from regatta_client import OutOfRange, Table
 from testing import fixtures
 from testing.daemon import Certificate, Daemon
@@ -19,6 +22,7 @@ from tests.integration.etcd.calls import (
     next_events,
     once_available,
     refusal,
+    state_of,
     under,
     watching,
 )
@@ -30,6 +34,7 @@ from tests.integration.replication.clusters import (
     start_chain,
     wait_until_equal,
     wait_until_followed,
+    write_anything,
 )
 
 pytestmark = pytest.mark.long
@@ -150,14 +155,72 @@ def test_state_continues_across_swap(site: EtcdSite, chain: list[Daemon], table:
     assert any(response.state_end for response in responses)
 
 
-def test_follower_ends_watches_whose_keys_changed_during_copy(
+def test_followers_deliver_all_writes_around_swaps(
     site: EtcdSite, chain: list[Daemon], table: Table
 ) -> None:
+    running = [
+        stream(site, node, timeout_s, table=table.name, **OUTSIDE)
+        for node in chain[1:]
+        for timeout_s in (None, TIMEOUT_S)
+    ]
+    overlapping = stream(site, chain[2], table=table.name, **INSIDE)
+    for responses in *running, overlapping:
+        next(responses)
+    with_state = stream(site, chain[2], table=table.name, state=True, **OUTSIDE)
+    assert any(response.state_end for response in with_state)
+    draw, values = random.Random(1), []
+
+    def write() -> None:
+        for _ in range(60):
+            values.append(b"%d" % len(values))
+            table.put("out/key", values[-1])
+            write_anything(table, draw)
+
+    remote, mirrored = site.client(chain[2]).table(table.name), []
+    with closing(remote.mirror(prefix="out/", on_change=lambda _, value: mirrored.append(value))):
+        with standing_still(chain[1]):
+            write()
+            good = swap(table)
+            write()
+            table.delete_range(prefix="in/")
+            assert table.rollback(good, prefix="in/").is_staged
+            write()
+        write()
+        for responses in *running, with_state:
+            assert values_until(responses, values[-1]) == values
+        wait_until(lambda: values[-1] in mirrored, "the mirror")
+    assert refusal(next, overlapping)[0] == "OUT_OF_RANGE"
+    settle(site, chain, table)
+
+
+def test_followers_deliver_etcd_events_and_keep_leases(site: EtcdSite, chain: list[Daemon]) -> None:
+    leader, last, table = site.etcd(chain[0]), site.etcd(chain[2]), site.table(chain[0])
+    kept, revoked = grant(last, b"kept", b"\xff" * 9), grant(last, b"out/leased")
+    with watching(last, **OUTSIDE, prev_kv=True) as events:
+        with standing_still(chain[1]):
+            before = grant(leader, b"out/before")
+            swap(table)
+            leader.lease_revoke(ID=revoked)
+            after = grant(leader, b"out/after")
+        keys = [one.kv.key for one in next_events(events, 3)]
+        assert keys == [b"out/before", b"out/leased", b"out/after"]
+    assert state_of(last) == state_of(leader)
+    for lease in kept, before, after:
+        last.lease_revoke(ID=lease)
+
+
+@pytest.mark.parametrize("cause", ["no history", "many swaps"])
+def test_copy_of_newest_state_ends_watches_of_skipped_writes(
+    site: EtcdSite, chain: list[Daemon], table: Table, cause: str
+) -> None:
+    table.set_retention(0 if cause == "no history" else None)
     missed, idle = (stream(site, chain[2], table=table.name, key=key) for key in (b"z", b"out/key"))
     next(missed), next(idle)
     with standing_still(chain[1]):
         skipped = swap(table)
         table.put("z", "1")
+        for _ in range(pending_swaps_max if cause == "many swaps" else 0):
+            swap(table)
     assert refusal(next, missed)[0] == "OUT_OF_RANGE"
     moved = stream(site, chain[2], table=table.name, since_revision=skipped, **OUTSIDE)
     table.put("out/key", "1")

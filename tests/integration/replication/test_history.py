@@ -159,12 +159,12 @@ def test_follower_refuses_only_what_it_has_skipped(site: Site) -> None:
     leader, table = there.table(NAME), here.table(NAME)
     known = leader.put("a", "1").revision
     wait_until_equal(there, here, NAME)
-    assert follower.stop() == 0
+    here.hold(NAME)
     leader.put("a", "2")
     missed = next(leader.history())
     leader.put("b", "2")
     swap = leader.rollback(known).written_revision
-    site.start(follower)
+    here.release(NAME, net=True)
     wait_until_equal(there, here, NAME)
     assert table.get("a", at=moment(missed.time_ms - 1)).value == b"1"
     for at in missed.revision, moment(missed.time_ms):

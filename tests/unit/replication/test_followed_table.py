@@ -94,6 +94,23 @@ def test_failed_copy_is_retried_before_streaming_resumes(tmp_path: Path) -> None
     virtual_time.run(scenario())
 
 
+def test_copy_begins_after_pending_batches(tmp_path: Path) -> None:
+    async def scenario() -> None:
+        async with streaming(tmp_path) as leader:
+            table, known = leader.table, asyncio.Future()
+
+            async def copy(*_) -> None:
+                known.set_result(table.origin()[0].revision)
+
+            batch = FollowResponse.Batch(previous=REVISION, revision=REVISION + 1)
+            table.apply(batch, CLUSTER, leader.proposals)
+            table.end(FollowResponse.End(table=NAME), leader.proposals)
+            table.advance(copy, may_delete=False, log_base=0)
+            assert await known == REVISION + 1
+
+    virtual_time.run(scenario())
+
+
 @pytest.mark.parametrize("cause", ["divergence", "unknown command"])
 def test_halted_table_is_retried_only_at_another_node(tmp_path: Path, cause: str) -> None:
     async def scenario() -> None:
