@@ -295,6 +295,7 @@ watch_newest_entries_bytes_max = 32 * MIB  # the same with newest_only, unless a
 searched_entries_max = 256  # of a log, backwards from a position, for the last write
 searched_entries_bytes_max = 4 * MIB
 crossed_swaps_max = 64  # that a watch of other keys may lag behind
+pending_swaps_max = 4  # that a follower copies one by one; if it lacks more, it skips them
 changed_ranges_max = 64  # that describe what a follower's new copy has changed
 changed_keys_s_max = 2.0  # for finding them in the log; otherwise the follower's watches start over
 compacted_backlog_bytes_max = MIB  # of log entries, by which a watch may lag behind a compaction

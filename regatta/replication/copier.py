@@ -29,11 +29,13 @@ class Copier:
         async with self._copies:
             await follower.connected.wait()
             received = follower.tables[name].copied_write
-            if not follower.follows_original and await self._check_or_rewind(replica, name):
+            if not follower.follows_original and await self._rewind(replica, name):
                 log.warning("rewound table %s with its history", table_name(name))
                 return
+            is_verified = not follower.follows_original and await self._verify(name)
             source = follower.poller.copy if follower.follows_original else follower.link.copy
             copy = TableCopy(self._engine, replica, name, follower.path[0], received)
+            copy.is_verified = is_verified
             try:
                 last = await copy.stage(
                     source, self._throttle, stops_at_swap=self._may_stop_at_swap(name)
@@ -54,21 +56,26 @@ class Copier:
         upstream = self._follower.tables[name].origin()[0]
         return upstream is not None and not upstream.needs_copy and name not in self._restarted
 
-    async def _check_or_rewind(self, replica: Replica, name: bytes) -> bool:
-        """Return True if a table that has diverged could be rewound without a copy.
+    async def _rewind(self, replica: Replica, name: bytes) -> bool:
+        """Return True if a table has diverged, and could be rewound without a copy."""
+        follower = self._follower
+        upstream = follower.tables[name].origin()[0]
+        if upstream is None or not upstream.revision or not upstream.has_diverged:
+            return False
+        shared = await rewind_position(self._engine, follower.link, name)
+        return bool(shared.revision) and await rewind_from_history(
+            self._engine, replica, follower.path[0], shared
+        )
+
+    async def _verify(self, name: bytes) -> bool:
+        """Return whether the leader is known to have received all writes of a table.
 
         Raises HistoryMismatch if a copy would overwrite writes that nobody has saved.
         """
-        follower = self._follower
-        upstream = follower.tables[name].origin()[0]
-        if upstream is None or not upstream.revision:
+        upstream = self._follower.tables[name].origin()[0]
+        if upstream is None or not upstream.revision or upstream.has_diverged:
             return False
-        if upstream.has_diverged:
-            shared = await rewind_position(self._engine, follower.link, name)
-            return bool(shared.revision) and await rewind_from_history(
-                self._engine, replica, follower.path[0], shared
-            )
-        shared = await shared_position(self._engine, follower.link, name)
+        shared = await shared_position(self._engine, self._follower.link, name)
         if 0 < shared.revision < upstream.revision:
             raise HistoryMismatch(f"the leader has lost the writes after {shared.revision}")
-        return False
+        return bool(shared.revision)

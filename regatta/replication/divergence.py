@@ -26,6 +26,7 @@ from regatta.storage.table_meta import TableOptions
 from regatta.tables.engine import Engine, readable
 from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.entry_batches import BatchCursor, position_in
+from regatta.tables.history.revisions import last_promotion
 
 log = logging.getLogger("regatta.following")
 
@@ -80,8 +81,9 @@ def was_created_again(engine: Engine, name: bytes) -> bool:
     """Return whether an old leader has deleted a table after the last revision that it shares."""
     with engine.snapshot() as snapshot:
         table = readable(snapshot.find(name))
+        began_as_copy = last_promotion(snapshot, table) is not None
     upstream = table.meta.upstream
-    if upstream is None or not upstream.was_own or table.meta.promotion:  # it began as a copy
+    if upstream is None or not upstream.was_own or began_as_copy:
         return False
     # A new table begins above the revisions of deleted ones. The history may lack the deletion.
     return UNKNOWN_REVISION < upstream.revision < table.first_index - 1

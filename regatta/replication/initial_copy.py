@@ -66,6 +66,7 @@ class TableCopy:
         self._last_key = b""  # after the last proposal
         self._kept_id = b""  # if set, a copy of another incarnation may discard lost writes
         self._known_revision = 0  # of the old table, as sent to the leader
+        self.is_verified = False  # the leader has received all writes of the old table
         self.byte_count = 0  # received from the leader
 
     async def stage(
@@ -127,7 +128,7 @@ class TableCopy:
             request.known.incarnation, request.known.revision = table.incarnation, known
             request.known.checksum, self._known_revision = table.meta.upstream.checksum, known
             request.known.last_write.revision, request.known.last_write.written_ms = written
-        if table and predates(table.meta.upstream, self._cluster):
+        if table and predates(table.meta.upstream, self._cluster) and not self.is_verified:
             self._kept_id = table.incarnation
         return request
 

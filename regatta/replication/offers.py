@@ -18,7 +18,7 @@ from regatta.replication.throttle import Throttle
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.engine import Engine, Replica, Timeline
 from regatta.tables.history.epochs import replaces
-from regatta.tables.history.revisions import newest_revision
+from regatta.tables.history.revisions import last_promotion, newest_revision
 
 IS_OUTDATED = "its tables come from a cluster that was replaced by a promotion"
 
@@ -218,14 +218,14 @@ class Offers:
             return is_own and name not in roles.local_names
         return name in tables.followed and not self._upstream.is_gone(name)
 
-    def promoted_revision(self, offer: Offer) -> int:
+    def promoted_revision(self, snapshot: ReadSnapshot, offer: Offer) -> int:
         """Return the last revision that a table received from the replaced cluster, or 0."""
-        promotion = offer.table.meta.promotion
         role = self._follower and self._follower.roles.role
         if not (role and role.leads and role.cause is RoleCause.PROMOTION):
             return 0
         if offer.table.meta.upstream is not None:  # the promotion has not reached the table yet
             return offer.revision
+        promotion = last_promotion(snapshot, offer.table)
         return promotion.revision if promotion and not promotion.is_recovery else 0
 
     def require(self, snapshot: ReadSnapshot, name: bytes) -> Offer:

@@ -152,7 +152,7 @@ class ChangeStream:
                         told.oldest_revision = offers.oldest_revision(snapshot, name)
                     self._add_shortfall(told)
                     if response.path and offer:
-                        told.promoted_revision = self._offers.promoted_revision(offer)
+                        told.promoted_revision = self._offers.promoted_revision(snapshot, offer)
                         told.is_empty = not offer.table.key_count
                     (self._unready.discard if offer else self._unready.add)(name)
             await asyncio.sleep(0)

@@ -37,9 +37,6 @@ from regatta.tables.history.revisions import swaps_of
 from regatta.tables.history.swaps import Swap
 from regatta.tables.history.timeline import View
 
-pending_swaps_max = 4  # each takes a full copy, so a follower that lacks more skips them
-
-
 # At the leader.
 
 
@@ -58,7 +55,7 @@ def pending_swap(snapshot: ReadSnapshot, offer: Offer, known: TablePosition) -> 
     if known.incarnation == table.incarnation:
         return None
     with suppress(OutOfRange, DataLoss):
-        for swap in islice(swaps_of(snapshot, table), pending_swaps_max):
+        for swap in islice(swaps_of(snapshot, table), limits.pending_swaps_max):
             if not swap.is_one_write or swap.revision < snapshot.compacted_revision(table.group):
                 break
             old = swap.table_before(table)

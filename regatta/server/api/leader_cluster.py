@@ -46,6 +46,7 @@ from regatta.replication.switchover import Switchovers
 from regatta.server.api.call_context import Context
 from regatta.server.api.service import Policy
 from regatta.tables.engine import Engine, check_fields
+from regatta.tables.history.revisions import line_with, newest_revision
 
 
 def decode_follow(message: bytes) -> FollowRequest:
@@ -171,9 +172,12 @@ class Leader:
             await engine.catch_up(name)
         with suppress(OutOfRange), engine.snapshot() as snapshot:
             offer = offers.find(snapshot, name)
-            is_same = offer is not None and offer.table.incarnation == request.incarnation
-            if offer and is_same and (is_origin or offer.revision >= request.revision):
-                return position_up_to(snapshot, offer.replica, offer.table, request.revision)
+            line = offer and line_with(snapshot, offer.table, request.incarnation)
+            if offer and line:
+                # A line that a copy has ended may have continued upstream.
+                is_whole = is_origin and (line is offer.table or line.meta.upstream is None)
+                if is_whole or newest_revision(line) >= request.revision:
+                    return position_up_to(snapshot, offer.replica, line, request.revision)
         if is_origin or self._follower.accepts_writes:
             return TablePosition()
         return await self._follower.link.locate(

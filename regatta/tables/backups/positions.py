@@ -16,9 +16,9 @@ from regatta.storage import TableState
 from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.continuation import IndexPosition
 from regatta.tables.history.lineage import Fingerprint, fingerprint_of
+from regatta.tables.history.log_reader import log_wait_s
 
 IDENTITY = struct.Struct(">16s2I")
-log_wait_s = 0.001  # until the event loop learns of an applied entry
 
 
 class Unverifiable(OutOfRange):

@@ -168,9 +168,9 @@ def open_across_swaps(
 
 def is_within_swap(position: RevisionPosition, swap: Swap) -> bool:
     """Return whether a revision that a swap has skipped can be trusted to be the table's."""
-    # Clients name the state before a swap by the preceding revision.
+    # Reads report such revisions, but no write has one, unless a follower's copy has skipped it.
     return (
-        (swap.was_followed or position.revision == swap.revision - 1)
+        (swap.was_followed or position.last_write.revision <= swap.last_revision)
         and position.incarnation in (b"", swap.old_incarnation, swap.incarnation)
         and block_of(swap.last_revision) == block_of(swap.revision)  # no promotion has lost it
         and not (position.needs_proof or position.checksum)

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from regatta.base.limits import pending_swaps_max
 from regatta.pb.regatta_pb2 import WatchResponse
-from regatta.replication.swap_copies import pending_swaps_max
 from regatta_client import OutOfRange, Table
 from testing import fixtures
 from testing.daemon import Certificate, Daemon
@@ -32,6 +32,7 @@ from tests.integration.positions.streams import stream, values_until
 from tests.integration.replication.clusters import (
     standing_still,
     start_chain,
+    swap,
     wait_until_equal,
     wait_until_followed,
     write_anything,
@@ -71,15 +72,6 @@ def table(site: EtcdSite, chain: list[Daemon]) -> Table:
 
 def settle(site: EtcdSite, chain: list[Daemon], table: Table) -> None:
     wait_until_equal(site.client(chain[0]), site.client(chain[-1]), table.name.decode())
-
-
-def swap(table: Table, prefix: str = "in/") -> int:
-    """Change more under a prefix than fits into one entry, and return the revision."""
-    with table.stage(copy=True, prefix=prefix) as staging:
-        staging.put_many({f"{prefix}large-{number}": os.urandom(1 << 20) for number in range(5)})
-        done = staging.commit()
-    assert done.is_swapped
-    return done.revision
 
 
 def position_in(response: WatchResponse) -> dict[str, object]:
@@ -131,6 +123,14 @@ def test_position_after_swap_is_valid_for_all_keys(
     assert told.revision == revision
     assert told.incarnation not in (b"", first.incarnation)
     assert next(stream(site, chain[0], table=table.name, **position_in(told))).revision == revision
+
+
+@pytest.mark.parametrize("distance", [1, 2, 5000])
+def test_watch_starts_at_a_revision_that_a_swap_has_skipped(table: Table, distance: int) -> None:
+    since = swap(table) - distance
+    table.put("out/key", "later")
+    with table.watch(prefix="out/", since=since) as watch:
+        assert next(watch).value == b"later"
 
 
 @pytest.mark.parametrize("prefixes", [("in/", "out/"), ("out/", "in/")])

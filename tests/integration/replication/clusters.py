@@ -1,5 +1,6 @@
 """Helpers that start follower clusters and query their state."""
 
+import os
 import random
 import signal
 import subprocess
@@ -224,3 +225,12 @@ def is_current_since(follower: Client, table: str, since_s: float) -> bool:
     """Return whether the reported lag of a table began after *since_s*, a monotonic time."""
     elapsed_s = time.monotonic() - since_s
     return any(one.name == table and one.lag_s < elapsed_s for one in follower.replication().tables)
+
+
+def swap(table: Table, prefix: str = "in/") -> int:
+    """Change more under a prefix than fits into one entry, and return the revision."""
+    with table.stage(copy=True, prefix=prefix) as staging:
+        staging.put_many({f"{prefix}large-{number}": os.urandom(1 << 20) for number in range(5)})
+        done = staging.commit()
+    assert done.is_swapped
+    return done.revision

@@ -22,6 +22,7 @@ from tests.integration.replication.clusters import (
     SHORT_LOG,
     compact_beyond,
     problem_of,
+    swap,
     wait_for_state,
     wait_until_equal,
 )
@@ -238,3 +239,14 @@ def test_watch_notices_lost_write_without_a_recent_write_in_the_log(site, tmp_pa
     above = 1000 if last == "raise in both" else 1  # either request uses a revision
     assert site.client(node).tables.raise_revision("table", above) == lost["written_revision"]
     assert not resumes(node, lost, state=state)
+
+
+@pytest.mark.parametrize("retention_s", [None, 0], ids=["history", "no history"])
+@pytest.mark.parametrize("lost_count", [1, 40], ids=["before the swap", "skipped by the swap"])
+def test_swap_does_not_hide_lost_writes(two, lost_count, retention_s):
+    lose(two, *(lost := {f"lost-{number}" for number in range(lost_count)}))
+    two.there().table("table").set_retention(retention_s)
+    for _ in range(2):
+        swap(two.there().table("table"))
+    two.follower.start()
+    assert rewind(two) >= lost

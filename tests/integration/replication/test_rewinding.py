@@ -16,6 +16,7 @@ from tests.integration.replication.clusters import (
     compact_beyond,
     content,
     problem_of,
+    swap,
     wait_for_state,
     wait_until_equal,
     wait_until_followed,
@@ -222,3 +223,25 @@ def test_only_failover_permission_stops_the_writes_of_an_old_leader(site, rights
             there.table("table").put("key", "2")
     else:
         there.table("table").put("key", "2")
+
+
+@pytest.mark.parametrize("retention_s", [None, 0], ids=["history", "no history"])
+def test_swap_after_a_promotion_keeps_the_shared_history(site, retention_s):
+    split = Split(site)
+    split.cut_off()
+    split.edge.kill_9()
+    split.table.delete("deleted")
+    split.hub.kill_9()
+    split.eu.start()
+    split.here.promote()
+    split.here.table("table").set_retention(retention_s)
+    for _ in range(2):
+        swap(split.here.table("table"))
+    split.edge.flags = (*site.following(split.eu), *site.membership(split.edge))
+    site.start(split.edge, split.hub)
+    wait_until_equal(split.here, split.below, "table")
+    wait_for_state(split.there, "table", "run `regatta replication rewind`")
+    wait_until(lambda: not problem_of(split.there), "the connection to the new leader")
+    writes = [one for one in split.rewind(split.hub) if one["key"]]
+    assert summary(writes) == [("deleted", "deleted", None)]
+    wait_until_equal(split.here, split.there, "table")
