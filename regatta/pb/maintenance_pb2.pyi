@@ -62,7 +62,7 @@ class RestoreMessage(_message.Message):
     def __init__(self, info: _Optional[_Union[RestoreInfo, _Mapping]] = ..., chunk: _Optional[_Union[_replication_pb2.SnapshotChunk, _Mapping]] = ...) -> None: ...
 
 class RestoreInfo(_message.Message):
-    __slots__ = ("table", "id", "position", "asks", "key_count", "gives_up", "taken_ms", "end", "revision_lead", "options")
+    __slots__ = ("table", "id", "position", "asks", "key_count", "gives_up", "taken_ms", "end", "revision_lead", "options", "dry_run")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
@@ -73,6 +73,7 @@ class RestoreInfo(_message.Message):
     END_FIELD_NUMBER: _ClassVar[int]
     REVISION_LEAD_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     id: bytes
     position: int
@@ -83,19 +84,22 @@ class RestoreInfo(_message.Message):
     end: int
     revision_lead: int
     options: _mvcc_pb2.TableMeta.Options
-    def __init__(self, table: _Optional[bytes] = ..., id: _Optional[bytes] = ..., position: _Optional[int] = ..., asks: _Optional[bool] = ..., key_count: _Optional[int] = ..., gives_up: _Optional[bool] = ..., taken_ms: _Optional[int] = ..., end: _Optional[int] = ..., revision_lead: _Optional[int] = ..., options: _Optional[_Union[_mvcc_pb2.TableMeta.Options, _Mapping]] = ...) -> None: ...
+    dry_run: bool
+    def __init__(self, table: _Optional[bytes] = ..., id: _Optional[bytes] = ..., position: _Optional[int] = ..., asks: _Optional[bool] = ..., key_count: _Optional[int] = ..., gives_up: _Optional[bool] = ..., taken_ms: _Optional[int] = ..., end: _Optional[int] = ..., revision_lead: _Optional[int] = ..., options: _Optional[_Union[_mvcc_pb2.TableMeta.Options, _Mapping]] = ..., dry_run: _Optional[bool] = ...) -> None: ...
 
 class RestoreResponse(_message.Message):
-    __slots__ = ("position", "index", "key_count", "supports_options")
+    __slots__ = ("position", "index", "key_count", "supports_options", "drops_history")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     KEY_COUNT_FIELD_NUMBER: _ClassVar[int]
     SUPPORTS_OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    DROPS_HISTORY_FIELD_NUMBER: _ClassVar[int]
     position: int
     index: int
     key_count: int
     supports_options: bool
-    def __init__(self, position: _Optional[int] = ..., index: _Optional[int] = ..., key_count: _Optional[int] = ..., supports_options: _Optional[bool] = ...) -> None: ...
+    drops_history: bool
+    def __init__(self, position: _Optional[int] = ..., index: _Optional[int] = ..., key_count: _Optional[int] = ..., supports_options: _Optional[bool] = ..., drops_history: _Optional[bool] = ...) -> None: ...
 
 class ResetRequest(_message.Message):
     __slots__ = ("table", "reset_all")

@@ -1,4 +1,4 @@
-"""Has a table's state protected before a command changes it, or else warns."""
+"""Protects a table's state before a command changes it, and warns if that is impossible."""
 
 import sys
 from collections.abc import Callable, Sequence
@@ -16,6 +16,14 @@ Result = TypeVar("Result")
 UNDO_HELP = f"""\
 The history keeps the earlier state for at least {limits.undo_protection_s / 60:.0f} minutes, or \
 else the command warns first."""
+
+
+def warn_of_dropped_table(name: bytes) -> None:
+    """Warn that a new table without history is about to take the name of a deleted one."""
+    print_notice(
+        f"regatta: warning: the deletion of table {table_name(name)} cannot be undone after this: "
+        "the new table's history is off, so the deleted keys are dropped"
+    )
 
 
 class UndoGuard:

@@ -14,10 +14,11 @@ from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import target
 from regatta.cli.client.connection import EXIT_CODES, connected
 from regatta.cli.client.factory import load_messages
+from regatta.cli.client.undo_guard import warn_of_dropped_table
 from regatta.cli.exits import FAILED, SUCCESS, WRONG_USAGE, CommandError
 from regatta.cli.formats.encoding import as_utf8
 from regatta.cli.output import progress_bar
-from regatta.cli.output.confirmation import is_confirmed
+from regatta.cli.output.confirmation import can_confirm, is_confirmed
 from regatta.cli.output.text import counted, print_dry_run_warning, print_notice, print_text
 
 if TYPE_CHECKING:  # these load gRPC and the storage engine, which the help does not need
@@ -59,7 +60,7 @@ def run(arguments: Sequence[str]) -> int:
                 return SUCCESS
             source.revision()  # report a problem with etcd before asking for confirmation
             with connected(options, found) as client:
-                if options.yes or may_replace(client, options.table):
+                if may_proceed(client, options):
                     migrate(source, client, options.table, allows_writes=options.allow_writes)
     except MigrationError as error:
         remedy = error.remedy if options.dry_run else f"{UNCHANGED} {error.remedy}"
@@ -122,6 +123,27 @@ def read_password(options: argparse.Namespace) -> str:
     raise CommandError("--etcd-user requires a password", remedy, exit_code=WRONG_USAGE)
 
 
+def may_proceed(client: "Client", options: argparse.Namespace) -> bool:
+    """Ask before keys are lost, unless --yes is given. Return false if the user declines."""
+    from regatta_client import RegattaError
+
+    with suppress(RegattaError):  # the migration itself reports the error
+        if check_table(client, options.table) and not options.yes and can_confirm():
+            return is_confirmed(f"Migrate, and drop the deleted keys of {options.table}?")
+    return options.yes or may_replace(client, options.table)
+
+
+def check_table(client: "Client", table: str) -> bool:
+    """Warn and return true if a deleted table would be dropped. Raises the cluster's refusal."""
+    from regatta.etcd.migration.upload import check_support
+    from regatta_client.blocking.restore import dry_run
+
+    check_support(client._nodes)
+    if is_dropped := dry_run(client._nodes, table.encode()).drops_history:
+        warn_of_dropped_table(table.encode())
+    return is_dropped
+
+
 def may_replace(client: "Client", table: str) -> bool:
     """Return whether the table is empty, or the user agrees to lose its keys."""
     from regatta_client import NotFound, PermissionDenied
@@ -142,11 +164,9 @@ def check_cluster(options: argparse.Namespace, found: target.Target) -> None:
 
     It is only a warning if the cluster cannot be asked: a dry run may precede its installation.
     """
-    from regatta.etcd.migration.upload import check_target
-
     try:
         with connected(options, found) as client:
-            check_target(client, options.table.encode())
+            check_table(client, options.table)
     except CommandError as error:
         if error.exit_code == FAILED:
             raise

@@ -1,7 +1,8 @@
 """`regatta restore`: restores tables from a backup written by `regatta backup`."""
 
 import argparse
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from regatta.base import clock
@@ -16,7 +17,7 @@ from regatta.cli.backup_files.common import (
     storage_of,
 )
 from regatta.cli.client.connection import connected, table_exists
-from regatta.cli.client.undo_guard import UNDO_HELP, UndoGuard
+from regatta.cli.client.undo_guard import UNDO_HELP, UndoGuard, warn_of_dropped_table
 from regatta.cli.exits import SUCCESS, WRONG_USAGE, CommandError
 from regatta.cli.formats.encoding import as_utf8
 from regatta.cli.output.confirmation import can_confirm, is_confirmed
@@ -27,6 +28,7 @@ from regatta_client.backup_reader import BackupReader
 
 if TYPE_CHECKING:
     from regatta_client import Client
+    from regatta_client.restore_points import RestorePoint
 
 hash_timeout_s = 600.0  # long enough for a large table
 
@@ -54,8 +56,6 @@ def run(arguments: Sequence[str]) -> int:
         source = BackupReader(location, notes)
         check_selection(options, source)
     with files_explained("read", location), connected(options) as client:
-        if not may_proceed(client, options):
-            return SUCCESS
         report = RestoreReport(client, as_json=options.json)
         if options.give_up:
             chosen = source.names(options.table, options.to)
@@ -63,23 +63,53 @@ def run(arguments: Sequence[str]) -> int:
             for name in names:
                 report.result("given up", f"{name}: no restore is in progress", table=name)
             return SUCCESS
-        for name in source.names(options.table, options.to):
-            UndoGuard(client.table(name_of(options.as_name or name))).protect()
-        tables = client.restore(
-            source, tables=options.table, to=options.to, as_name=options.as_name, listener=report
-        )
+        from regatta_client.blocking.restore import Restore
+
+        restore = Restore(client._nodes, source, report)
+        plan = restore.plan(options.table, options.to, options.as_name)
+        if not confirm_and_protect(client, dict(plan), options):
+            return SUCCESS
+        report.reset_clock()
+        tables = restore.run(plan, options.to)
     report.result("finished", f"restored {counted(len(tables), 'table')}", tables=len(tables))
     return SUCCESS
 
 
-def may_proceed(client: "Client", options: argparse.Namespace) -> bool:
-    """On a terminal, ask before --as replaces a table. Return false if the user declines."""
-    name = options.as_name
-    if name is None or options.give_up or options.yes or not can_confirm():
+def confirm_and_protect(
+    client: "Client", points: Mapping[str, "RestorePoint"], options: argparse.Namespace
+) -> bool:
+    """Warn of what cannot be undone, and protect the rest. Return false if the user declines."""
+    guards = {name: UndoGuard(client.table(name_of(name))) for name in points}
+    dropped = []
+    for name, guard in guards.items():
+        guard.protect(dry_run=True)
+        if guard.is_protected and drops_deleted_table(client, name, points[name]):
+            warn_of_dropped_table(name_of(name))
+            dropped.append(name)
+    if not options.yes and can_confirm() and not may_proceed(client, options.as_name, dropped):
+        return False
+    for guard in guards.values():
+        guard.protect()
+    return True
+
+
+def drops_deleted_table(client: "Client", name: str, point: "RestorePoint") -> bool:
+    """Return whether a restore would drop the history of a deleted table."""
+    from regatta_client import RegattaError
+    from regatta_client.blocking.restore import dry_run
+
+    with suppress(RegattaError):  # the restore itself retries, or reports the error
+        return dry_run(client._nodes, name_of(name), point.options).drops_history
+    return False
+
+
+def may_proceed(client: "Client", as_name: str | None, dropped: Sequence[str]) -> bool:
+    """Ask before deleted tables are dropped, or --as replaces a table."""
+    if dropped:
+        return is_confirmed(f"Restore, and drop the deleted keys of {', '.join(dropped)}?")
+    if as_name is None or not table_exists(client.table(as_name.encode())):
         return True
-    if not table_exists(client.table(name.encode())):
-        return True
-    return is_confirmed(f"Replace all keys of the table {name} with those of the backup?")
+    return is_confirmed(f"Replace all keys of the table {as_name} with those of the backup?")
 
 
 def check_selection(options: argparse.Namespace, source: BackupReader) -> None:
@@ -121,9 +151,7 @@ def parser() -> Parser:
         action="store_true",
         help="cancel unfinished restores of the tables and free their disk space",
     )
-    found.add_argument(
-        "--yes", action="store_true", help="do not ask before --as replaces an existing table"
-    )
+    found.add_argument("--yes", action="store_true", help="do not ask for confirmation")
     add_flags(found)
     return found
 
@@ -153,6 +181,10 @@ class RestoreReport(ResultPrinter):
             **{"hash": found, "index": table.revision},
             **({"to_revision": self._revision} if self._revision else {}),
         )
+        self.reset_clock()
+
+    def reset_clock(self) -> None:
+        """Count the next table's elapsed time from now."""
         self._begun_s = clock.monotonic()
 
     def _hash(self, name: str) -> str:

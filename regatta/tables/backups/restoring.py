@@ -26,7 +26,7 @@ from regatta.tables.backups.backup_stream import RecordReader, Support
 from regatta.tables.backups.restored_revisions import raise_new_tables, supports_floors
 from regatta.tables.backups.shifting import ExpiryShift, is_shift_position
 from regatta.tables.engine import Engine, Replica
-from regatta.tables.staging.options import restore_options
+from regatta.tables.staging.options import check_creation, drops_history, restore_options
 from regatta.tables.staging.policy import Purpose
 from regatta.tables.staging.records import id_bytes
 from regatta.tables.staging.staged_table import StagedTable, cancel_any, discard_if_hidden
@@ -42,6 +42,8 @@ async def restore(
     Creates the table if it does not exist. Raises InvalidArgument for an invalid backup.
     """
     check(info)
+    if info.dry_run:
+        return await dry_run(engine, info)
     creates = not (info.asks or info.gives_up)
     try:
         group = await engine.tables.for_staging(
@@ -56,6 +58,20 @@ async def restore(
     finally:
         if not info.asks:
             await discard_if_hidden(engine, info.table)
+
+
+async def dry_run(engine: Engine, info: RestoreInfo) -> RestoreResponse:
+    """Raise the error that would prevent the table's creation, or report what a restore drops."""
+    name = info.table
+    await engine.tables.look_up(name)
+    check_creation(engine, name, is_explicit=True)
+    return RestoreResponse(drops_history=drops_history(engine, name, options_in(info)))
+
+
+def options_in(info: RestoreInfo) -> TableOptions:
+    """Return the options that the table had in the backup."""
+    saved = info.options
+    return TableOptions(saved.history_retention_ms, saved.quota_bytes, saved.quota_keys)
 
 
 async def restore_into(
@@ -85,9 +101,7 @@ async def restore_into(
     all_have = engine.peers.all_have
     support = Support(supports_ttl(engine), all_have(ADDED_TTLS), has_floors, all_have(KEY_SPACES))
     records = RecordReader(info.position, position, support, info.taken_ms, info.revision_lead)
-    saved = info.options
-    options = TableOptions(saved.history_retention_ms, saved.quota_bytes, saved.quota_keys)
-    supports_options = await restore_options(staged, options)
+    supports_options = await restore_options(staged, options_in(info))
     if starts_over:
         await staged.cancel()
     try:
@@ -171,3 +185,5 @@ def check(info: RestoreInfo) -> None:
         raise InvalidArgument("table must be set")
     if len(info.id) not in (0, id_bytes):
         raise InvalidArgument(f"id must be {id_bytes} bytes, got {len(info.id)}")
+    if info.dry_run and not info.asks:
+        raise InvalidArgument("dry_run requires asks")

@@ -1,10 +1,29 @@
-"""Gives a table that a restore or an undelete creates the retention and the quotas that it had."""
+"""Checks that a table can be created, and gives it the retention and the quotas that it had."""
 
+from regatta.base.errors import ResourceExhausted, table_not_found
 from regatta.cluster.replica.table_commands import quota_command, retention_command
 from regatta.pb.members_pb2 import QUOTAS
 from regatta.storage import TableState
+from regatta.storage._hidden import check_not_undeleting
+from regatta.storage._history_reads import era_before
 from regatta.storage.table_meta import TableOptions
+from regatta.tables.engine import Engine, check_table_name
 from regatta.tables.staging.staged_table import StagedTable
+
+
+def check_creation(engine: Engine, name: bytes, *, is_explicit: bool = False) -> None:
+    """Raise the error that a write would get for a missing table; see `Tables.for_write`."""
+    tables = engine.tables
+    if tables.has(name):
+        return
+    check_table_name(name)
+    if not (is_explicit or tables.is_created_by_put(name)):
+        raise table_not_found()
+    if not is_explicit and name in tables.hidden:
+        with engine.snapshot() as snapshot:
+            check_not_undeleting(snapshot, tables.hidden[name].id)
+    if isinstance(refusal := tables.refuse_new(name, True), ResourceExhausted):
+        raise refusal
 
 
 async def restore_options(staged: StagedTable, saved: TableOptions) -> bool:
@@ -27,6 +46,18 @@ async def restore_options(staged: StagedTable, saved: TableOptions) -> bool:
         if wanted.quotas != own.quotas:
             await engine.change(replica, quota_command(*wanted.quotas))
     return True
+
+
+def drops_history(engine: Engine, name: bytes, saved: TableOptions) -> bool:
+    """Return whether a new table's history would be off, and so drop a deleted table's."""
+    if name in engine.tables.damaged:
+        return False
+    with engine.snapshot() as snapshot:
+        table = snapshot.find(name)
+        if (table and not is_new(table)) or not era_before(snapshot, name, or_detached=True):
+            return False
+    options = options_for(table, saved) if table else saved
+    return not engine.history.bounds.retention_ms(options.history_retention_ms)
 
 
 def options_for(table: TableState, saved: TableOptions) -> TableOptions:

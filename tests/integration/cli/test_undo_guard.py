@@ -92,3 +92,37 @@ def test_deletion_states_its_protection_on_a_terminal(scene: Scene) -> None:
     assert "the deletion of kept can be undone for at least 60 minutes" in seen
     assert "the deletion of lost" not in seen
     assert not user.run("tables", "delete", "piped", "--yes").err
+
+
+@pytest.mark.parametrize("how", ["same-name", "other-name", "created-again"])
+def test_restore_without_history_warns_before_it_drops_a_deleted_table(
+    scene: Scene, how: str
+) -> None:
+    user, db = scene
+    table, saved = db.table(how), "original" if how == "other-name" else how
+    db.table(saved).put("key", "saved")
+    db.table(saved).set_retention(0)
+    assert user.run("backup", how, f"--table={saved}").code == SUCCESS
+    db.table(saved).set_retention(None)
+    command = "restore", how, *([f"--as={how}"] if saved != how else [])
+    for _ in range(2):  # the table may be missing at first
+        assert "warning" not in user.run(*command).err
+        table.set_retention(None)
+    revision = table.put("key", "deleted").revision
+    user.run("tables", "delete", how, "--yes")
+    if how == "created-again":
+        db.tables.create(how)
+    warning, seen = f"deletion of table {how} cannot be undone", user.see(*command, typed="n\n")[1]
+    assert seen.index(warning) < seen.index("[y/N]")
+    assert table.get("key", at=revision).value == b"deleted"
+    done = user.run(*command)
+    assert (done.code, warning in done.err, table.get("key").value) == (SUCCESS, True, b"saved")
+
+
+def test_restore_with_history_keeps_a_deleted_table(scene: Scene) -> None:
+    user, db = scene
+    revision = db.table("saved").put("key", "deleted").revision
+    user.run("tables", "delete", "saved", "--yes")
+    assert "warning" not in user.run("restore", "backup").err
+    db.table("saved").rollback(revision)
+    assert db.table("saved").get("key").value == b"deleted"

@@ -262,6 +262,23 @@ def test_dry_run_checks_the_cluster(etcd: Etcd, tmp_path: Path) -> None:
         assert b"new" not in user.run("tables").out
 
 
+def test_table_limit_and_loss_of_a_deleted_table_are_announced(etcd: Etcd, tmp_path: Path) -> None:
+    with etcd_daemon(tmp_path, "--history.retention=0", "--tables.max=2") as node:
+        user = User(tmp_path, variables_of(node))
+        command = "migrate-etcd", url_of(etcd)
+        for name in "etcd", "old":
+            user.run("put", name, "key", "1")
+        done = user.run(*command, "--table=new", "--dry-run")
+        assert (done.code, "--tables.max is 2" in done.err) == (FAILED, True)
+        user.run("tables", "set-retention", "old", "--to=1h")
+        user.run("tables", "delete", "old", "--yes")
+        seen = user.see(*command, "--table=old", typed="n\n")[1]
+        assert seen.index("cannot be undone") < seen.index("[y/N]")
+        for flags in ["--dry-run"], []:
+            done = user.run(*command, "--table=old", *flags)
+            assert (done.code, "cannot be undone" in done.err) == (SUCCESS, True)
+
+
 def test_dry_run_needs_no_node(etcd: Etcd, source: Client, tmp_path: Path) -> None:
     fill(source, 10)
     nowhere = {"REGATTA_CLIENT_ADDRESS": f"unix://{tmp_path}/missing"}

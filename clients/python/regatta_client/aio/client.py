@@ -342,7 +342,7 @@ class AsyncClient:
 
         listener = listener or watcher or BackupListener()
         restore = AsyncRestore(self._nodes, reader_at(directory, listener), listener)
-        return await restore.run(tables, to, as_name)
+        return await restore.run(await restore.plan(tables, to, as_name), to)
 
     async def give_up_restore(
         self,

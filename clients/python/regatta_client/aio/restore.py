@@ -3,12 +3,13 @@
 import asyncio
 import math
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import asdict
 from datetime import datetime
 from functools import partial
 
 from regatta_client import clock
 from regatta_client.aio.nodes import AsyncNodes
-from regatta_client.backup_files import NO_OPTIONS, check_restorable, name_of
+from regatta_client.backup_files import NO_OPTIONS, SavedOptions, check_restorable, name_of
 from regatta_client.backup_reader import BackupReader
 from regatta_client.errors import (
     DeadlineExceeded,
@@ -29,6 +30,7 @@ from regatta_client.settings import endless_s
 
 METHOD = "/maintenance.v1.Maintenance/Restore"
 retry_s = 1.0
+dry_run_timeout_s = 10.0
 patience_s = 60.0  # give up after this long without progress
 raised_revision_min = 10**15  # a restore raises revisions to the Unix time in microseconds
 
@@ -41,17 +43,23 @@ class AsyncRestore:
         self._source = source
         self._listener = listener
 
-    async def run(
+    async def plan(
         self, tables: Iterable[str] | None, to: int | datetime | None, as_name: str | None
-    ) -> list[CopiedTable]:
-        """Restore *tables*, as they were at *to* if it is given. Raises ValueError or OSError.
+    ) -> list[tuple[str, RestorePoint]]:
+        """Return the new name of each table, and its point at *to* or at the end of the backup.
 
-        No table is changed unless the backup has that point for all of them.
+        Raises ValueError or OSError unless the backup has that point for all of them.
         """
         points = await asyncio.to_thread(self._source.points, tables, to)
         names = restored_names([point.table for point in points], as_name)
+        return list(zip(names, points, strict=True))
+
+    async def run(
+        self, plan: Iterable[tuple[str, RestorePoint]], to: int | datetime | None
+    ) -> list[CopiedTable]:
+        """Restore the tables of the plan for *to*. Raises ValueError or OSError."""
         done = []
-        for name, point in zip(names, points, strict=True):
+        for name, point in plan:
             if to is not None:
                 self._announce(name, point)
             done.append(await self._restore(name, point))
@@ -150,13 +158,23 @@ def restored_names(tables: list[str], as_name: str | None) -> list[str]:
     return [as_name]
 
 
+async def dry_run(
+    nodes: AsyncNodes, table: bytes, options: SavedOptions = NO_OPTIONS
+) -> RestoreResponse:
+    """Check a restore without starting it. Raises the error with which a node would reject it."""
+    info = RestoreInfo(table=table, asks=True, dry_run=True, options=asdict(options))
+    return await say(nodes, info, dry_run_timeout_s)
+
+
 async def give_up(nodes: AsyncNodes, table: str) -> None:
     """Make the nodes discard the partial restore of a table."""
     with about(table):
         await say(nodes, RestoreInfo(table=name_of(table), gives_up=True))
 
 
-async def say(nodes: AsyncNodes, info: RestoreInfo) -> RestoreResponse:
+async def say(
+    nodes: AsyncNodes, info: RestoreInfo, timeout_s: float = endless_s
+) -> RestoreResponse:
     """Send only *info*, without backup data, and return the response."""
     message = RestoreMessage(info=info)
-    return await nodes.upload(METHOD, lambda: iter([message]), RestoreResponse, timeout_s=endless_s)
+    return await nodes.upload(METHOD, lambda: iter([message]), RestoreResponse, timeout_s=timeout_s)

@@ -343,7 +343,7 @@ class Client:
 
         listener = listener or watcher or BackupListener()
         restore = Restore(self._nodes, reader_at(directory, listener), listener)
-        return restore.run(tables, to, as_name)
+        return restore.run(restore.plan(tables, to, as_name), to)
 
     def give_up_restore(
         self,
