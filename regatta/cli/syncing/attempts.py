@@ -76,9 +76,8 @@ class Sync:
         check(plan)
         if dry_run or not plan.write_count:
             return
-        table = as_one_change(self._table, self.steps[0].revision) if self.steps else self._table
         try:
-            self.steps.append(step := writing.write(table, plan, self.undo))
+            self.steps.append(step := self._write(plan))
         except BaseException as error:
             self._plans.pop().close()
             if isinstance(error, KeyboardInterrupt):
@@ -86,3 +85,8 @@ class Sync:
             raise
         if writing.may_be_mixed(self._table, plan, step):
             raise Aborted(writing.CONFLICT)
+
+    def _write(self, plan: SyncPlan) -> SyncStep:
+        if not self.steps:
+            return writing.write(self._table, plan, self.undo)
+        return writing.repair(as_one_change(self._table, self.steps[0].revision), plan, self.undo)

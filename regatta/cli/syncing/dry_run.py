@@ -1,32 +1,14 @@
-"""Checks whether a node would accept the difference of a sync, without writing or staging it.
-
-A node checks the caller's permissions, and whether the table is writable, before it validates a
-request. So an invalid request reveals both, and never reaches the table's log.
-"""
+"""Checks whether a node would accept the difference of a sync, without writing or staging it."""
 
 from itertools import islice
 
-from google.protobuf.message import Message
-
-from regatta.base.errors import Reason
 from regatta.base.printable import printable
 from regatta.cli.exits import CommandError
 from regatta.cli.output.text import print_dry_run_warning, print_notice
 from regatta.cli.syncing import writing
 from regatta.cli.syncing.planning import SyncPlan
-from regatta_client import (
-    Client,
-    Delete,
-    InvalidArgument,
-    Key,
-    PermissionDenied,
-    Table,
-    Unauthenticated,
-    Unimplemented,
-    pb,
-)
+from regatta_client import Client, PermissionDenied, Table, Unauthenticated, Unimplemented
 
-TXN, COMMIT = "/regatta.v1.KV/Txn", "/regatta.v1.Staging/Commit"
 request_keys_max = 1000
 
 
@@ -40,35 +22,20 @@ def check_write(client: Client, table: Table, plan: SyncPlan) -> None:
     try:
         check_access(table, plan)
     except PermissionDenied as error:
-        print_dry_run_warning(f"no write permission: {error.text}")
+        scope = "" if writing.fits_transaction(plan) else " on the whole table"
+        print_dry_run_warning(f"no write permission{scope}: {error.text}")
     if plan.has_table:
         check_quota(client, table, plan)
 
 
 def check_access(table: Table, plan: SyncPlan) -> None:
     """Raise RegattaError unless the caller may write the plan's keys, and the table is writable."""
+    if not writing.fits_transaction(plan):
+        writing.check_writable(table)
+        return
     keys = (one.key for one in plan.differences())
-    is_staged = not writing.fits_transaction(plan)
-    if is_staged:  # this needs permission on all keys, and no restore or rollback under way
-        commit = pb.StagingCommitRequest(table=table.name, id=bytes(16), dry_run=True)
-        probe(table, COMMIT, commit)
-    remaining = islice(keys, 1 if is_staged else None)
-    while some := list(islice(remaining, request_keys_max)):
-        # A write cannot have a revision. A missing table has no log, and the valid request fails
-        # if a put would not create it.
-        request = pb.TxnRequest(table=table.name, revision=int(plan.has_table))
-        request.compare.extend((Key(some[0]) == value).to_message() for value in ("never", "true"))
-        request.success.extend(Delete(key).to_message() for key in some)
-        probe(table, TXN, request)
-
-
-def probe(table: Table, method: str, request: Message) -> None:
-    """Send a request that has no effect, and raise any error other than that it is invalid."""
-    try:
-        table._nodes.exchange(method, request.SerializeToString(), is_read=True)
-    except InvalidArgument as error:
-        if error.reason == Reason.TABLE_READ_ONLY:
-            raise
+    while some := list(islice(keys, request_keys_max)):
+        writing.check_writable(table, some)
 
 
 def check_quota(client: Client, table: Table, plan: SyncPlan) -> None:
@@ -80,7 +47,7 @@ def check_quota(client: Client, table: Table, plan: SyncPlan) -> None:
     except (PermissionDenied, Unauthenticated) as error:  # the service may have its own token
         print_notice(f"regatta: warning: the quota was not checked: {printable(error.text)}")
         return
-    # A caller that may read only some keys is told that the table is empty.
+    # The usage is 0 for a caller that may read only some keys.
     used_keys = quota.used_keys or plan.compared_count
     used_bytes = quota.used_bytes or plan.compared_bytes
     is_limited = False

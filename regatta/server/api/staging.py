@@ -19,6 +19,8 @@ from regatta.pb.regatta_pb2 import (
     DESCRIPTOR,
     StagingCancelRequest,
     StagingCancelResponse,
+    StagingCheckRequest,
+    StagingCheckResponse,
     StagingCommitRequest,
     StagingCommitResponse,
     StagingWriteRequest,
@@ -31,6 +33,7 @@ from regatta.server.api.service import Policy
 from regatta.tables.engine import Engine, KeySelection, TxnBytes
 from regatta.tables.replacement import writing
 from regatta.tables.replacement.commit import commit
+from regatta.tables.staging.options import check_creation
 from regatta.tables.staging.policy import Purpose
 from regatta.tables.staging.records import check_precedence, id_bytes, running_purpose, stored_id
 from regatta.tables.staging.staged_table import StagedTable, discard_if_hidden
@@ -41,7 +44,13 @@ if TYPE_CHECKING:
 log = logging.getLogger("regatta.engine")
 
 Request = StagingWriteRequest | StagingCommitRequest | StagingCancelRequest
-Response = TypeVar("Response", StagingWriteResponse, StagingCommitResponse, StagingCancelResponse)
+Response = TypeVar(
+    "Response",
+    StagingWriteResponse,
+    StagingCommitResponse,
+    StagingCancelResponse,
+    StagingCheckResponse,
+)
 max_deleted_default = 0.5
 
 
@@ -78,6 +87,7 @@ class StagingService:
         "Write": Policy(None, decode=decode_write),
         "Commit": Policy(None, request_bytes_max=limits.short_request_bytes_max),
         "Cancel": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
+        "Check": Policy(limits.write_timeout_s),
     }
 
     def __init__(
@@ -93,7 +103,7 @@ class StagingService:
     async def write(self, decoded: StagedWrites, context: Context) -> StagingWriteResponse:
         """Write to the staged table."""
         _, request, writes = decoded
-        self._check(request)
+        self._validate(request)
         check_writes(request, writes)
         return await route_write(
             self._upstream,
@@ -127,8 +137,8 @@ class StagingService:
         self, request: StagingCommitRequest, context: Context
     ) -> StagingCommitResponse:
         """Make the table equal to the staged table, or report what that would change."""
-        self._check(request)
-        if not (request.position or request.dry_run):
+        self._validate(request)
+        if not request.position:
             raise InvalidArgument("position must be set: a replacement needs at least one Write")
         share = request.max_deleted if request.HasField("max_deleted") else max_deleted_default
         if not 0 <= share <= 1:
@@ -144,14 +154,6 @@ class StagingService:
     async def _commit(
         self, request: StagingCommitRequest, share: float, context: Context
     ) -> StagingCommitResponse:
-        if not request.position:
-            await self._engine.catch_up(request.table)
-            with self._engine.snapshot() as snapshot:
-                table = snapshot.find(request.table, hidden=True)
-                check_precedence(running_purpose(snapshot, table), Purpose.DRY_RUN)
-            return StagingCommitResponse(
-                header=header_of(self._engine, table.group if table else 0)
-            )
         staged = await self._staged(request, request.position, context)
         response = await commit(
             staged,
@@ -173,7 +175,7 @@ class StagingService:
         self, request: StagingCancelRequest, context: Context
     ) -> StagingCancelResponse:
         """Discard the staged table, if it still exists."""
-        self._check(request)
+        self._validate(request)
         return await route_write(
             self._upstream,
             request.table,
@@ -190,10 +192,30 @@ class StagingService:
         await discard_if_hidden(self._engine, request.table)
         return StagingCancelResponse(header=header_of(self._engine, staged.replica.id))
 
-    def _check(self, request: Request) -> None:
+    async def check(self, request: StagingCheckRequest, context: Context) -> StagingCheckResponse:
+        """Raise the error with which a replacement, or a write of some keys, would be rejected."""
+        self._validate(request)
+        return await route_write(
+            self._upstream,
+            request.table,
+            lambda: self._check_table(request.table, is_staged=not request.keys),
+            lambda writer: self._forward(writer, request, StagingCheckResponse, context),
+        )
+
+    async def _check_table(self, name: bytes, *, is_staged: bool) -> StagingCheckResponse:
+        engine = self._engine
+        await engine.catch_up(name)
+        with engine.snapshot() as snapshot:
+            table = snapshot.find(name, hidden=True)
+            if is_staged:
+                check_precedence(running_purpose(snapshot, table), Purpose.DRY_RUN)
+        check_creation(engine, name)
+        return StagingCheckResponse(header=header_of(engine, table.group if table else 0))
+
+    def _validate(self, request: Request | StagingCheckRequest) -> None:
         if not request.table:
             raise InvalidArgument("table must be set")
-        if len(request.id) != id_bytes:
+        if not isinstance(request, StagingCheckRequest) and len(request.id) != id_bytes:
             raise InvalidArgument(f"id must be {id_bytes} bytes, got {len(request.id)}")
         if request.table in self._read_only:
             raise table_read_only()
@@ -217,7 +239,7 @@ class StagingService:
     async def _forward(
         self,
         writer: UpstreamWriter,
-        request: Request,
+        request: Request | StagingCheckRequest,
         kind: type[Response],
         context: Context,
         writes: TxnBytes | None = None,

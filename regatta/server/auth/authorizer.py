@@ -104,6 +104,14 @@ def may_replace(rights: Rights, request: Any) -> bool:
     return may_back_up(rights, request) and rights.allows(WRITE, request.table, *ALL_KEYS)
 
 
+def may_check(rights: Rights, request: Any) -> bool:
+    """Check a Check, which needs the permissions of the write that it stands for."""
+    if not request.keys:
+        return may_replace(rights, request)
+    table = request.table
+    return all(rights.allows(right, table, key) for key in request.keys for right in (READ, WRITE))
+
+
 def may_see_table(rights: Rights, request: Any) -> bool:
     """Check a request for the history or the quota of one table, or of all visible tables."""
     return not request.name or rights.concerns(request.name.encode())
@@ -204,6 +212,7 @@ RULES = {
     "/regatta.v1.Staging/Write": REPLACES,
     "/regatta.v1.Staging/Commit": REPLACES,
     "/regatta.v1.Staging/Cancel": REPLACES,
+    "/regatta.v1.Staging/Check": Rule(may_check, "read and write these keys"),
     # Their responses omit tables on which the caller has no permissions.
     "/regatta.v1.Tables/List": KNOWN,
     "/regatta.v1.Cluster/Status": KNOWN,

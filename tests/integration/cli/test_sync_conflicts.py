@@ -124,6 +124,20 @@ def test_mix_that_small_guard_misses_is_repaired(
         assert undo.to_revision == sync.steps[0].previous_revision
 
 
+@pytest.mark.parametrize("size", [1, 300_000], ids=["many-keys", "many-bytes"])
+def test_large_repair_is_part_of_the_same_change(
+    limited: Client, tmp_path: Path, size: int
+) -> None:
+    table = limited.table(f"repaired-{size}")
+    files = {f"k{number}": "0" * size for number in range(30)}
+    table.replace(files | {"a": "old"})
+    fill(tmp_path, files := files | {"a": "new"})
+    sync, _ = sync_with(table, tmp_path, partial(table.delete_range, prefix="k"))
+    assert (len(sync.steps), texts(table)) == (2, files)
+    table.rollback(last_change=True)
+    assert texts(table) == {"a": "old"}
+
+
 @pytest.mark.parametrize("has_table", [True, False])
 @pytest.mark.parametrize("key", ["p/0", "p/other", "q"])
 def test_staged_sync_detects_write_to_its_prefix(
@@ -164,7 +178,8 @@ def test_follower_cluster_compares_with_leaders_newest_state(
         site.client(core).table("other").put("a", "1")
         clusters.wait_until_followed(site.client(edge), "other")
         fill(tmp_path / "files", {"a": "1"})
-        assert user.run("sync", "config", "files").code == SUCCESS
+        for flags in ["--dry-run"], []:
+            assert user.run("sync", "config", "files", *flags).code == SUCCESS
         for _ in range(3):
             assert texts(table) == {"a": "1"}
             table.put("a", "drift")

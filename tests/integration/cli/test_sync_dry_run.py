@@ -67,6 +67,20 @@ def test_table_must_be_writable(tmp_path: Path, certificate: Certificate) -> Non
                 assert dry.err.endswith(real.err)
 
 
+def test_new_table_must_be_within_the_limits(tmp_path: Path, certificate: Certificate) -> None:
+    with Daemon(tmp_path, certificate, "--tables.max=1") as node:
+        user = User(tmp_path, variables_of(node))
+        user.run("put", "only", "key", "1")
+        for files in SMALL, LARGE:
+            fill(tmp_path / "files", files)
+            assert user.run("sync", "only", "files", "--keys", "--dry-run").code == SUCCESS
+            for name in "second", "in/valid":
+                real = user.run("sync", name, "files", "--keys")
+                dry = user.run("sync", name, "files", "--keys", "--dry-run")
+                assert dry.code == real.code != SUCCESS
+                assert dry.err.endswith(real.err)
+
+
 def test_missing_permission_is_a_warning(tmp_path: Path, certificate: Certificate) -> None:
     grant = {"table": "t", "key-prefix": "p/"}
     grants = {

@@ -888,6 +888,24 @@ class StagingCancelResponse(_message.Message):
     header: ResponseHeader
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ...) -> None: ...
 
+class StagingCheckRequest(_message.Message):
+    __slots__ = ("table", "keys", "forwarded_for", "forwarded_by")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_FOR_FIELD_NUMBER: _ClassVar[int]
+    FORWARDED_BY_FIELD_NUMBER: _ClassVar[int]
+    table: bytes
+    keys: _containers.RepeatedScalarFieldContainer[bytes]
+    forwarded_for: bytes
+    forwarded_by: bytes
+    def __init__(self, table: _Optional[bytes] = ..., keys: _Optional[_Iterable[bytes]] = ..., forwarded_for: _Optional[bytes] = ..., forwarded_by: _Optional[bytes] = ...) -> None: ...
+
+class StagingCheckResponse(_message.Message):
+    __slots__ = ("header",)
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    header: ResponseHeader
+    def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ...) -> None: ...
+
 class ListTablesRequest(_message.Message):
     __slots__ = ("with_hidden",)
     WITH_HIDDEN_FIELD_NUMBER: _ClassVar[int]
