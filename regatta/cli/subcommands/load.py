@@ -3,7 +3,6 @@
 import argparse
 import codecs
 import os
-import re
 import signal
 import stat
 import sys
@@ -58,8 +57,6 @@ read. An interrupted replacement changes nothing, and `regatta rollback` undoes 
 FORMATS_HELP = "input format (default: detect); " + "; ".join(map(": ".join, FORMATS.items()))
 UNCHANGED = "Nothing was changed."
 IN_DOUBT = "The table may have been replaced: `regatta history` shows if so. It is safe to repeat."
-# What a node says about one request is not true of the whole load.
-REQUEST_OUTCOME = r"[,;:] (?:and |so )?nothing was (?:changed|written)|^nothing was written: "
 max_deleted = 0.5  # the default share of keys that a replacement may delete
 shown_every = 256  # keys between progress updates
 
@@ -218,10 +215,10 @@ def store(options: argparse.Namespace, pairs: Iterable[Puts], file: BinaryIO) ->
             raise
         except RegattaError as error:
             end = explained(error, options.table, found)
+            if sender.stored or sender.stored_later or options.skip:
+                end = partial_load_error(error, end, options.table)
             remedy = f"{end.remedy} {resume_hint(sender, options)}".strip()
-            raise CommandError(
-                re.sub(REQUEST_OUTCOME, "", str(end)), remedy, exit_code=end.exit_code
-            ) from None
+            raise CommandError(str(end), remedy, exit_code=end.exit_code) from None
         except StartError as error:
             count = sender.stored + options.skip
             rest = f"All earlier keys were stored. Fix the input, and resume with --skip={count}."
@@ -237,6 +234,19 @@ def store(options: argparse.Namespace, pairs: Iterable[Puts], file: BinaryIO) ->
             remedy = f"{error.remedy} {rest}".strip()
             raise StartError(str(error), remedy, usage=True) from None
     return sender.stored
+
+
+def partial_load_error(error: "RegattaError", end: CommandError, table: str) -> CommandError:
+    """Return *end* for a load that has stored keys: a node's message is about one request only."""
+    if error.reason == Reason.QUOTA_EXCEEDED:
+        remedy = (
+            "Delete keys, or ask an administrator to raise the quota, which "
+            f"`{command_line('tables quotas', table)}` shows."
+        )
+        return CommandError("the table would exceed its quota", remedy, exit_code=end.exit_code)
+    if error.outcome is Outcome.NOT_APPLIED:
+        return CommandError(f"one batch of keys failed: {end}", end.remedy, exit_code=end.exit_code)
+    return end
 
 
 def replace(

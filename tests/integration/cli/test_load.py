@@ -212,6 +212,7 @@ def test_load_over_a_quota_reports_what_was_stored(user: User, users: Table) -> 
     user.run("tables", "set-quota", name, "--max-keys=1500")
     rows = b"".join(b"k%04d,1\n" % number for number in range(3000))
     done = user.run("load", name, typed=b"key,value\n" + rows)
-    assert "quota of 1500 keys: delete keys" in done.err
+    assert "exceed its quota" in done.err
+    assert f"regatta tables quotas {name}" in done.err
     assert "nothing was" not in done.err
     assert (users.count(), "1,000" in done.err) == (1000, True)
