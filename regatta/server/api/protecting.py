@@ -3,8 +3,7 @@
 import asyncio
 
 from regatta.base import limits
-from regatta.base.errors import InvalidArgument, RegattaError
-from regatta.pb.mvcc_pb2 import Command
+from regatta.base.errors import RegattaError
 from regatta.pb.regatta_pb2 import ProtectRequest, ProtectResponse
 from regatta.replication.forwarding import UpstreamWriter, route_write
 from regatta.server.api.call_context import Context
@@ -15,6 +14,7 @@ from regatta.tables.engine.undo_protection import (
     ChangedKeys,
     as_cannot_undo,
     cannot_undo,
+    listed_keys,
     protect_undo,
 )
 from regatta.tables.rollback.planning import fits_transaction
@@ -62,11 +62,5 @@ async def protect_table(
 def changed_keys(request: ProtectRequest) -> ChangedKeys:
     """Return the keys that a request names. Raises InvalidArgument."""
     check_selection(request)
-    first, end = selected(request)
-    if not request.keys:
-        return KeySelection(first, end)
-    if len(request.keys) > limits.undo_listed_keys_max:
-        raise InvalidArgument(f"keys must have at most {limits.undo_listed_keys_max} entries")
-    if min(request.keys) < first or (end != b"\0" and max(request.keys) >= (end or first + b"\0")):
-        raise InvalidArgument("keys must be in the range from key to range_end")
-    return Command(batch=[{"key": key} for key in request.keys]).SerializeToString()
+    selection = KeySelection(*selected(request))
+    return listed_keys(request.keys, selection) if request.keys else selection

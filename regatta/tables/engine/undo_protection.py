@@ -2,29 +2,40 @@
 
 import asyncio
 import contextvars
-from collections.abc import Hashable
+from collections.abc import Hashable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
 from regatta.base import limits
-from regatta.base.errors import Aborted, DataLoss, FailedPrecondition, Outcome, Reason, RegattaError
+from regatta.base.errors import (
+    Aborted,
+    DataLoss,
+    FailedPrecondition,
+    InvalidArgument,
+    Outcome,
+    Reason,
+    RegattaError,
+)
 from regatta.pb.members_pb2 import STAGING_PURPOSES
+from regatta.pb.mvcc_pb2 import Command
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._history_reads import undo_points_record
 from regatta.storage._undo_costs import batch_cost, ended_era_bytes, range_cost
 from regatta.tables.engine.engine import Engine
 from regatta.tables.history import undo_points
 from regatta.tables.history.change_pages import KeySelection
-from regatta.tables.history.pinned_history import PinnedScan
+from regatta.tables.history.key_ranges import ALL_KEYS, Span
+from regatta.tables.history.pinned_history import pinned_sizes
 from regatta.tables.history.protected_eras import ProtectedEra, protected_eras
 from regatta.tables.history.revisions import newest_revision
 from regatta.tables.history.timeline import Timeline
 from regatta.tables.history.undo_points import UndoPoint
+from regatta.tables.history.write_search import SteppedRead, Steps
 
 # The keys that a change writes or deletes: a range, or the encoded field `batch` of a Command.
 ChangedKeys = KeySelection | bytes
-WHOLE_TABLE = KeySelection(b"\0", b"\0")  # it is swapped, emptied or deleted
-slice_keys = 5000
+WHOLE_TABLE = KeySelection(*ALL_KEYS)  # it is swapped, emptied or deleted
+keys_per_step = 100
 
 
 class Demand(NamedTuple):
@@ -32,7 +43,7 @@ class Demand(NamedTuple):
 
     name: bytes
     byte_count: int
-    pinned_bytes: dict[int, int]  # the result of a PinnedScan
+    pinned_bytes: dict[int, int]  # by table id
 
 
 async def protect_undo(
@@ -51,12 +62,13 @@ async def protect_undo(
     FailedPrecondition with CANNOT_UNDO. A *dry_run* only checks. Call it just before the change.
     """
 
-    def start(snapshot: ReadSnapshot) -> tuple[None, CostScan]:
-        return None, CostScan(snapshot, name, keys, len(author), engine.history.budget)
+    def start(snapshot: ReadSnapshot) -> tuple[None, SteppedRead[int]]:
+        steps = change_cost(snapshot, name, keys, len(author), engine.history.budget)
+        return None, SteppedRead(steps)
 
     async with engine.reading(client) as reading:
         _, cost = await reading.begin(start)
-    demand = await measure_demand(engine, client, name, cost.byte_count)
+    demand = await measure_demand(engine, client, name, cost.result)
     if is_required and not engine.peers.all_have(STAGING_PURPOSES):
         raise cannot_undo("not all nodes are upgraded")
     if is_required and not dry_run:
@@ -74,40 +86,33 @@ async def protect_undo(
     return True
 
 
-class CostScan:
-    """A long read that adds up the history of a change, until that exceeds *bytes_max*."""
+def listed_keys(keys: Sequence[bytes], selection: KeySelection) -> ChangedKeys:
+    """Encode some keys of a range. Raises InvalidArgument."""
+    if len(keys) > limits.undo_listed_keys_max:
+        raise InvalidArgument(f"keys must have at most {limits.undo_listed_keys_max} entries")
+    span = Span.of(selection.key, selection.range_end)
+    if min(keys) < span.low or max(keys) >= span.high:
+        raise InvalidArgument("keys must be in the range from key to range_end")
+    return Command(batch=[{"key": key} for key in keys]).SerializeToString()
 
-    def __init__(
-        self,
-        snapshot: ReadSnapshot,
-        name: bytes,
-        keys: ChangedKeys,
-        author_size: int,
-        bytes_max: int,
-    ) -> None:
-        self._snapshot, self._table, self._keys = snapshot, snapshot.find(name), keys
-        self._author_size, self._bytes_max = author_size, bytes_max
-        self.byte_count = 0
 
-    def work(self, slice_ns: int) -> bool:
-        """Read some keys, and return whether the sum is complete."""
-        table, keys = self._table, self._keys
-        if table is None:
-            return True
-        if isinstance(keys, bytes):
-            self.byte_count = batch_cost(self._snapshot, table.table_id, keys, self._author_size)
-            return True
-        if keys == WHOLE_TABLE:
-            self.byte_count = ended_era_bytes + table.byte_count
-            return True
-        end = keys.range_end or keys.key + b"\0"
-        size, rest = range_cost(
-            self._snapshot, table.table_id, keys.key, end, self._author_size, slice_keys
-        )
-        self.byte_count += size
-        if rest is not None:
-            self._keys = keys._replace(key=rest)
-        return rest is None or self.byte_count > self._bytes_max
+def change_cost(
+    snapshot: ReadSnapshot, name: bytes, keys: ChangedKeys, author_size: int, bytes_max: int
+) -> Steps[int]:
+    """Add up the history that a change adds, until it exceeds *bytes_max*."""
+    if (table := snapshot.find(name)) is None:
+        return 0
+    if isinstance(keys, bytes):
+        return batch_cost(snapshot, table.table_id, keys, author_size)
+    if keys == WHOLE_TABLE:
+        return ended_era_bytes + table.byte_count
+    key: bytes | None = keys.key
+    end, total = Span.of(keys.key, keys.range_end).range_end, 0
+    while key is not None and total <= bytes_max:
+        size, key = range_cost(snapshot, table.table_id, key, end, author_size, keys_per_step)
+        total += size
+        yield
+    return total
 
 
 async def measure_demand(engine: Engine, client: Hashable, name: bytes, byte_count: int) -> Demand:
@@ -118,12 +123,12 @@ async def measure_demand(engine: Engine, client: Hashable, name: bytes, byte_cou
     with engine.snapshot() as snapshot:
         points = stored_points(engine, snapshot)
 
-    def start(snapshot: ReadSnapshot) -> tuple[None, PinnedScan]:
-        return None, PinnedScan(snapshot, eras_of(snapshot, points), room_bytes)
+    def start(snapshot: ReadSnapshot) -> tuple[None, SteppedRead[dict[int, int]]]:
+        return None, SteppedRead(pinned_sizes(snapshot, eras_of(snapshot, points), room_bytes))
 
     async with engine.reading(client) as reading:
         _, pinned = await reading.begin(start)
-    return Demand(name, byte_count, pinned.by_table_id)
+    return Demand(name, byte_count, pinned.result)
 
 
 def stored_points(engine: Engine, snapshot: ReadSnapshot) -> dict[bytes, list[UndoPoint]]:

@@ -19,7 +19,7 @@ comparison_step_ns = 100_000
 
 
 class SteppedRead(Generic[Result]):
-    """Runs a search in a reader thread; a SlicedRead."""
+    """Runs the steps of a read in a reader thread; a SlicedRead."""
 
     result: Result
 
@@ -27,7 +27,7 @@ class SteppedRead(Generic[Result]):
         self._steps = steps
 
     def work(self, slice_ns: int) -> bool:
-        """Take some more steps, and return whether the search has its result."""
+        """Take some more steps, and return whether the read has its result."""
         try:
             for _ in range(steps_per_slice):
                 next(self._steps)
