@@ -29,6 +29,7 @@ from regatta.tables.history.lineage import LastWrite, last_write
 from regatta.tables.history.log_reader import Changes, LogReader
 from regatta.tables.history.reading import ReadCursor, next_part, pairs_from, wait_for_log
 from regatta.tables.history.revisions import line_of, newest_revision, readable, swaps_of
+from regatta.tables.history.waiting import wait_for_revision
 from regatta.tables.watch.resume_tokens import WatchPosition, position_of
 
 PAIRS_FIELD = WatchResponse.DESCRIPTOR.fields_by_name["pairs"].number
@@ -122,6 +123,17 @@ class TableWatch:
                     self._last_write = last_write(snapshot, self.replica, table, self._revision)
         return self._last_write.written_ms if self._last_write.revision == self._revision else 0
 
+    async def _wait_for_entry(self) -> bool:
+        """Wait until `_written_ms` can read the client's last entry; return False if it could.
+
+        The data thread may apply an entry before the event loop learns that the log has it.
+        """
+        index = self.complete_index
+        if index is None or index <= self.replica.log.last_index():
+            return False
+        await wait_for_revision(self.replica, index)
+        return True
+
     # Starting a watch.
 
     async def first(self) -> list[bytes]:
@@ -131,6 +143,8 @@ class TableWatch:
         client thus makes progress even if each of its RPCs ends after one response.
         """
         head = self.begin()
+        if await self._wait_for_entry():
+            head = self.progress(None) + self._greeting()
         if not self._request.resume_token or self._last_key is not None:
             return [head]
         found = await self.next() or [self.progress(None)]
@@ -262,6 +276,7 @@ class TableWatch:
                 self._open(snapshot, self._find(snapshot))  # raises a more specific error
             raise
         if is_sending_state and self._last_key is None:
+            await self._wait_for_entry()
             found[-1] += WatchResponse(written_ms=self._written_ms()).SerializeToString()
         return found
 

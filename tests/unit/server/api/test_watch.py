@@ -17,7 +17,7 @@ from regatta.server.api.service import methods_of
 from regatta.server.api.watch import Watch, WatchContinuer
 from regatta.tables.engine import Engine, TableWatch
 from testing import virtual_time
-from testing.waiting import wait_until_async
+from testing.waiting import wait_until, wait_until_async
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, put, write
 from tests.unit.storage.storage import delete
 
@@ -104,3 +104,22 @@ def test_sleeping_watch_gets_latest_revision_after_interval(tmp_path: Path) -> N
             assert progress.clock_ms == pytest.approx((begun_s + 15) * 1000, abs=2)
 
     virtual_time.run(run())
+
+
+def test_first_response_has_the_time_of_a_write_that_was_applied_ahead(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            (first,) = await write(engine, put(b"first"))
+            replica = engine.tables.intact[TABLE]
+            writing = asyncio.create_task(write(engine, put(b"second")))
+            while replica.queued_index == first:
+                await asyncio.sleep(0)
+            # This blocks the event loop, which thus cannot learn that the log has the entry.
+            wait_until(lambda: engine.revision_of(TABLE)[0] > first, "the write")
+            request, context = WatchRequest(table=TABLE, key=b"k"), Context([], NOBODY, None)
+            async with aclosing(Watch(engine).watch(request, context)) as responses:
+                head = await next_of(responses)
+            assert [head.revision] == await writing
+            assert head.written_ms
+
+    asyncio.run(run())
