@@ -5,3 +5,6 @@ def read_lease(snapshot: ReadSnapshot, table_id: int, lease: int) -> tuple[bytes
 
 def attached_keys(snapshot: ReadSnapshot, table_id: int, lease: int) -> list[bytes]:
     """Return the keys of a lease, in order."""
+
+def lock_keys(snapshot: ReadSnapshot, table_id: int) -> list[tuple[int, bytes, int]]:
+    """Return the create revision, name and lease of each key of etcd's locks and elections."""

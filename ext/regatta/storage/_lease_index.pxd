@@ -25,3 +25,5 @@ cdef int attached_first(MDB_cursor *cursor, uint64_t table, uint64_t lease, Slic
 cdef int attached_next(MDB_cursor *cursor, uint64_t table, uint64_t lease, Slice *key) noexcept nogil
 # Returns MDB_NOTFOUND unless a key of the table has a lease.
 cdef int attached_any(MDB_cursor *cursor, uint64_t table) noexcept nogil
+# After attached_any, move to the table's next key of any lease.
+cdef int attached_step(MDB_cursor *cursor, uint64_t table, uint64_t *lease, Slice *key) noexcept nogil

@@ -92,6 +92,16 @@ cdef int attached_any(MDB_cursor *cursor, uint64_t table) noexcept nogil:
     return code
 
 
+cdef int attached_step(MDB_cursor *cursor, uint64_t table, uint64_t *lease, Slice *key) noexcept nogil:
+    cdef MDB_val stored, value
+    cdef int code = cursor_get(cursor, &stored, &value, MDB_NEXT)
+    if code == 0 and stored.mv_size == HEAD_SIZE:       # the total size of the next lease
+        code = cursor_get(cursor, &stored, &value, MDB_NEXT)
+    if code == 0 and stored.mv_size > HEAD_SIZE:
+        lease[0] = number_read(<uint8_t *>stored.mv_data + TABLE_ID_SIZE)
+    return code or _parse(&stored, table, lease[0], key)
+
+
 cdef int _parse(const MDB_val *stored, uint64_t table, uint64_t lease, Slice *key) noexcept nogil:
     cdef const uint8_t *found = <const uint8_t *>stored.mv_data
     if (stored.mv_size <= HEAD_SIZE or number_read(found) != (LEASES_OF | table)

@@ -2,19 +2,24 @@ from libc.errno cimport ENOMEM
 
 from regatta.storage._deletions cimport deletions_take
 from regatta.storage._env cimport cursor_close, cursor_open, get
-from regatta.storage._lease_index cimport attached_first, attached_next
+from regatta.storage._lease_index cimport attached_any, attached_first, attached_next, attached_step
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_val
+from regatta.storage._lock_keys cimport named_lease
 from regatta.storage._pairs cimport pair_release
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
-from regatta.storage._record cimport TABLE_ID_SIZE, USER_KEY_MAX, record_open, stored_key
+from regatta.storage._record cimport STORED_KEY_MAX, USER_KEY_MAX, record_open, stored_key
 from regatta.storage._undo cimport UNDO_DAMAGED
 
 
 cdef int lease_load(MDB_txn *txn, MDB_dbi data, uint64_t table, uint64_t lease, Record *record) noexcept nogil:
     cdef uint8_t[LEASE_KEY_SIZE] key
-    cdef uint8_t[TABLE_ID_SIZE + LEASE_KEY_SIZE] room
+    return _load(txn, data, table, lease_key(key, lease), record)
+
+
+cdef int _load(MDB_txn *txn, MDB_dbi data, uint64_t table, Slice key, Record *record) noexcept nogil:
+    cdef uint8_t[STORED_KEY_MAX] room
     cdef MDB_val stored, value
-    stored_key(room, table, lease_key(key, lease), &stored)
+    stored_key(room, table, key, &stored)
     cdef int code = get(txn, data, &stored, &value)
     return UNDO_DAMAGED if code == 0 and record != NULL and record_open(&stored, &value, record) < 0 else code
 
@@ -65,3 +70,33 @@ def attached_keys(ReadSnapshot snapshot not None, uint64_t table_id, long long l
         cursor_close(cursor)
     check(0 if code == MDB_NOTFOUND else code)
     return found
+
+
+def lock_keys(ReadSnapshot snapshot not None, uint64_t table_id):
+    cdef MDB_cursor *cursor = NULL
+    cdef uint64_t lease = 0
+    cdef list found = []
+    cdef Record record
+    cdef Slice key
+    cdef int code
+    snapshot.check_open()
+    check(cursor_open(snapshot.txn, snapshot.environment.data, &cursor))
+    try:
+        with nogil:
+            code = attached_any(cursor, table_id) or _next_lock(cursor, table_id, &lease, &key)
+        while code == 0:
+            check(_load(snapshot.txn, snapshot.environment.data, table_id, key, &record))
+            found.append((record.create_revision, key.data[:key.size], <long long>lease))
+            with nogil:
+                code = _next_lock(cursor, table_id, &lease, &key)
+    finally:
+        cursor_close(cursor)
+    check(0 if code == MDB_NOTFOUND else code)
+    return found
+
+
+cdef int _next_lock(MDB_cursor *cursor, uint64_t table, uint64_t *lease, Slice *key) noexcept nogil:
+    cdef int code = attached_step(cursor, table, lease, key)
+    while code == 0 and named_lease(key[0]) != lease[0]:
+        code = attached_step(cursor, table, lease, key)
+    return code

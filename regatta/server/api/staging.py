@@ -33,7 +33,6 @@ from regatta.server.api.service import Policy
 from regatta.tables.engine import Engine, KeySelection, TxnBytes
 from regatta.tables.replacement import writing
 from regatta.tables.replacement.commit import commit
-from regatta.tables.staging.options import check_creation
 from regatta.tables.staging.policy import Purpose
 from regatta.tables.staging.records import check_precedence, id_bytes, running_purpose, stored_id
 from regatta.tables.staging.staged_table import StagedTable, discard_if_hidden
@@ -209,7 +208,7 @@ class StagingService:
             table = snapshot.find(name, hidden=True)
             if is_staged:
                 check_precedence(running_purpose(snapshot, table), Purpose.DRY_RUN)
-        check_creation(engine, name)
+        engine.tables.check_creation(name)
         return StagingCheckResponse(header=header_of(engine, table.group if table else 0))
 
     def _validate(self, request: Request | StagingCheckRequest) -> None:

@@ -23,10 +23,11 @@ from regatta.pb.members_pb2 import ADDED_TTLS, KEY_SPACES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage.table_meta import TableOptions
 from regatta.tables.backups.backup_stream import RecordReader, Support
+from regatta.tables.backups.lost_locks import held_locks, revoke_lost_locks
 from regatta.tables.backups.restored_revisions import raise_new_tables, supports_floors
 from regatta.tables.backups.shifting import ExpiryShift, is_shift_position
 from regatta.tables.engine import Engine, Replica
-from regatta.tables.staging.options import check_creation, drops_history, restore_options
+from regatta.tables.staging.options import drops_history, restore_options
 from regatta.tables.staging.policy import Purpose
 from regatta.tables.staging.records import id_bytes
 from regatta.tables.staging.staged_table import StagedTable, cancel_any, discard_if_hidden
@@ -64,7 +65,7 @@ async def dry_run(engine: Engine, info: RestoreInfo) -> RestoreResponse:
     """Raise the error that would prevent the table's creation, or report what a restore drops."""
     name = info.table
     await engine.tables.look_up(name)
-    check_creation(engine, name, is_explicit=True)
+    engine.tables.check_creation(name, is_explicit=True)
     return RestoreResponse(drops_history=drops_history(engine, name, options_in(info)))
 
 
@@ -111,6 +112,10 @@ async def restore_into(
     except ResourceExhausted:  # free the disk space, also that of a table it was to displace
         await cancel_any(engine, group)
         raise
+    except BaseException:
+        if not info.id:  # it cannot resume, and would block other operations
+            staged.abandon()
+        raise
     answer.supports_options = supports_options
     log.info("restored table %s for %s", table_name(info.table), client_name(client))
     if not has_floors:
@@ -152,9 +157,12 @@ async def finish(staged: StagedTable, info: RestoreInfo, floor: int) -> RestoreR
         )
     if floor:
         await raise_new_tables(staged.engine, floor)
+    locks = await asyncio.to_thread(held_locks, staged)
     # A failed attempt may use up the shift's allowance, so it precedes each one.
     shift = ExpiryShift(staged, stored.key_count, info.taken_ms)
     await staged.finish(Command(revision_floor=floor), shift.run)
+    if locks is not None:
+        await asyncio.shield(revoke_lost_locks(staged, locks))
     with staged.engine.snapshot() as snapshot:
         table = staged.table(snapshot)
     revision = table.local_revision if table else 0

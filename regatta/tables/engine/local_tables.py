@@ -500,6 +500,19 @@ class Tables:
         unopened = sum(name not in self.hidden for name in self._creating_hidden)
         return len(self._names) + len(self._creating) + unopened
 
+    def check_creation(self, name: bytes, *, is_explicit: bool = False) -> None:
+        """Raise the error that would prevent the creation of a missing table, for a dry run."""
+        if self.has(name):
+            return
+        if not (is_explicit or self._table_limit.by_writes):
+            raise table_not_found()
+        check_table_name(name)
+        if name in self.hidden and not is_explicit:
+            with ReadSnapshot(self._stores.data) as snapshot:
+                check_not_undeleting(snapshot, self.hidden[name].id)
+        if not self._is_hidden_soon(name):
+            self._table_limit.check(self._expected_count)
+
     def refuse_new(self, name: bytes, adds_data: bool) -> RegattaError | None:
         """Return the error for a native write to a missing table, None if Python handles it."""
         if self.has(name) or self._is_hidden_soon(name) or not self._policy.accepts_writes(name):

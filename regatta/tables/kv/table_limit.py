@@ -36,10 +36,13 @@ class TableLimit:
 
         Raises ResourceExhausted, which names the flag, if a limit is reached.
         """
-        refusal = self.refusal(table_count)
-        if refusal:
-            raise ResourceExhausted(refusal, reason=Reason.TOO_MANY_TABLES)
+        self.check(table_count)
         self._tokens -= 1
+
+    def check(self, table_count: int) -> None:
+        """Raise the error of `take`, without taking a token."""
+        if refusal := self.refusal(table_count):
+            raise ResourceExhausted(refusal, reason=Reason.TOO_MANY_TABLES)
 
     def refusal(self, table_count: int) -> str:
         """Return why no table may be created when *table_count* exist, or "" if one may."""

@@ -14,6 +14,7 @@ from regatta.storage._history_reads import era_before
 from regatta.storage.eras import EndedEra
 from regatta.storage.table_meta import TableOptions
 from regatta.tables.engine import Engine
+from regatta.tables.engine.undo_protection import WHOLE_TABLE
 from regatta.tables.engine.write_policy import Creation
 from regatta.tables.history.timeline import Moment, Timeline
 from regatta.tables.rollback.planning import RollbackPlan
@@ -21,7 +22,7 @@ from regatta.tables.rollback.rolling_back import Requester
 from regatta.tables.rollback.staging import StagedRollback
 from regatta.tables.staging.options import options_for, restore_options
 from regatta.tables.staging.policy import Purpose
-from regatta.tables.staging.staged_table import ALL_KEYS, StagedTable, discard_if_hidden
+from regatta.tables.staging.staged_table import StagedTable, discard_if_hidden
 
 log = logging.getLogger("regatta.history")
 
@@ -59,7 +60,7 @@ async def undelete(engine: Engine, requester: Requester, name: bytes) -> Undelet
     async with engine.history.holds.hold(name):
         deleted = last_deletion(engine, name)
         plan = UndeletePlan(
-            engine, requester.client, name, ALL_KEYS, deleted.end, deleted.last, engine.time_ms()
+            engine, requester.client, name, WHOLE_TABLE, deleted.end, deleted.last, engine.time_ms()
         )
         await plan.check_unchanged(plan.revision)
         replica = await engine.tables.for_staging(

@@ -1,29 +1,12 @@
-"""Checks that a table can be created, and gives it the retention and the quotas that it had."""
+"""Gives a table that a restore or an undelete creates the retention and the quotas that it had."""
 
-from regatta.base.errors import ResourceExhausted, table_not_found
 from regatta.cluster.replica.table_commands import quota_command, retention_command
 from regatta.pb.members_pb2 import QUOTAS
 from regatta.storage import TableState
-from regatta.storage._hidden import check_not_undeleting
 from regatta.storage._history_reads import era_before
 from regatta.storage.table_meta import TableOptions
-from regatta.tables.engine import Engine, check_table_name
+from regatta.tables.engine import Engine
 from regatta.tables.staging.staged_table import StagedTable
-
-
-def check_creation(engine: Engine, name: bytes, *, is_explicit: bool = False) -> None:
-    """Raise the error that a write would get for a missing table; see `Tables.for_write`."""
-    tables = engine.tables
-    if tables.has(name):
-        return
-    check_table_name(name)
-    if not (is_explicit or tables.is_created_by_put(name)):
-        raise table_not_found()
-    if not is_explicit and name in tables.hidden:
-        with engine.snapshot() as snapshot:
-            check_not_undeleting(snapshot, tables.hidden[name].id)
-    if isinstance(refusal := tables.refuse_new(name, True), ResourceExhausted):
-        raise refusal
 
 
 async def restore_options(staged: StagedTable, saved: TableOptions) -> bool:

@@ -46,6 +46,7 @@ def check_precedence(running: Purpose | None, starting: Purpose) -> None:
     else:
         text = (
             "a restore or a large rollback of the table is unfinished, and nothing was written: "
-            "wait for it, or cancel the restore with `regatta restore DIRECTORY --give-up`"
+            "wait for it, or cancel the restore with `regatta restore DIRECTORY --give-up`. "
+            "An interrupted migration from etcd must be repeated"
         )
     raise FailedPrecondition(text, reason=Reason.OPERATION_IN_PROGRESS, outcome=Outcome.NOT_APPLIED)

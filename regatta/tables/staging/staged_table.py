@@ -27,6 +27,7 @@ from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._read_snapshot import RestoreState
 from regatta.tables.engine import Applied, Engine, KeySelection, Replica
+from regatta.tables.engine.undo_protection import WHOLE_TABLE
 from regatta.tables.engine.write_policy import Creation
 from regatta.tables.history.revisions import line_of
 from regatta.tables.staging.policy import POLICIES, Purpose, outranks
@@ -39,7 +40,6 @@ from regatta.tables.staging.records import (
 )
 from regatta.tables.staging.steps import StagingStep, unapplied
 
-ALL_KEYS = KeySelection(b"\0", b"\0")
 NOTHING = Command(type=Command.PUT_BATCH).SerializeToString()
 DISCARDED = (
     "the staged keys were discarded, and the table was not changed: another replacement, a "
@@ -305,7 +305,7 @@ class StagedTable:
         """
         margin = 0
         for attempt in range(limits.swap_attempts_max):
-            while self.is_stated and await self.copy(ALL_KEYS, advance=self._heartbeat):
+            while self.is_stated and await self.copy(WHOLE_TABLE, advance=self._heartbeat):
                 pass
             with self.engine.snapshot() as snapshot:
                 table, record = self.find(snapshot)
@@ -314,7 +314,7 @@ class StagedTable:
                 overrun = table.local_revision - record.revision_floor
                 margin = 2 * (max(margin, reserve_for(record.key_count)) + overrun)
                 await self.copy(
-                    ALL_KEYS, advance=self._heartbeat, floor=table.local_revision + margin
+                    WHOLE_TABLE, advance=self._heartbeat, floor=table.local_revision + margin
                 )
                 continue
             try:
@@ -409,7 +409,7 @@ def limited_to(changed: tuple[bytes, bytes] | None) -> Command:
     With None it may change any key. It still links the two lines of history, for followers.
     """
     if changed is None:
-        return Command(kv=KeyValue(key=ALL_KEYS.key), range_end=ALL_KEYS.range_end)
+        return Command(kv=KeyValue(key=WHOLE_TABLE.key), range_end=WHOLE_TABLE.range_end)
     return Command(kv=KeyValue(key=changed[0]), range_end=changed[1] + b"\0")
 
 

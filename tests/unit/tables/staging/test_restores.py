@@ -1,0 +1,56 @@
+"""A restore leaves neither a second holder of a lock, nor staged keys that nobody can resume."""
+
+import asyncio
+
+import pytest
+
+from regatta.base.errors import InvalidArgument
+from regatta.pb.maintenance_pb2 import RestoreInfo, RestoreMessage
+from regatta.pb.mvcc_pb2 import Command
+from regatta.storage.eras import HISTORY_OFF
+from regatta.storage.leases import lease_of
+from regatta.tables.backups.restoring import restore
+from regatta.tables.staging.abandoned import unfinished
+from tests.unit.cluster.replica.nodes import TABLE, write
+from tests.unit.storage.key_spaces import etcd_put
+from tests.unit.tables.backups.streams import backup, put_back, with_end
+from tests.unit.tables.replacement.running import on_engine
+from tests.unit.tables.staging.scene import LOCKS, Paused, delete, fill, observe
+
+# What happens after the backup, in which lease A holds a lock and B waits; the remaining leases.
+LATER = {
+    "nothing": ([], {0xA, 0xB}),
+    "the waiter leaves": ([delete(LOCKS[1])], {0xA, 0xB}),
+    "the waiter acquires it": ([delete(LOCKS[0])], {0xA}),
+    "the order is reversed": ([delete(LOCKS[0]), etcd_put(LOCKS[0], lease=0xA)], {0xA}),
+    "another lock": ([etcd_put(b"new/b", lease=0xB), etcd_put(b"new/a", lease=0xA)], {0xA}),
+    "a key that is no lock": ([etcd_put(b"new/a", lease=0xB)], {0xA, 0xB}),
+}
+
+
+@pytest.mark.parametrize("when", ["before", "without history", "during the swap"])
+@pytest.mark.parametrize("later", LATER)
+@on_engine
+async def test_holder_loses_its_lease_with_its_lock(engine, later, when):
+    commands, remaining = LATER[later]
+    await fill(engine)
+    chunks = await backup(engine)
+    if when == "without history":
+        await engine.tables.set_retention(TABLE, HISTORY_OFF)
+    kind = Command.FINISH_RESTORE if when == "during the swap" else Command.PUT_BATCH
+    paused = Paused(engine, put_back(engine, chunks), lambda command: command.type == kind)
+    assert await paused.reach()
+    await write(engine, *commands)
+    assert await paused.finish() > 0
+    assert set(map(lease_of, observe(engine).leases)) == remaining
+
+
+@pytest.mark.parametrize("restore_id", [b"", bytes(16)], ids=["without an id", "with an id"])
+@on_engine
+async def test_failed_restore_is_kept_only_if_it_can_resume(engine, restore_id):
+    await fill(engine)
+    messages = with_end(await backup(engine), RestoreMessage())
+    with pytest.raises(InvalidArgument, match="chunk expected"):
+        await restore(engine, RestoreInfo(table=TABLE, id=restore_id), messages, "")
+    await asyncio.sleep(1)
+    assert bool(unfinished(engine)) == bool(restore_id)
