@@ -14,7 +14,7 @@ from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import target
 from regatta.cli.client.connection import EXIT_CODES, connected
 from regatta.cli.client.factory import load_messages
-from regatta.cli.client.undo_guard import warn_of_dropped_table
+from regatta.cli.client.undo_guard import UndoGuard, warn_of_dropped_table
 from regatta.cli.exits import FAILED, SUCCESS, WRONG_USAGE, CommandError
 from regatta.cli.formats.encoding import as_utf8
 from regatta.cli.output import progress_bar
@@ -60,7 +60,10 @@ def run(arguments: Sequence[str]) -> int:
                 return SUCCESS
             source.revision()  # report a problem with etcd before asking for confirmation
             with connected(options, found) as client:
+                guard = UndoGuard(client.table(options.table.encode()))
+                guard.protect(dry_run=True)
                 if may_proceed(client, options):
+                    guard.protect()
                     migrate(source, client, options.table, allows_writes=options.allow_writes)
     except MigrationError as error:
         remedy = error.remedy if options.dry_run else f"{UNCHANGED} {error.remedy}"

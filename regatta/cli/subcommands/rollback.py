@@ -45,6 +45,9 @@ Watchers of these keys and follower clusters will read them again, as after a re
 DROPS_HISTORY = """\
 regatta: warning: this rollback cannot be undone. --history.max-bytes leaves no room for the present
 values, so the table's history starts over. To keep the present state, take a backup first."""
+NOTHING_UNDONE = """\
+regatta: the last change has left nothing that can be undone. `regatta history` shows which --to
+undoes an earlier change."""
 progress_poll_s = 0.25
 
 
@@ -68,6 +71,8 @@ def run(arguments: Sequence[str]) -> int:
         )
         if options.dry_run or not changed_count(preview):
             print_result(preview, options.format)
+            if options.to is None and not changed_count(preview):
+                print_notice(with_connection(NOTHING_UNDONE))
             return SUCCESS
         print_notice("\n".join(preview_lines(preview)))
         print_warnings(preview)

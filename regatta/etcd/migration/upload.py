@@ -99,15 +99,6 @@ def check_support(nodes: Nodes) -> None:
         raise MigrationError(problem, "Upgrade all nodes of the cluster.")
 
 
-def check_target(client: Client, table: bytes) -> None:
-    """Raise the error with which the cluster would reject an upload, without starting one."""
-    check_support(client._nodes)
-    message = RestoreMessage(info=RestoreInfo(table=table, asks=True))
-    client._nodes.upload(
-        METHOD, lambda: iter([message]), RestoreResponse, timeout_s=short_timeout_s
-    )
-
-
 def joined(blocks: Iterator[bytes], bytes_min: int) -> Iterator[bytes]:
     """Join small blocks, since a node waits for a log write after each message."""
     waiting = b""

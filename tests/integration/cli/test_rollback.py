@@ -63,6 +63,14 @@ def test_nothing_is_written_without_consent(user: User, users: Table) -> None:
     assert (again.code, again.out.endswith(b": nothing to change\n")) == (SUCCESS, True)
 
 
+def test_last_change_without_an_effect_points_to_the_history(user: User, users: Table) -> None:
+    for value in "good", "bad", "bad":
+        users.put("a", value)
+    done = user.run("rollback", name := users.name.decode(), "--yes")
+    assert (done.code, users["a"]) == (SUCCESS, b"bad")
+    assert f"nothing that can be undone. `regatta history {name}" in done.err
+
+
 def test_change_after_preview_prevents_rollback(user: User, users: Table) -> None:
     old = users.put("a", "1").revision
     users.put("a", "2")

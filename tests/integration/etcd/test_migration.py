@@ -263,10 +263,12 @@ def test_dry_run_checks_the_cluster(etcd: Etcd, tmp_path: Path) -> None:
 
 
 def test_table_limit_and_loss_of_a_deleted_table_are_announced(etcd: Etcd, tmp_path: Path) -> None:
-    with etcd_daemon(tmp_path, "--history.retention=0", "--tables.max=2") as node:
+    flags = "--history.retention=0", "--tables.max=2", "--tables.auto-create=false"
+    with etcd_daemon(tmp_path, *flags) as node:
         user = User(tmp_path, variables_of(node))
         command = "migrate-etcd", url_of(etcd)
         for name in "etcd", "old":
+            user.run("tables", "create", name)
             user.run("put", name, "key", "1")
         done = user.run(*command, "--table=new", "--dry-run")
         assert (done.code, "--tables.max is 2" in done.err) == (FAILED, True)
@@ -277,6 +279,7 @@ def test_table_limit_and_loss_of_a_deleted_table_are_announced(etcd: Etcd, tmp_p
         for flags in ["--dry-run"], []:
             done = user.run(*command, "--table=old", *flags)
             assert (done.code, "cannot be undone" in done.err) == (SUCCESS, True)
+        assert "cannot be rolled back" in user.run(*command, "--yes").err
 
 
 def test_dry_run_needs_no_node(etcd: Etcd, source: Client, tmp_path: Path) -> None:

@@ -271,6 +271,7 @@ def replacements() -> list[Case]:
         Case("Staging/Write", "a key", first),
         Case("Staging/Commit", "that key", commit),
         Case("Staging/Commit", "again", commit, ("ABORTED", "the staged keys were discarded")),
+        Case("Staging/Check", "a table", pb.StagingCheckRequest(table=first.table)),
         Case("Staging/Write", "no id", pb.StagingWriteRequest(table=b"t"), (BAD, "id must be")),
         Case("Staging/Write", "no keys", pb.StagingWriteRequest(**names)),
         Case("Staging/Commit", "no keys", commit, (PRECONDITION, "max_deleted: the replacement")),
