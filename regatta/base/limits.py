@@ -438,7 +438,7 @@ rollback_attempts_max = 3  # of a transaction whose keys expire; then it is stag
 # Replacements of tables, and quotas.
 replacement_operations_max = 10_000  # in one request
 staging_step_keys = 2000  # copied or rolled back by one entry: about 2 ms of the data thread
-staging_steps_pending_max = 4  # of those entries
+staging_steps_pending_max = 2  # of those entries; writes to other tables wait behind them
 swap_revisions_reserved = 10_000  # for writes during the staging; the swap skips the rest
 swap_attempts_max = 30
 refill_idle_s_max = 3600.0  # without a step, the staged table of a Kafka topic is discarded
