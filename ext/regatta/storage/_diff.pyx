@@ -16,7 +16,7 @@ from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor
 from regatta.storage._lock_keys cimport is_lock
 from regatta.storage._pairs cimport logical_size
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
-from regatta.storage._record cimport Record, is_lease_key, record_open
+from regatta.storage._record cimport Record, is_lease_key, record_open, record_parse
 from regatta.storage._scan cimport (
     KEY_ABSENT, Query, Scan, compare_bytes, scan_begin, scan_end, scan_look_back, scan_next,
     write_pair,
@@ -158,7 +158,7 @@ cdef class DiffScan:
         if (before != NULL and after != NULL and before.value.mv_data == after.value.mv_data
                 or before == after):
             return 0            # the same record, or none
-        if (before != NULL and record_open(&before.key, &before.value, &old) < 0
+        if (before != NULL and self._open_old(before, &old) < 0
                 or after != NULL and record_open(&after.key, &after.value, &new) < 0):
             return UNDO_DAMAGED
         if before != NULL and after != NULL and is_same(&old, &new) and not self._has_other_ttl(&old, &new):
@@ -175,6 +175,12 @@ cdef class DiffScan:
         if after != NULL and is_lock(key, &new) and old.create_revision != new.create_revision:
             after = NULL
         return self._roll_back(key, before, &old, after, &new)
+
+    cdef inline int _open_old(self, const Scan *before, Record *old) noexcept nogil:
+        """Parse a record of the first side. One that is only counted needs no verification."""
+        if self.has_writes or self.listed_left:
+            return record_open(&before.key, &before.value, old)
+        return record_parse(&before.value, old)
 
     cdef inline bint _has_other_ttl(self, const Record *old, const Record *new) noexcept nogil:
         """Return whether two expiry times count as different. A rollback does not undo renewals."""

@@ -22,6 +22,8 @@ cdef struct Rebase:
     MDB_cursor *source          # for the table
     bint is_at_key              # the last key was found in the table
     MDB_cursor *target          # for the staged table
+    bint has_stored
+    bint appends                # the keys so far were stored at the end of the database
 
 # Call rebase_close afterwards, also after an error.
 cdef int rebase_open(Rebase *rebase, MDB_txn *txn, MDB_dbi data, const Group *group, Table *staged,

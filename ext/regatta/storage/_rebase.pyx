@@ -6,7 +6,7 @@ from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
 from regatta.base.wire._command cimport plain_pair
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, cursor_put
 from regatta.storage._lmdb_h cimport (
-    MDB_KEYEXIST, MDB_NEXT, MDB_NOOVERWRITE, MDB_NOTFOUND, MDB_RESERVE, MDB_SET_KEY, MDB_SET_RANGE, MDB_val,
+    MDB_APPEND, MDB_KEYEXIST, MDB_NEXT, MDB_NOOVERWRITE, MDB_NOTFOUND, MDB_RESERVE, MDB_SET_KEY, MDB_SET_RANGE, MDB_val,
 )
 from regatta.storage._pairs cimport count_record, pair_index, pairs_delete, step_weight
 from regatta.storage._record cimport (
@@ -21,7 +21,7 @@ cdef enum:
 
 cdef int rebase_open(Rebase *rebase, MDB_txn *txn, MDB_dbi data, const Group *group, Table *staged,
                      uint64_t revision) noexcept nogil:
-    rebase[0] = Rebase(txn, data, group, staged, revision, False, NULL, False, NULL)
+    rebase[0] = Rebase(txn, data, group, staged, revision, False, NULL, False, NULL, False, False)
     return cursor_open(txn, data, &rebase.source) or cursor_open(txn, data, &rebase.target)
 
 
@@ -80,7 +80,11 @@ cdef int _store(Rebase *rebase, Slice key, const Record *record) noexcept nogil:
     cdef size_t size = record_size(record)
     cdef MDB_val stored, room = MDB_val(size, NULL)
     stored_key(key_bytes, rebase.staged.id, key, &stored)
-    cdef int code = cursor_put(rebase.target, &stored, &room, MDB_NOOVERWRITE | MDB_RESERVE)
+    # An append needs no search, and does not copy a full page to split it.
+    cdef int code = cursor_put(rebase.target, &stored, &room, MDB_APPEND | MDB_RESERVE) if rebase.appends else MDB_KEYEXIST
+    if code == MDB_KEYEXIST:
+        rebase.appends = False
+        code = cursor_put(rebase.target, &stored, &room, MDB_NOOVERWRITE | MDB_RESERVE)
     if code == MDB_KEYEXIST:
         room = MDB_val(size, NULL)
         code = rebase_delete(rebase, key) or cursor_put(rebase.target, &stored, &room, MDB_RESERVE)
@@ -88,7 +92,10 @@ cdef int _store(Rebase *rebase, Slice key, const Record *record) noexcept nogil:
         return code
     record_write(&stored, &room, record)
     count_record(rebase.staged, &stored, &room, record)
-    return pair_index(rebase.target, rebase.staged.id, key, record)
+    if not rebase.has_stored:
+        code = cursor_get(rebase.target, &stored, &room, MDB_NEXT)
+        rebase.has_stored, rebase.appends = True, code == MDB_NOTFOUND
+    return (0 if rebase.appends else code) or pair_index(rebase.target, rebase.staged.id, key, record)
 
 
 cdef int rebase_delete(Rebase *rebase, Slice key) noexcept nogil:

@@ -116,11 +116,13 @@ def pairs_in(batch):
     return [(put.key, put.value) for put in puts]
 
 
-def test_parts_of_a_batch_are_in_key_order():
+@pytest.mark.parametrize("letters", [b"\0\xff", bytes(range(256))], ids=["two", "all"])
+@pytest.mark.parametrize("others", [[], [b"a"]], ids=["shared prefix", "equal heads"])
+def test_parts_of_a_batch_are_in_key_order(letters, others):
     chance = Random(1)
     for prefix in (b"", b"user:", b"k" * 30):
-        keys = [
-            prefix + bytes(chance.choices(b"\0\xff", k=chance.randint(1, 12))) for _ in range(500)
+        keys = others + [
+            prefix + bytes(chance.choices(letters, k=chance.randint(1, 12))) for _ in range(499)
         ]
         pairs, batch = [(key, b"%d" % at) for at, key in enumerate(keys)], Batch(500, 1 << 20)
         batch.take(puts_of(pairs), 0)

@@ -235,10 +235,15 @@ cdef int _restore_merge(Slice message, Restore *restore) noexcept nogil:
                 restore.incarnation = field.bytes
 
 
+# Copying it is faster than the string instruction that compilers choose for a memset of this size.
+cdef Operation NO_OPERATION
+memset(&NO_OPERATION, 0, sizeof(Operation))
+
+
 cdef int operation_decode(Slice message, Operation *operation) noexcept nogil:
     cdef Field field
     cdef int code
-    memset(operation, 0, sizeof(Operation))
+    operation[0] = NO_OPERATION
     if _plain_put_decode(message.data, message.data + message.size, operation):
         return 0
     while True:

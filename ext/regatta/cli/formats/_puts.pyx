@@ -2,7 +2,7 @@
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from libc.stdlib cimport calloc, free, malloc, qsort
-from libc.string cimport memcmp, memcpy
+from libc.string cimport memcmp, memcpy, memset
 
 from regatta.base.wire._buffer cimport buffer_append, buffer_free, buffer_reserve
 from regatta.base.wire._reader cimport Slice
@@ -12,6 +12,9 @@ cdef extern from "Python.h":
     ctypedef struct PyHash_FuncDef:
         Py_hash_t (*hash)(const void *, Py_ssize_t) noexcept
     PyHash_FuncDef *PyHash_GetFuncDef()
+
+cdef extern from *:
+    void __builtin_prefetch(const void *address)
 
 cdef enum:
     # Protobuf tags: the field number and the wire type.
@@ -23,6 +26,8 @@ cdef enum:
 
 cdef enum:
     PUT_OVERHEAD_BYTES = 24     # enough for the tags, sizes and TTL of a usual put
+    RADIX_COUNT_MIN = 24        # fewer keys are sorted by comparison
+    PREFETCHED = 8              # puts of lookahead, since a window is larger than the CPU's cache
 
 # Python's hash function is seeded, so no file can make its keys collide.
 cdef PyHash_FuncDef *HASH = PyHash_GetFuncDef()
@@ -57,6 +62,32 @@ cdef int place_order(const void *one, const void *other) noexcept nogil:
     return key_order(Slice(first.key, first.key_size), Slice(second.key, second.key_size))
 
 
+cdef void sort_places(Place *places, size_t count, int shift) noexcept nogil:
+    """Sort keys whose heads are equal above the byte at *shift*: a radix sort, in place."""
+    cdef size_t[256] ends, unsorted
+    cdef size_t at, digit, begin = 0
+    cdef uint8_t found
+    if count < RADIX_COUNT_MIN or shift < 0:
+        qsort(places, count, sizeof(Place), place_order)
+        return
+    memset(ends, 0, sizeof(ends))
+    for at in range(count):
+        ends[<uint8_t>(places[at].head >> shift)] += 1
+    for digit in range(256):
+        unsorted[digit] = begin
+        ends[digit] = begin = begin + ends[digit]
+    begin = 0
+    for digit in range(256):
+        while unsorted[digit] < ends[digit]:
+            at = unsorted[digit]
+            found = <uint8_t>(places[at].head >> shift)
+            places[at], places[unsorted[found]] = places[unsorted[found]], places[at]
+            unsorted[found] += 1
+        if ends[digit] - begin > 1:
+            sort_places(places + begin, ends[digit] - begin, shift - 8)
+        begin = ends[digit]
+
+
 cdef Place *sorted_places(Puts puts) except NULL:
     """Return the keys in ascending order. The caller frees the array."""
     cdef Place *places = <Place *>malloc((puts.count + 1) * sizeof(Place))
@@ -77,8 +108,16 @@ cdef Place *sorted_places(Puts puts) except NULL:
             places[index].head <<= 8
             places[index].head |= places[index].key[at] if at < places[index].key_size else 0
     with nogil:
-        qsort(places, puts.count, sizeof(Place), place_order)
+        sort_places(places, puts.count, 56)
     return places
+
+
+cdef inline void prefetch(Puts puts, const Place *place) noexcept:
+    """Load a put's entry and its first three cache lines."""
+    cdef size_t offset
+    __builtin_prefetch(puts.entry(place.index))
+    for offset in range(0, 3 * 64, 64):
+        __builtin_prefetch(<const void *>(<size_t>place.key + offset))
 
 
 cdef class Puts:
@@ -187,6 +226,8 @@ cdef class Batch:
     def take(self, Puts source not None, size_t start):
         cdef Py_ssize_t index = start
         while index < source.count and self._puts.count < self._keys_max and self._bytes_left:
+            if index + PREFETCHED < source.count:
+                __builtin_prefetch(&self._slots[source.entry(index + PREFETCHED).hash & self._mask])
             self._add(source, source.entry(index)[0])
             index += 1
         return index
@@ -219,6 +260,8 @@ cdef class Batch:
                 if part is None or part._puts.count >= keys_max or not part._bytes_left:
                     part = Batch(keys_max, bytes_max)
                     parts.append(part)
+                if index + PREFETCHED < self._puts.count:
+                    prefetch(self._puts, &places[index + PREFETCHED])
                 part._add(self._puts, self._puts.entry(places[index].index)[0])
         finally:
             free(places)
