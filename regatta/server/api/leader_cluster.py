@@ -45,8 +45,7 @@ from regatta.replication.successors import Successors
 from regatta.replication.switchover import Switchovers
 from regatta.server.api.call_context import Context
 from regatta.server.api.service import Policy
-from regatta.tables.engine import Engine, check_fields
-from regatta.tables.history.revisions import line_with, newest_revision
+from regatta.tables.engine import Engine, check_fields, line_with, newest_revision
 
 
 def decode_follow(message: bytes) -> FollowRequest:

@@ -43,7 +43,7 @@ def test_history_names_topic_as_author(tmp_path: Path, cluster: MockCluster) -> 
             for count, value in enumerate((b"1", None), 1):
                 cluster.produce(TOPIC, [(b"key", value)])
                 await wait_until_async(lambda count=count: position(engine).next == count)
-            service, caller = HistoryService(engine), Context([], "", None)
+            service, caller = HistoryService(engine, frozenset([TABLE])), Context([], "", None)
             found = await service.changes(ChangesRequest(table=TABLE, key=b"key"), caller)
             changes = [(one.kind, one.author) for one in found.changes if one.key]
             author = f"kafka:{TOPIC}"

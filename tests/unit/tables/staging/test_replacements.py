@@ -9,13 +9,14 @@ from regatta.base import limits
 from regatta.base.errors import Aborted, FailedPrecondition, InvalidArgument, ResourceExhausted
 from regatta.pb.members_pb2 import STAGING_PURPOSES
 from regatta.pb.mvcc_pb2 import Command, KeyValue
+from regatta.pb.regatta_pb2 import StagingCheckRequest
 from regatta.tables.staging.abandoned import cancel_abandoned, unfinished
 from regatta.tables.staging.policy import Purpose
 from regatta.tables.staging.staged_table import StagedTable
 from tests.unit.cluster.replica.nodes import TABLE, pairs, put, write
 from tests.unit.storage.key_spaces import etcd_put, grant, revoke
 from tests.unit.tables.backups.streams import backup, put_back
-from tests.unit.tables.history.scenes import history_bytes
+from tests.unit.tables.history.scenes import caller, history_bytes
 from tests.unit.tables.replacement.running import on_engine
 from tests.unit.tables.replacement.staged import Staged, counts
 from tests.unit.tables.staging.scene import (
@@ -113,14 +114,15 @@ async def test_dry_runs_run_side_by_side(engine):
 
 
 @on_engine
-async def test_dry_run_without_keys_checks_the_precedence(engine):
+async def test_check_follows_the_precedence(engine):
+    check, request = Staged(engine).service.check, StagingCheckRequest(table=TABLE)
     await fill(engine)
     paused = Paused(engine, put_back(engine, await backup(engine)), is_swap)
     await paused.reach()
     with pytest.raises(FailedPrecondition, match="is unfinished"):
-        await Staged(engine).commit(dry_run=True)
+        await check(request, caller())
     await paused.finish()
-    assert not (await Staged(engine).commit(dry_run=True)).header.revision
+    assert not (await check(request, caller())).header.revision
 
 
 @pytest.mark.parametrize("dry_run", [False, True])
