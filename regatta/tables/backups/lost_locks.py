@@ -16,6 +16,7 @@ from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.storage import ReadSnapshot
 from regatta.storage._history_reads import era_before
 from regatta.storage._leases import lock_keys, read_lease
+from regatta.storage.eras import Era
 from regatta.storage.leases import lease_key
 from regatta.tables.staging.staged_table import StagedTable, retry_s, wait_for
 
@@ -26,6 +27,7 @@ class HeldLocks(NamedTuple):
     """The locks of the table that a restore replaces."""
 
     table_id: int
+    era: Era
     holders: dict[bytes, int]
 
 
@@ -34,16 +36,20 @@ def held_locks(staged: StagedTable) -> HeldLocks | None:
     with suppress(DataLoss), staged.engine.snapshot() as snapshot:
         table = staged.table(snapshot)
         if table and table.meta.key_space.changed:
-            return HeldLocks(table.table_id, holders(snapshot, table.table_id))
+            return HeldLocks(table.table_id, table.era, holders(snapshot, table.table_id))
     return None
 
 
-async def revoke_lost_locks(staged: StagedTable, before: HeldLocks) -> None:
-    """Revoke the leases after the swap. Errors are logged, since the table has been restored."""
+async def revoke_lost_locks(staged: StagedTable, before: HeldLocks, taken_ms: int) -> None:
+    """Revoke the leases after the swap to a backup from *taken_ms*. Errors are only logged."""
     try:
-        for lease in await asyncio.to_thread(displaced_holders, staged, before):
+        for lease in await asyncio.to_thread(displaced_holders, staged, before, taken_ms):
             with suppress(NotFound):
                 await revoke(staged, lease)
+                log.warning(
+                    "revoked lease %x, which has lost a lock in the restore of table %s",
+                    *(lease, table_name(staged.name)),
+                )
     except RegattaError as error:
         log.error(
             "cannot revoke the leases of the locks that table %s had before its restore, so "
@@ -52,15 +58,17 @@ async def revoke_lost_locks(staged: StagedTable, before: HeldLocks) -> None:
         )
 
 
-def displaced_holders(staged: StagedTable, before: HeldLocks) -> list[int]:
+def displaced_holders(staged: StagedTable, before: HeldLocks, taken_ms: int) -> list[int]:
     """Return the leases that the swap has kept without a lock that they held. Runs in a thread."""
     with staged.engine.snapshot() as snapshot:
         if (table := staged.table(snapshot)) is None:
             return []
-        old, ended = before.holders, era_before(snapshot, staged.name)
+        ended = era_before(snapshot, staged.name)
         if ended and ended.table_id == before.table_id:  # it has those of the last moment, too
-            old = holders(snapshot, ended.table_id)
-        lost = old.items() - holders(snapshot, table.table_id).items()
+            before = HeldLocks(ended.table_id, ended.era, holders(snapshot, ended.table_id))
+        if max(before.era.changed_ms, before.era.floor_ms) < taken_ms:
+            return []  # the table was an older copy, whose holders have released their locks since
+        lost = before.holders.items() - holders(snapshot, table.table_id).items()
         return sorted({lease for _, lease in lost if read_lease(snapshot, table.table_id, lease)})
 
 

@@ -162,7 +162,7 @@ async def finish(staged: StagedTable, info: RestoreInfo, floor: int) -> RestoreR
     shift = ExpiryShift(staged, stored.key_count, info.taken_ms)
     await staged.finish(Command(revision_floor=floor), shift.run)
     if locks is not None:
-        await asyncio.shield(revoke_lost_locks(staged, locks))
+        await asyncio.shield(revoke_lost_locks(staged, locks, info.taken_ms))
     with staged.engine.snapshot() as snapshot:
         table = staged.table(snapshot)
     revision = table.local_revision if table else 0

@@ -15,7 +15,7 @@ from tests.unit.cluster.replica.nodes import TABLE, write
 from tests.unit.storage.key_spaces import etcd_put
 from tests.unit.tables.backups.streams import backup, put_back, with_end
 from tests.unit.tables.replacement.running import on_engine
-from tests.unit.tables.staging.scene import LOCKS, Paused, delete, fill, observe
+from tests.unit.tables.staging.scene import LOCKS, Paused, delete, fill, now_ms, observe
 
 # What happens after the backup, in which lease A holds a lock and B waits; the remaining leases.
 LATER = {
@@ -38,11 +38,26 @@ async def test_holder_loses_its_lease_with_its_lock(engine, later, when):
     if when == "without history":
         await engine.tables.set_retention(TABLE, HISTORY_OFF)
     kind = Command.FINISH_RESTORE if when == "during the swap" else Command.PUT_BATCH
-    paused = Paused(engine, put_back(engine, chunks), lambda command: command.type == kind)
+    restoring = put_back(engine, chunks, taken_ms=now_ms())
+    paused = Paused(engine, restoring, lambda command: command.type == kind)
     assert await paused.reach()
     await write(engine, *commands)
     assert await paused.finish() > 0
     assert set(map(lease_of, observe(engine).leases)) == remaining
+
+
+@pytest.mark.parametrize("retention_ms", [0, HISTORY_OFF], ids=["history", "no history"])
+@on_engine
+async def test_newer_backup_revokes_nothing(engine, retention_ms):
+    await fill(engine)
+    await engine.tables.set_retention(TABLE, retention_ms)
+    chunks, expected = await backup(engine), observe(engine)
+    await write(engine, etcd_put(b"released/a", lease=0xA))
+    await asyncio.sleep(5)
+    taken_ms = now_ms()
+    await asyncio.sleep(5)
+    await put_back(engine, chunks, taken_ms=taken_ms)
+    assert observe(engine).records.keys() == expected.records.keys()
 
 
 @pytest.mark.parametrize("restore_id", [b"", bytes(16)], ids=["without an id", "with an id"])
