@@ -26,7 +26,7 @@ from regatta.pb import mvcc_pb2 as regatta_dot_pb_dot_mvcc__pb2
 from regatta.pb import regatta_pb2 as regatta_dot_pb_dot_regatta__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1aregatta/pb/following.proto\x12\x14regatta.following.v1\x1a\x15regatta/pb/mvcc.proto\x1a\x18regatta/pb/regatta.proto\"p\n\x0e\x46orwardRequest\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x11\n\toperation\x18\x02 \x01(\t\x12\x0f\n\x07request\x18\x03 \x01(\x0c\x12\x15\n\rforwarded_for\x18\x04 \x01(\x0c\x12\x14\n\x0c\x66orwarded_by\x18\x05 \x01(\x0c\"c\n\x0f\x46orwardResponse\x12\x10\n\x08response\x18\x01 \x01(\x0c\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x0c\n\x04\x63ode\x18\x03 \x01(\r\x12\r\n\x05\x65rror\x18\x04 \x01(\t\x12\x0f\n\x07\x64\x65tails\x18\x05 \x01(\x0c\"\xf0\x01\n\rTablePosition\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x13\n\x0bincarnation\x18\x02 \x01(\x0c\x12\x10\n\x08revision\x18\x03 \x01(\x04\x12\x10\n\x08\x63hecksum\x18\x04 \x01(\r\x12\x33\n\nlast_write\x18\x05 \x01(\x0b\x32\x1f.regatta.following.v1.LastWrite\x12\x35\n\x0blast_change\x18\x06 \x01(\x0b\x32 .regatta.following.v1.LastChange\x12+\n\x07options\x18\x07 \x01(\x0b\x32\x1a.mvcc.v1.TableMeta.Options\"F\n\nLastChange\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x13\n\x0b\x65\x61rliest_ms\x18\x02 \x01(\x04\x12\x11\n\tlatest_ms\x18\x03 \x01(\x04\"1\n\tLastWrite\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x12\n\nwritten_ms\x18\x02 \x01(\x04\"\x92\x02\n\rFollowRequest\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\x12\x36\n\tpositions\x18\x02 \x03(\x0b\x32#.regatta.following.v1.TablePosition\x12\x0e\n\x06origin\x18\x03 \x01(\x0c\x12\x18\n\x10knows_added_ttls\x18\x04 \x01(\x08\x12\x18\n\x10knows_key_spaces\x18\x05 \x01(\x08\x12\x0e\n\x06tables\x18\x06 \x03(\x0c\x12\x10\n\x08\x64\x65lay_ms\x18\x07 \x01(\x04\x12\x18\n\x10undelayed_tables\x18\x08 \x03(\x0c\x12\x11\n\tsuccessor\x18\t \x01(\x0c\x12\x11\n\taddresses\x18\n \x03(\t\x12\x12\n\ngeneration\x18\x0b \x01(\x04\"\xb7\x07\n\x0e\x46ollowResponse\x12\x0c\n\x04path\x18\x01 \x03(\x0c\x12:\n\x06tables\x18\x02 \x03(\x0b\x32*.regatta.following.v1.FollowResponse.Table\x12\x15\n\x08\x61s_of_ms\x18\x03 \x01(\x12H\x00\x88\x01\x01\x12;\n\x07\x62\x61tches\x18\x04 \x03(\x0b\x32*.regatta.following.v1.FollowResponse.Batch\x12\x36\n\x04\x65nds\x18\x05 \x03(\x0b\x32(.regatta.following.v1.FollowResponse.End\x12\x16\n\tlisted_ms\x18\x06 \x01(\x12H\x01\x88\x01\x01\x12\x16\n\x0eorigin_time_ms\x18\x07 \x01(\x03\x12\r\n\x05names\x18\x08 \x03(\t\x12\x12\n\ngeneration\x18\t \x01(\x04\x12\x43\n\x0bundo_points\x18\n \x03(\x0b\x32..regatta.following.v1.FollowResponse.UndoPoint\x1a\xad\x02\n\x05Table\x12\x0c\n\x04name\x18\x01 \x01(\x0c\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x12\n\nis_deleted\x18\x03 \x01(\x08\x12\x19\n\x11promoted_revision\x18\x04 \x01(\x04\x12!\n\x14history_retention_ms\x18\x05 \x01(\x04H\x00\x88\x01\x01\x12\x15\n\x08\x61s_of_ms\x18\x06 \x01(\x12H\x01\x88\x01\x01\x12\x0f\n\x07problem\x18\x07 \x01(\t\x12\x10\n\x08\x64\x65lay_ms\x18\x08 \x01(\x04\x12\x13\n\x0bquota_bytes\x18\t \x01(\x04\x12\x12\n\nquota_keys\x18\n \x01(\r\x12\x17\n\x0foldest_revision\x18\x0b \x01(\x04\x12\x10\n\x08is_empty\x18\x0c \x01(\x08\x42\x17\n\x15_history_retention_msB\x0b\n\t_as_of_ms\x1a]\n\x05\x42\x61tch\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x10\n\x08previous\x18\x02 \x01(\x04\x12\x10\n\x08revision\x18\x03 \x01(\x04\x12\x10\n\x08\x63hecksum\x18\x04 \x01(\r\x12\x0f\n\x07\x65ntries\x18\x05 \x01(\x0c\x1a:\n\x03\x45nd\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x14\n\x0chas_diverged\x18\x02 \x01(\x08\x12\x0e\n\x06reason\x18\x03 \x01(\t\x1aQ\n\tUndoPoint\x12\x0c\n\x04name\x18\x01 \x01(\x0c\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x10\n\x08until_ms\x18\x03 \x01(\x04\x12\x12\n\nbyte_count\x18\x04 \x01(\x04\x42\x0b\n\t_as_of_msB\x0c\n\n_listed_ms\"\xe5\x01\n\x0b\x43opyRequest\x12\x35\n\x08position\x18\x01 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x10\n\x08last_key\x18\x02 \x01(\x0c\x12\x0e\n\x06origin\x18\x03 \x01(\x0c\x12\x32\n\x05known\x18\x04 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x18\n\x10knows_added_ttls\x18\x05 \x01(\x08\x12\x18\n\x10knows_key_spaces\x18\x06 \x01(\x08\x12\x15\n\rstops_at_swap\x18\x07 \x01(\x08\"\x84\x03\n\x0c\x43opyResponse\x12\x35\n\x08position\x18\x01 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x0f\n\x07\x65ntries\x18\x02 \x01(\x0c\x12\r\n\x05pairs\x18\x03 \x01(\x0c\x12\x10\n\x08last_key\x18\x04 \x01(\x0c\x12\x0f\n\x07is_last\x18\x05 \x01(\x08\x12\x11\n\tkey_count\x18\x06 \x01(\x04\x12\x16\n\x0eknown_revision\x18\x07 \x01(\x04\x12\x16\n\x0eknown_checksum\x18\x08 \x01(\r\x12\x17\n\x0foldest_revision\x18\t \x01(\x04\x12.\n\tkey_space\x18\n \x01(\x0b\x32\x1b.mvcc.v1.TableMeta.KeySpace\x12\x14\n\x0cunchanged_ms\x18\x0b \x01(\x04\x12\"\n\x07\x63hanged\x18\x0f \x03(\x0b\x32\x11.mvcc.v1.KeyRange\x12\x1d\n\x03gap\x18\x10 \x01(\x0b\x32\x10.mvcc.v1.CopyGap\x12\x15\n\ris_as_of_swap\x18\x11 \x01(\x08\"Y\n\x0e\x44igestsRequest\x12\x35\n\x08position\x18\x01 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x10\n\x08last_key\x18\x02 \x01(\x0c\"F\n\x0f\x44igestsResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x0f\n\x07\x64igests\x18\x02 \x03(\x06\x12\x10\n\x08last_key\x18\x03 \x01(\x0c\"\x87\x02\n\rReportRequest\x12\x0c\n\x04node\x18\x01 \x01(\x04\x12;\n\x03own\x18\x02 \x01(\x0b\x32..regatta.v1.ReplicationStatusResponse.Follower\x12=\n\x05\x62\x65low\x18\x03 \x03(\x0b\x32..regatta.v1.ReplicationStatusResponse.Follower\x12\x10\n\x08has_left\x18\x04 \x01(\x08\x12\x32\n\tsuccessor\x18\x05 \x01(\x0b\x32\x1f.regatta.following.v1.Successor\x12\x0e\n\x06origin\x18\x06 \x01(\x0c\x12\x16\n\x0eorigin_time_ms\x18\x07 \x01(\x03\"\x10\n\x0eReportResponse\"W\n\tSuccessor\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\x12\x11\n\taddresses\x18\x02 \x03(\t\x12\x12\n\nis_trusted\x18\x03 \x01(\x08\x12\x12\n\ngeneration\x18\x04 \x01(\x04\"\x11\n\x0fIdentifyRequest\"t\n\x10IdentifyResponse\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\x12\x10\n\x08may_read\x18\x02 \x01(\x08\x12\x11\n\tmay_write\x18\x03 \x01(\x08\x12\x16\n\x0e\x61\x63\x63\x65pts_writes\x18\x04 \x01(\x08\x12\x12\n\ngeneration\x18\x05 \x01(\x04\"V\n\x0fHandOverRequest\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\x12\x11\n\taddresses\x18\x02 \x03(\t\x12\x0e\n\x06tables\x18\x03 \x03(\x0c\x12\x0f\n\x07resumes\x18\x04 \x01(\x08\"\xa7\x01\n\x10HandOverResponse\x12\x0e\n\x06origin\x18\x01 \x01(\x0c\x12\x36\n\tpositions\x18\x02 \x03(\x0b\x32#.regatta.following.v1.TablePosition\x12\x16\n\x0erevision_floor\x18\x03 \x01(\x04\x12\x0c\n\x04name\x18\x04 \x01(\t\x12\x11\n\tpaused_ms\x18\x05 \x01(\x04\x12\x12\n\ngeneration\x18\x06 \x01(\x04\x32\xe7\x04\n\x06Leader\x12U\n\x06\x46ollow\x12#.regatta.following.v1.FollowRequest\x1a$.regatta.following.v1.FollowResponse0\x01\x12O\n\x04\x43opy\x12!.regatta.following.v1.CopyRequest\x1a\".regatta.following.v1.CopyResponse0\x01\x12V\n\x07\x44igests\x12$.regatta.following.v1.DigestsRequest\x1a%.regatta.following.v1.DigestsResponse\x12S\n\x06Report\x12#.regatta.following.v1.ReportRequest\x1a$.regatta.following.v1.ReportResponse\x12R\n\x06Locate\x12#.regatta.following.v1.TablePosition\x1a#.regatta.following.v1.TablePosition\x12Y\n\x08Identify\x12%.regatta.following.v1.IdentifyRequest\x1a&.regatta.following.v1.IdentifyResponse\x12Y\n\x08HandOver\x12%.regatta.following.v1.HandOverRequest\x1a&.regatta.following.v1.HandOverResponse2^\n\x04\x45tcd\x12V\n\x07\x46orward\x12$.regatta.following.v1.ForwardRequest\x1a%.regatta.following.v1.ForwardResponseB\x0cZ\nregatta/pbb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1aregatta/pb/following.proto\x12\x14regatta.following.v1\x1a\x15regatta/pb/mvcc.proto\x1a\x18regatta/pb/regatta.proto\"p\n\x0e\x46orwardRequest\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x11\n\toperation\x18\x02 \x01(\t\x12\x0f\n\x07request\x18\x03 \x01(\x0c\x12\x15\n\rforwarded_for\x18\x04 \x01(\x0c\x12\x14\n\x0c\x66orwarded_by\x18\x05 \x01(\x0c\"c\n\x0f\x46orwardResponse\x12\x10\n\x08response\x18\x01 \x01(\x0c\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x0c\n\x04\x63ode\x18\x03 \x01(\r\x12\r\n\x05\x65rror\x18\x04 \x01(\t\x12\x0f\n\x07\x64\x65tails\x18\x05 \x01(\x0c\"\x8e\x02\n\rTablePosition\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x13\n\x0bincarnation\x18\x02 \x01(\x0c\x12\x10\n\x08revision\x18\x03 \x01(\x04\x12\x10\n\x08\x63hecksum\x18\x04 \x01(\r\x12\x33\n\nlast_write\x18\x05 \x01(\x0b\x32\x1f.regatta.following.v1.LastWrite\x12\x35\n\x0blast_change\x18\x06 \x01(\x0b\x32 .regatta.following.v1.LastChange\x12+\n\x07options\x18\x07 \x01(\x0b\x32\x1a.mvcc.v1.TableMeta.Options\x12\x1c\n\x14\x65\x61rlier_incarnations\x18\x08 \x03(\x0c\"F\n\nLastChange\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x13\n\x0b\x65\x61rliest_ms\x18\x02 \x01(\x04\x12\x11\n\tlatest_ms\x18\x03 \x01(\x04\"1\n\tLastWrite\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x12\n\nwritten_ms\x18\x02 \x01(\x04\"\x92\x02\n\rFollowRequest\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\x12\x36\n\tpositions\x18\x02 \x03(\x0b\x32#.regatta.following.v1.TablePosition\x12\x0e\n\x06origin\x18\x03 \x01(\x0c\x12\x18\n\x10knows_added_ttls\x18\x04 \x01(\x08\x12\x18\n\x10knows_key_spaces\x18\x05 \x01(\x08\x12\x0e\n\x06tables\x18\x06 \x03(\x0c\x12\x10\n\x08\x64\x65lay_ms\x18\x07 \x01(\x04\x12\x18\n\x10undelayed_tables\x18\x08 \x03(\x0c\x12\x11\n\tsuccessor\x18\t \x01(\x0c\x12\x11\n\taddresses\x18\n \x03(\t\x12\x12\n\ngeneration\x18\x0b \x01(\x04\"\xb7\x07\n\x0e\x46ollowResponse\x12\x0c\n\x04path\x18\x01 \x03(\x0c\x12:\n\x06tables\x18\x02 \x03(\x0b\x32*.regatta.following.v1.FollowResponse.Table\x12\x15\n\x08\x61s_of_ms\x18\x03 \x01(\x12H\x00\x88\x01\x01\x12;\n\x07\x62\x61tches\x18\x04 \x03(\x0b\x32*.regatta.following.v1.FollowResponse.Batch\x12\x36\n\x04\x65nds\x18\x05 \x03(\x0b\x32(.regatta.following.v1.FollowResponse.End\x12\x16\n\tlisted_ms\x18\x06 \x01(\x12H\x01\x88\x01\x01\x12\x16\n\x0eorigin_time_ms\x18\x07 \x01(\x03\x12\r\n\x05names\x18\x08 \x03(\t\x12\x12\n\ngeneration\x18\t \x01(\x04\x12\x43\n\x0bundo_points\x18\n \x03(\x0b\x32..regatta.following.v1.FollowResponse.UndoPoint\x1a\xad\x02\n\x05Table\x12\x0c\n\x04name\x18\x01 \x01(\x0c\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x12\n\nis_deleted\x18\x03 \x01(\x08\x12\x19\n\x11promoted_revision\x18\x04 \x01(\x04\x12!\n\x14history_retention_ms\x18\x05 \x01(\x04H\x00\x88\x01\x01\x12\x15\n\x08\x61s_of_ms\x18\x06 \x01(\x12H\x01\x88\x01\x01\x12\x0f\n\x07problem\x18\x07 \x01(\t\x12\x10\n\x08\x64\x65lay_ms\x18\x08 \x01(\x04\x12\x13\n\x0bquota_bytes\x18\t \x01(\x04\x12\x12\n\nquota_keys\x18\n \x01(\r\x12\x17\n\x0foldest_revision\x18\x0b \x01(\x04\x12\x10\n\x08is_empty\x18\x0c \x01(\x08\x42\x17\n\x15_history_retention_msB\x0b\n\t_as_of_ms\x1a]\n\x05\x42\x61tch\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x10\n\x08previous\x18\x02 \x01(\x04\x12\x10\n\x08revision\x18\x03 \x01(\x04\x12\x10\n\x08\x63hecksum\x18\x04 \x01(\r\x12\x0f\n\x07\x65ntries\x18\x05 \x01(\x0c\x1a:\n\x03\x45nd\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x14\n\x0chas_diverged\x18\x02 \x01(\x08\x12\x0e\n\x06reason\x18\x03 \x01(\t\x1aQ\n\tUndoPoint\x12\x0c\n\x04name\x18\x01 \x01(\x0c\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x10\n\x08until_ms\x18\x03 \x01(\x04\x12\x12\n\nbyte_count\x18\x04 \x01(\x04\x42\x0b\n\t_as_of_msB\x0c\n\n_listed_ms\"\xe5\x01\n\x0b\x43opyRequest\x12\x35\n\x08position\x18\x01 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x10\n\x08last_key\x18\x02 \x01(\x0c\x12\x0e\n\x06origin\x18\x03 \x01(\x0c\x12\x32\n\x05known\x18\x04 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x18\n\x10knows_added_ttls\x18\x05 \x01(\x08\x12\x18\n\x10knows_key_spaces\x18\x06 \x01(\x08\x12\x15\n\rstops_at_swap\x18\x07 \x01(\x08\"\x84\x03\n\x0c\x43opyResponse\x12\x35\n\x08position\x18\x01 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x0f\n\x07\x65ntries\x18\x02 \x01(\x0c\x12\r\n\x05pairs\x18\x03 \x01(\x0c\x12\x10\n\x08last_key\x18\x04 \x01(\x0c\x12\x0f\n\x07is_last\x18\x05 \x01(\x08\x12\x11\n\tkey_count\x18\x06 \x01(\x04\x12\x16\n\x0eknown_revision\x18\x07 \x01(\x04\x12\x16\n\x0eknown_checksum\x18\x08 \x01(\r\x12\x17\n\x0foldest_revision\x18\t \x01(\x04\x12.\n\tkey_space\x18\n \x01(\x0b\x32\x1b.mvcc.v1.TableMeta.KeySpace\x12\x14\n\x0cunchanged_ms\x18\x0b \x01(\x04\x12\"\n\x07\x63hanged\x18\x0f \x03(\x0b\x32\x11.mvcc.v1.KeyRange\x12\x1d\n\x03gap\x18\x10 \x01(\x0b\x32\x10.mvcc.v1.CopyGap\x12\x15\n\ris_as_of_swap\x18\x11 \x01(\x08\"Y\n\x0e\x44igestsRequest\x12\x35\n\x08position\x18\x01 \x01(\x0b\x32#.regatta.following.v1.TablePosition\x12\x10\n\x08last_key\x18\x02 \x01(\x0c\"F\n\x0f\x44igestsResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x0f\n\x07\x64igests\x18\x02 \x03(\x06\x12\x10\n\x08last_key\x18\x03 \x01(\x0c\"\x87\x02\n\rReportRequest\x12\x0c\n\x04node\x18\x01 \x01(\x04\x12;\n\x03own\x18\x02 \x01(\x0b\x32..regatta.v1.ReplicationStatusResponse.Follower\x12=\n\x05\x62\x65low\x18\x03 \x03(\x0b\x32..regatta.v1.ReplicationStatusResponse.Follower\x12\x10\n\x08has_left\x18\x04 \x01(\x08\x12\x32\n\tsuccessor\x18\x05 \x01(\x0b\x32\x1f.regatta.following.v1.Successor\x12\x0e\n\x06origin\x18\x06 \x01(\x0c\x12\x16\n\x0eorigin_time_ms\x18\x07 \x01(\x03\"\x10\n\x0eReportResponse\"W\n\tSuccessor\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\x12\x11\n\taddresses\x18\x02 \x03(\t\x12\x12\n\nis_trusted\x18\x03 \x01(\x08\x12\x12\n\ngeneration\x18\x04 \x01(\x04\"\x11\n\x0fIdentifyRequest\"t\n\x10IdentifyResponse\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\x12\x10\n\x08may_read\x18\x02 \x01(\x08\x12\x11\n\tmay_write\x18\x03 \x01(\x08\x12\x16\n\x0e\x61\x63\x63\x65pts_writes\x18\x04 \x01(\x08\x12\x12\n\ngeneration\x18\x05 \x01(\x04\"V\n\x0fHandOverRequest\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\x12\x11\n\taddresses\x18\x02 \x03(\t\x12\x0e\n\x06tables\x18\x03 \x03(\x0c\x12\x0f\n\x07resumes\x18\x04 \x01(\x08\"\xa7\x01\n\x10HandOverResponse\x12\x0e\n\x06origin\x18\x01 \x01(\x0c\x12\x36\n\tpositions\x18\x02 \x03(\x0b\x32#.regatta.following.v1.TablePosition\x12\x16\n\x0erevision_floor\x18\x03 \x01(\x04\x12\x0c\n\x04name\x18\x04 \x01(\t\x12\x11\n\tpaused_ms\x18\x05 \x01(\x04\x12\x12\n\ngeneration\x18\x06 \x01(\x04\x32\xe7\x04\n\x06Leader\x12U\n\x06\x46ollow\x12#.regatta.following.v1.FollowRequest\x1a$.regatta.following.v1.FollowResponse0\x01\x12O\n\x04\x43opy\x12!.regatta.following.v1.CopyRequest\x1a\".regatta.following.v1.CopyResponse0\x01\x12V\n\x07\x44igests\x12$.regatta.following.v1.DigestsRequest\x1a%.regatta.following.v1.DigestsResponse\x12S\n\x06Report\x12#.regatta.following.v1.ReportRequest\x1a$.regatta.following.v1.ReportResponse\x12R\n\x06Locate\x12#.regatta.following.v1.TablePosition\x1a#.regatta.following.v1.TablePosition\x12Y\n\x08Identify\x12%.regatta.following.v1.IdentifyRequest\x1a&.regatta.following.v1.IdentifyResponse\x12Y\n\x08HandOver\x12%.regatta.following.v1.HandOverRequest\x1a&.regatta.following.v1.HandOverResponse2^\n\x04\x45tcd\x12V\n\x07\x46orward\x12$.regatta.following.v1.ForwardRequest\x1a%.regatta.following.v1.ForwardResponseB\x0cZ\nregatta/pbb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -39,47 +39,47 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_FORWARDRESPONSE']._serialized_start=215
   _globals['_FORWARDRESPONSE']._serialized_end=314
   _globals['_TABLEPOSITION']._serialized_start=317
-  _globals['_TABLEPOSITION']._serialized_end=557
-  _globals['_LASTCHANGE']._serialized_start=559
-  _globals['_LASTCHANGE']._serialized_end=629
-  _globals['_LASTWRITE']._serialized_start=631
-  _globals['_LASTWRITE']._serialized_end=680
-  _globals['_FOLLOWREQUEST']._serialized_start=683
-  _globals['_FOLLOWREQUEST']._serialized_end=957
-  _globals['_FOLLOWRESPONSE']._serialized_start=960
-  _globals['_FOLLOWRESPONSE']._serialized_end=1911
-  _globals['_FOLLOWRESPONSE_TABLE']._serialized_start=1345
-  _globals['_FOLLOWRESPONSE_TABLE']._serialized_end=1646
-  _globals['_FOLLOWRESPONSE_BATCH']._serialized_start=1648
-  _globals['_FOLLOWRESPONSE_BATCH']._serialized_end=1741
-  _globals['_FOLLOWRESPONSE_END']._serialized_start=1743
-  _globals['_FOLLOWRESPONSE_END']._serialized_end=1801
-  _globals['_FOLLOWRESPONSE_UNDOPOINT']._serialized_start=1803
-  _globals['_FOLLOWRESPONSE_UNDOPOINT']._serialized_end=1884
-  _globals['_COPYREQUEST']._serialized_start=1914
-  _globals['_COPYREQUEST']._serialized_end=2143
-  _globals['_COPYRESPONSE']._serialized_start=2146
-  _globals['_COPYRESPONSE']._serialized_end=2534
-  _globals['_DIGESTSREQUEST']._serialized_start=2536
-  _globals['_DIGESTSREQUEST']._serialized_end=2625
-  _globals['_DIGESTSRESPONSE']._serialized_start=2627
-  _globals['_DIGESTSRESPONSE']._serialized_end=2697
-  _globals['_REPORTREQUEST']._serialized_start=2700
-  _globals['_REPORTREQUEST']._serialized_end=2963
-  _globals['_REPORTRESPONSE']._serialized_start=2965
-  _globals['_REPORTRESPONSE']._serialized_end=2981
-  _globals['_SUCCESSOR']._serialized_start=2983
-  _globals['_SUCCESSOR']._serialized_end=3070
-  _globals['_IDENTIFYREQUEST']._serialized_start=3072
-  _globals['_IDENTIFYREQUEST']._serialized_end=3089
-  _globals['_IDENTIFYRESPONSE']._serialized_start=3091
-  _globals['_IDENTIFYRESPONSE']._serialized_end=3207
-  _globals['_HANDOVERREQUEST']._serialized_start=3209
-  _globals['_HANDOVERREQUEST']._serialized_end=3295
-  _globals['_HANDOVERRESPONSE']._serialized_start=3298
-  _globals['_HANDOVERRESPONSE']._serialized_end=3465
-  _globals['_LEADER']._serialized_start=3468
-  _globals['_LEADER']._serialized_end=4083
-  _globals['_ETCD']._serialized_start=4085
-  _globals['_ETCD']._serialized_end=4179
+  _globals['_TABLEPOSITION']._serialized_end=587
+  _globals['_LASTCHANGE']._serialized_start=589
+  _globals['_LASTCHANGE']._serialized_end=659
+  _globals['_LASTWRITE']._serialized_start=661
+  _globals['_LASTWRITE']._serialized_end=710
+  _globals['_FOLLOWREQUEST']._serialized_start=713
+  _globals['_FOLLOWREQUEST']._serialized_end=987
+  _globals['_FOLLOWRESPONSE']._serialized_start=990
+  _globals['_FOLLOWRESPONSE']._serialized_end=1941
+  _globals['_FOLLOWRESPONSE_TABLE']._serialized_start=1375
+  _globals['_FOLLOWRESPONSE_TABLE']._serialized_end=1676
+  _globals['_FOLLOWRESPONSE_BATCH']._serialized_start=1678
+  _globals['_FOLLOWRESPONSE_BATCH']._serialized_end=1771
+  _globals['_FOLLOWRESPONSE_END']._serialized_start=1773
+  _globals['_FOLLOWRESPONSE_END']._serialized_end=1831
+  _globals['_FOLLOWRESPONSE_UNDOPOINT']._serialized_start=1833
+  _globals['_FOLLOWRESPONSE_UNDOPOINT']._serialized_end=1914
+  _globals['_COPYREQUEST']._serialized_start=1944
+  _globals['_COPYREQUEST']._serialized_end=2173
+  _globals['_COPYRESPONSE']._serialized_start=2176
+  _globals['_COPYRESPONSE']._serialized_end=2564
+  _globals['_DIGESTSREQUEST']._serialized_start=2566
+  _globals['_DIGESTSREQUEST']._serialized_end=2655
+  _globals['_DIGESTSRESPONSE']._serialized_start=2657
+  _globals['_DIGESTSRESPONSE']._serialized_end=2727
+  _globals['_REPORTREQUEST']._serialized_start=2730
+  _globals['_REPORTREQUEST']._serialized_end=2993
+  _globals['_REPORTRESPONSE']._serialized_start=2995
+  _globals['_REPORTRESPONSE']._serialized_end=3011
+  _globals['_SUCCESSOR']._serialized_start=3013
+  _globals['_SUCCESSOR']._serialized_end=3100
+  _globals['_IDENTIFYREQUEST']._serialized_start=3102
+  _globals['_IDENTIFYREQUEST']._serialized_end=3119
+  _globals['_IDENTIFYRESPONSE']._serialized_start=3121
+  _globals['_IDENTIFYRESPONSE']._serialized_end=3237
+  _globals['_HANDOVERREQUEST']._serialized_start=3239
+  _globals['_HANDOVERREQUEST']._serialized_end=3325
+  _globals['_HANDOVERRESPONSE']._serialized_start=3328
+  _globals['_HANDOVERRESPONSE']._serialized_end=3495
+  _globals['_LEADER']._serialized_start=3498
+  _globals['_LEADER']._serialized_end=4113
+  _globals['_ETCD']._serialized_start=4115
+  _globals['_ETCD']._serialized_end=4209
 # @@protoc_insertion_point(module_scope)

@@ -37,7 +37,7 @@ class ForwardResponse(_message.Message):
     def __init__(self, response: _Optional[bytes] = ..., revision: _Optional[int] = ..., code: _Optional[int] = ..., error: _Optional[str] = ..., details: _Optional[bytes] = ...) -> None: ...
 
 class TablePosition(_message.Message):
-    __slots__ = ("table", "incarnation", "revision", "checksum", "last_write", "last_change", "options")
+    __slots__ = ("table", "incarnation", "revision", "checksum", "last_write", "last_change", "options", "earlier_incarnations")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -45,6 +45,7 @@ class TablePosition(_message.Message):
     LAST_WRITE_FIELD_NUMBER: _ClassVar[int]
     LAST_CHANGE_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    EARLIER_INCARNATIONS_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     incarnation: bytes
     revision: int
@@ -52,7 +53,8 @@ class TablePosition(_message.Message):
     last_write: LastWrite
     last_change: LastChange
     options: _mvcc_pb2.TableMeta.Options
-    def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., last_write: _Optional[_Union[LastWrite, _Mapping]] = ..., last_change: _Optional[_Union[LastChange, _Mapping]] = ..., options: _Optional[_Union[_mvcc_pb2.TableMeta.Options, _Mapping]] = ...) -> None: ...
+    earlier_incarnations: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., last_write: _Optional[_Union[LastWrite, _Mapping]] = ..., last_change: _Optional[_Union[LastChange, _Mapping]] = ..., options: _Optional[_Union[_mvcc_pb2.TableMeta.Options, _Mapping]] = ..., earlier_incarnations: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class LastChange(_message.Message):
     __slots__ = ("revision", "earliest_ms", "latest_ms")

@@ -35,8 +35,24 @@ from regatta.tables.history import chunk_after
 from regatta.tables.history.continuation import has_same_writes
 from regatta.tables.history.entry_batches import position_in, position_message
 from regatta.tables.history.lineage import last_change, last_revision_up_to
+from regatta.tables.history.revisions import swaps_of
 
 rounds_max = 16  # each passes one promotion on either side
+
+
+def line_for(
+    snapshot: ReadSnapshot, table: TableState, position: TablePosition, *, is_origin: bool
+) -> TableState | None:
+    """Return the line of history on which to locate a position; None if this node cannot tell."""
+    known = {position.incarnation, *position.earlier_incarnations}
+    line, is_complete = table, is_origin  # no write after the line's start was skipped here
+    for swap in swaps_of(snapshot, table):
+        if line.incarnation in known:
+            break
+        line, is_complete = swap.table_before(table), is_complete and swap.is_one_write
+    if line.incarnation == position.incarnation and newest_revision(line) >= position.revision:
+        return line
+    return line if is_complete and line.incarnation in known else None
 
 
 def position_up_to(
@@ -58,7 +74,9 @@ async def shared_position(engine: Engine, link: LeaderConnection, name: bytes) -
     """
     with engine.snapshot() as snapshot:
         table = readable(snapshot.find(name))
+        earlier = [swap.old_incarnation for swap in swaps_of(snapshot, table)]
     own = TablePosition(table=name, incarnation=table.incarnation, revision=newest_revision(table))
+    own.earlier_incarnations.extend(earlier)
     for _ in range(rounds_max):
         try:
             theirs = await link.locate(own)
@@ -67,6 +85,8 @@ async def shared_position(engine: Engine, link: LeaderConnection, name: bytes) -
         replica = engine.tables.intact.get(name)
         if replica is None or not 0 < theirs.revision <= own.revision:
             break
+        if theirs.incarnation != own.incarnation:
+            raise HistoryMismatch("the leader has lost a swap of the table")
         with engine.snapshot() as snapshot:
             table = readable(snapshot.find(name))
             try:

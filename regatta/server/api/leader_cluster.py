@@ -39,13 +39,13 @@ from regatta.replication.follower_node import Follower
 from regatta.replication.handing_over import HandOvers, check_addresses
 from regatta.replication.offers import Offers
 from regatta.replication.reports import FollowerReports
-from regatta.replication.rewinding import position_up_to
+from regatta.replication.rewinding import line_for, position_up_to
 from regatta.replication.sending import ChangeStream
 from regatta.replication.successors import Successors
 from regatta.replication.switchover import Switchovers
 from regatta.server.api.call_context import Context
 from regatta.server.api.service import Policy
-from regatta.tables.engine import Engine, check_fields, line_with, newest_revision
+from regatta.tables.engine import Engine, check_fields
 
 
 def decode_follow(message: bytes) -> FollowRequest:
@@ -171,12 +171,8 @@ class Leader:
             await engine.catch_up(name)
         with suppress(OutOfRange), engine.snapshot() as snapshot:
             offer = offers.find(snapshot, name)
-            line = offer and line_with(snapshot, offer.table, request.incarnation)
-            if offer and line:
-                # A line that a copy has ended may have continued upstream.
-                is_whole = is_origin and (line is offer.table or line.meta.upstream is None)
-                if is_whole or newest_revision(line) >= request.revision:
-                    return position_up_to(snapshot, offer.replica, line, request.revision)
+            if offer and (line := line_for(snapshot, offer.table, request, is_origin=is_origin)):
+                return position_up_to(snapshot, offer.replica, line, request.revision)
         if is_origin or self._follower.accepts_writes:
             return TablePosition()
         return await self._follower.link.locate(

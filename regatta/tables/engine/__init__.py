@@ -12,7 +12,7 @@ from regatta.tables.engine.local_tables import check_table_name, is_table_name
 from regatta.tables.engine.status import TableFigures
 from regatta.tables.history.change_pages import ChangeCursor, ChangePage, KeySelection
 from regatta.tables.history.compacted import Clearance, revision_logged_by
-from regatta.tables.history.revisions import line_with, newest_revision, readable, swaps_of
+from regatta.tables.history.revisions import newest_revision, readable, swaps_of
 from regatta.tables.history.timeline import Moment, Timeline
 from regatta.tables.history.trimmer import HistoryBounds
 from regatta.tables.kv._node_handler import NodeHandler
@@ -58,7 +58,6 @@ __all__ = [
     "due_keys",
     "is_table_name",
     "lag_ms_since",
-    "line_with",
     "names_with_ended_eras",
     "newest_revision",
     "parse_token",

@@ -179,11 +179,6 @@ def lines_of(snapshot: ReadSnapshot, table: TableState) -> Iterator[TableState]:
         yield swap.table_before(table)
 
 
-def line_with(snapshot: ReadSnapshot, table: TableState, incarnation: bytes) -> TableState | None:
-    """Return the one of `lines_of` that has an incarnation, if any."""
-    return next((one for one in lines_of(snapshot, table) if one.incarnation == incarnation), None)
-
-
 def last_promotion(snapshot: ReadSnapshot, table: TableState) -> Promotion | None:
     """Return the last boundary between segments, also if it precedes a linked swap."""
     return next(filter(None, (one.meta.promotion for one in lines_of(snapshot, table))), None)

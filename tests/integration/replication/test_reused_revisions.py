@@ -250,3 +250,16 @@ def test_swap_does_not_hide_lost_writes(two, lost_count, retention_s):
         swap(two.there().table("table"))
     two.follower.start()
     assert rewind(two) >= lost
+
+
+def test_lost_swap_is_noticed_after_the_leader_has_swapped_again(two):
+    copy_directories(two.core, copy := two.site.directory / "copy")
+    swap(two.there().table("table"))
+    two.write("lost")
+    wait_until_equal(two.there(), two.here, "table")
+    two.follower.kill_9()
+    put_back(two.core, copy)
+    for _ in range(2):
+        swap(two.there().table("table"))
+    two.follower.start()
+    assert "lost" in rewind(two)
