@@ -136,7 +136,7 @@ def check_pairs(snapshot: ReadSnapshot, expected: Expectation) -> None:
         pairs = read_table(snapshot, table)
         assert len(pairs) == table.key_count, f"{table} has {len(pairs)} keys"
         for pair in pairs:
-            assert 1 <= pair.create_revision <= pair.mod_revision <= table.applied_index
+            assert 1 <= pair.create_revision <= pair.mod_revision <= table.local_revision
         if table.name == feeding.TABLE:
             fed = {pair.key: pair.value for pair in pairs}
             fed_positions = snapshot.positions(table.group)

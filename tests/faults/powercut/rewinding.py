@@ -22,7 +22,7 @@ from regatta.tables.rollback.rolling_back import Requester, plan_of
 from regatta.tables.rollback.staging import StagedRollback
 from regatta.tables.staging.policy import Purpose
 from regatta.tables.staging.staged_table import StagedTable
-from tests.unit.cluster.replica.nodes import write
+from tests.unit.cluster.replica.nodes import propose
 from tests.unit.storage.past import pairs_at
 from tests.unit.storage.storage import delete, put
 
@@ -52,7 +52,7 @@ class Writer:
 
     async def run(self) -> None:
         """Work forever."""
-        (revision,) = await write(self._engine, Command(type=Command.DUMMY), table=TABLE)
+        revision = await self._write(Command(type=Command.DUMMY))
         with self._engine.snapshot() as snapshot:
             found = pairs_at(snapshot, TABLE)
         self._reach(revision, {key: found[key] for key in found if key.startswith(self._prefix)})
@@ -81,7 +81,12 @@ class Writer:
                 commands.append(put(key, pairs[key]))
         self._note("changing", pairs)
         command = Command(type=Command.SEQUENCE, sequence=commands)
-        self._reach(*await write(self._engine, command, table=TABLE), pairs)
+        self._reach(await self._write(command), pairs)
+
+    async def _write(self, command: Command) -> int:
+        """Return the command's revision, which differs from its index after a swap."""
+        replica = await self._engine.tables.for_write(TABLE)
+        return (await propose(self._engine, replica, command)).revision
 
     async def _roll_back(self, revision: int, pairs: Pairs) -> None:
         keys = KeySelection(self._prefix, self._prefix + b"\xff")
