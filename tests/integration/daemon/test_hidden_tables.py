@@ -74,7 +74,7 @@ def test_hidden_table_is_like_a_deleted_one(
         assert table.get("0", at=done.previous_revision) is None
 
 
-def test_snapshots_keep_a_table_hidden_and_its_deletion_in_the_history(tmp_path: Path) -> None:
+def test_snapshots_keep_a_table_hidden_and_other_nodes_can_undelete_it(tmp_path: Path) -> None:
     requests: SimpleQueue[RestoreMessage | None] = SimpleQueue()
     requests.put(RestoreMessage(info={"table": b"table"}))
     with (
@@ -97,8 +97,11 @@ def test_snapshots_keep_a_table_hidden_and_its_deletion_in_the_history(tmp_path:
         assert not lagging.tables.list()
         stalled.cancel()
         requests.put(None)
-        lagging.undelete_table("table")
-        assert lagging.table("table")["old"] == b"1"
+        wait_until(lambda: not client.tables.list(hidden=True), "the end of the restore")
+        with pytest.raises(NotFound, match="try another node"):  # it may have missed a compaction
+            lagging.undelete_table("table")
+        client.undelete_table("table")
+        assert lagging.table("table").get("old", linearizable=True).value == b"1"
 
 
 def test_hidden_table_survives_crashes_and_appears_on_all_nodes(tmp_path: Path) -> None:
