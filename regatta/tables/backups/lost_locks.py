@@ -9,8 +9,7 @@ import logging
 from contextlib import suppress
 from typing import NamedTuple
 
-from regatta.base import clock, limits
-from regatta.base.errors import DataLoss, NotFound, RegattaError, Unavailable
+from regatta.base.errors import DataLoss, NotFound, RegattaError
 from regatta.base.printable import table_name
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.storage import ReadSnapshot
@@ -18,7 +17,8 @@ from regatta.storage._history_reads import era_before
 from regatta.storage._leases import lock_keys, read_lease
 from regatta.storage.eras import Era
 from regatta.storage.leases import lease_key
-from regatta.tables.staging.staged_table import StagedTable, retry_s, wait_for
+from regatta.tables.backups.retries import change_with_retries
+from regatta.tables.staging.staged_table import StagedTable
 
 log = logging.getLogger("regatta.backups")
 
@@ -44,8 +44,9 @@ async def revoke_lost_locks(staged: StagedTable, before: HeldLocks, taken_ms: in
     """Revoke the leases after the swap to a backup from *taken_ms*. Errors are only logged."""
     try:
         for lease in await asyncio.to_thread(displaced_holders, staged, before, taken_ms):
+            command = Command(type=Command.REVOKE_LEASE, kv=KeyValue(key=lease_key(lease)))
             with suppress(NotFound):
-                await revoke(staged, lease)
+                await change_with_retries(staged.engine, staged.replica, command)
                 log.warning(
                     "revoked lease %x, which has lost a lock in the restore of table %s",
                     *(lease, table_name(staged.name)),
@@ -76,18 +77,3 @@ def holders(snapshot: ReadSnapshot, table_id: int) -> dict[bytes, int]:
     """Return the lease of the first key in each queue, by the name of the lock."""
     last_to_first = sorted(lock_keys(snapshot, table_id), reverse=True)
     return {key.rpartition(b"/")[0]: lease for _, key, lease in last_to_first}
-
-
-async def revoke(staged: StagedTable, lease: int) -> None:
-    """Revoke a lease, and retry while the table has no leader."""
-    command = Command(type=Command.REVOKE_LEASE, kv=KeyValue(key=lease_key(lease)))
-    deadline_s = clock.monotonic() + limits.restore_timeout_s
-    while True:
-        try:
-            await wait_for(staged.engine.change(staged.replica, command))
-        except Unavailable:
-            if clock.monotonic() > deadline_s:
-                raise
-            await asyncio.sleep(retry_s)
-        else:
-            return

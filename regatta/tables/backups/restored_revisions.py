@@ -8,12 +8,11 @@ a record that states the revision.
 import asyncio
 from contextlib import suppress
 
-from regatta.base import limits
-from regatta.base.errors import Reason, Unavailable
 from regatta.pb.members_pb2 import REVISION_FLOORS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage import TableState
 from regatta.storage.revision_floors import clock_revision
+from regatta.tables.backups.retries import change_with_retries
 from regatta.tables.engine import Engine, newest_revision
 
 versions_wait_s = 10.0  # time allowed for the members of a new cluster to record their versions
@@ -42,16 +41,7 @@ async def raise_new_tables(engine: Engine, floor: int) -> None:
     within `restore_timeout_s`.
     """
     command = Command(type=Command.RAISE_REVISION, revision_floor=floor)
-    with suppress(TimeoutError):
-        async with asyncio.timeout(limits.restore_timeout_s):
-            while True:
-                with suppress(Unavailable):  # the command is idempotent
-                    await engine.change(engine.tables.catalogue, command)
-                    return
-                await asyncio.sleep(poll_s)
-    raise Unavailable(
-        "the catalogue has no leader: retry once a majority of nodes is up", reason=Reason.NO_LEADER
-    )
+    await change_with_retries(engine, engine.tables.catalogue, command)
 
 
 async def supports_floors(engine: Engine) -> bool:
