@@ -35,10 +35,10 @@ class Copier:
             is_verified = not follower.follows_original and await self._verify(name)
             source = follower.poller.copy if follower.follows_original else follower.link.copy
             copy = TableCopy(self._engine, replica, name, follower.path[0], received)
-            copy.is_verified = is_verified
+            stops_at_swap = name not in self._restarted  # the leader's history may fail again
             try:
                 last = await copy.stage(
-                    source, self._throttle, stops_at_swap=self._may_stop_at_swap(name)
+                    source, self._throttle, stops_at_swap=stops_at_swap, is_verified=is_verified
                 )
             except OutOfRange:
                 self._restarted.add(name)
@@ -50,11 +50,6 @@ class Copier:
             "copied table %s from %s, which sent %d bytes",
             *(table_name(name), follower.link.address, copy.byte_count),
         )
-
-    def _may_stop_at_swap(self, name: bytes) -> bool:
-        """Return False if an operator wants the newest state, or the history may fail again."""
-        upstream = self._follower.tables[name].origin()[0]
-        return upstream is not None and not upstream.needs_copy and name not in self._restarted
 
     async def _rewind(self, replica: Replica, name: bytes) -> bool:
         """Return True if a table has diverged, and could be rewound without a copy."""

@@ -66,19 +66,25 @@ class TableCopy:
         self._last_key = b""  # after the last proposal
         self._kept_id = b""  # if set, a copy of another incarnation may discard lost writes
         self._known_revision = 0  # of the old table, as sent to the leader
-        self.is_verified = False  # the leader has received all writes of the old table
         self.byte_count = 0  # received from the leader
 
     async def stage(
-        self, source: Source, throttle: Throttle, *, stops_at_swap: bool = False
+        self,
+        source: Source,
+        throttle: Throttle,
+        *,
+        stops_at_swap: bool = False,
+        is_verified: bool = False,
     ) -> CopyResponse:
         """Store the copy beside the table, and return its last chunk. Raises RegattaError.
 
         *stops_at_swap* allows a copy as of the leader's next swap (see `swap_copies`).
+        *is_verified* says that the leader has received all writes of the old table.
         """
         await self._engine.catch_up(self._name)
-        request = self._request()
-        request.stops_at_swap = stops_at_swap and self._staged.is_stated
+        was_required = self._is_required()
+        request = self._request(is_verified=is_verified)
+        request.stops_at_swap = stops_at_swap and self._staged.is_stated and not was_required
         try:
             async with aclosing(with_kept_state(self._engine, request, source(request))) as chunks:
                 async for chunk in chunks:
@@ -89,6 +95,8 @@ class TableCopy:
                     self.byte_count += (size := len(chunk.entries) + len(chunk.pairs))
                     throttle.count(size, is_copy=True)
                     await self._complete(chunk)
+                    if self._is_required() != was_required:  # it may have the values to skip
+                        raise Aborted("a newer copy was requested")
                     steps = self._steps(chunk)
                     self._received.CopyFrom(chunk.position.last_write)
                     await self._staged.append(steps, 0 if chunk.is_last else pending_steps_max)
@@ -105,7 +113,13 @@ class TableCopy:
         """Discard the stored part of any copy."""
         await cancel_any(self._engine, self._replica)
 
-    def _request(self) -> CopyRequest:
+    def _is_required(self) -> bool:
+        """Return whether an operator has asked for the leader's newest state."""
+        with self._engine.snapshot() as snapshot:
+            table = snapshot.find(self._name)
+        return bool(table and table.meta.upstream and table.meta.upstream.needs_copy)
+
+    def _request(self, *, is_verified: bool) -> CopyRequest:
         """Return the request for the rest of the copy."""
         incarnation = b""
         with self._engine.snapshot() as snapshot:
@@ -128,7 +142,7 @@ class TableCopy:
             request.known.incarnation, request.known.revision = table.incarnation, known
             request.known.checksum, self._known_revision = table.meta.upstream.checksum, known
             request.known.last_write.revision, request.known.last_write.written_ms = written
-        if table and predates(table.meta.upstream, self._cluster) and not self.is_verified:
+        if table and predates(table.meta.upstream, self._cluster) and not is_verified:
             self._kept_id = table.incarnation
         return request
 

@@ -202,3 +202,30 @@ async def test_net_release_skips_delayed_copy(engine, tmp_path_factory, monkeypa
             await delayed
         await copy()
         assert state_of(link.follower) == state_of(engine)
+
+
+@pytest.mark.parametrize("shares_values", [False, True])
+@on_engine
+async def test_net_release_skips_chunk_in_flight(
+    engine, tmp_path_factory, monkeypatch, shares_values
+):
+    async with swapped(engine, tmp_path_factory) as link:
+        copy, chunks = link.copier(), link.chunks
+
+        async def slow_chunks(request):
+            if not shares_values:
+                request.ClearField("known")
+            sent = [chunk async for chunk in chunks(request)]
+            await holding.hold(link.follower, [TABLE])
+            await write(engine, put(b"k/11", b"corrected"))
+            revisions = AsyncMock(return_value={TABLE: revision_of(engine)})
+            monkeypatch.setattr(holding, "leader_revisions", revisions)
+            await holding.release_net(link.follower, Mock(), [TABLE])
+            for chunk in sent:
+                yield chunk
+
+        link.chunks = slow_chunks
+        with pytest.raises(Aborted):
+            await link.copy()
+        await copy()
+        assert state_of(link.follower) == state_of(engine)
