@@ -10,8 +10,8 @@ from regatta.storage._env cimport (
     cursor_close, cursor_delete, cursor_get, cursor_open, leaves_drop, tree_abandon,
 )
 from regatta.storage._eras cimport (
-    END_UNRECORDED, EndedEra, EndedQuotas, ended_cost, ended_drop, ended_drop_between, ended_from,
-    ended_next_name, ended_store,
+    END_DELETED, END_UNRECORDED, EndedEra, EndedQuotas, ended_cost, ended_drop, ended_drop_between,
+    ended_from, ended_next_name, ended_store,
 )
 from regatta.storage._groups cimport CachedGroup, group_changed, group_find
 from regatta.storage._lmdb_h cimport (
@@ -72,8 +72,31 @@ cdef int history_close_gap(Tables *tables, MDB_txn *txn, const Group *group) noe
         return 0 if code == MDB_NOTFOUND else code
     if tables.recorder.is_on and group.local.era.byte_count > tables.recorder.bytes_max:
         return detach_before(tables, txn, name_of(group), ENDLESS)      # the trimmer may protect them
-    tables.has_garbage = True
-    return ended_drop_between(txn, tables.meta, name_of(group), 0, ENDLESS)
+    return drop_before_gap(tables, txn, group)
+
+
+cdef int drop_before_gap(Tables *tables, MDB_txn *txn, const Group *group) noexcept nogil:
+    """Drop the ended eras of a table that is changed without history.
+
+    If the history is off only by the node's default, a deleted table of the same name may have had
+    its own retention. Its eras are detached instead, since the trimmer may protect them.
+    """
+    cdef bint spares_deleted = tables.recorder.bytes_max and not (
+        tables.keeps_history or group.meta.options.history_retention_ms)
+    cdef uint64_t spared_end = 0, end = 0
+    cdef Slice name = name_of(group)
+    cdef EndedEra ended
+    cdef int code = ended_from(txn, tables.meta, name, 0, &ended)
+    while code == 0:
+        end = ended.last + 1
+        if spares_deleted and ended.cause == END_DELETED and ended.retention_ms:
+            spared_end = end
+        code = ended_from(txn, tables.meta, name, end, &ended)
+    if code != MDB_NOTFOUND:
+        return code
+    tables.has_garbage |= spared_end < end
+    return (detach_before(tables, txn, name, spared_end)
+            or ended_drop_between(txn, tables.meta, name, spared_end, ENDLESS))
 
 
 cdef int detach_before(Tables *tables, MDB_txn *txn, Slice name, uint64_t revision) noexcept nogil:
@@ -107,9 +130,10 @@ cdef int era_end(Tables *tables, MDB_txn *txn, const Group *group, const Table *
     cdef EndedEra ended
     cdef int code = touch(tables, name_of(group))
     tables.has_garbage, tables.gapless_group = True, 0
-    if code == 0 and (cause == END_UNRECORDED or not is_kept(tables, group)
-                      or damage_covers(tables.damage, old.id)):
+    if code == 0 and (cause == END_UNRECORDED or damage_covers(tables.damage, old.id)):
         code = ended_drop_between(txn, tables.meta, name_of(group), 0, ENDLESS)
+    elif code == 0 and not is_kept(tables, group):
+        code = drop_before_gap(tables, txn, group)
     elif code == 0 and group.local.era.floor <= last and last:
         memset(&ended, 0, sizeof(ended))
         ended.cause, ended.table, ended.era = <uint8_t>cause, table_head(old), group.local.era

@@ -21,6 +21,7 @@ from regatta.storage.eras import EndedEra, Era
 from regatta.tables.history.revisions import newest_revision, readable
 
 clock_error_ms_max = 60_000  # a later time than the present is accepted by this much
+searched_eras_max = 1000
 
 
 class Moment(NamedTuple):
@@ -169,6 +170,16 @@ class Timeline:
         while ended is not None:
             yield ended
             ended = era_before(self.snapshot, self.name, ended.last)
+
+    def deletions(self) -> Iterator[EndedEra]:
+        """Yield the recent eras that a deletion has ended, detached or not, newest first."""
+        ended = era_before(self.snapshot, self.name, or_detached=True)
+        for _ in range(searched_eras_max):
+            if ended is None:
+                return
+            if ended.cause == HistoryChange.TABLE_DELETED:
+                yield ended
+            ended = era_before(self.snapshot, self.name, ended.last, or_detached=True)
 
     def check_known_since(self, revision: int) -> None:
         """Raise the errors of `view` unless the history has all changes after a revision."""

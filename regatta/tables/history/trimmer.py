@@ -264,10 +264,9 @@ class HistoryTrimmer:
         try:
             timeline, usage = Timeline(snapshot, name), history_usage(snapshot, name)
             retention_ms = self.bounds.retention_ms(timeline.retention_option)
-            points = self.points.get(name, ()) if retention_ms or timeline.remnant else ()
             if timeline.remnant:
                 retention_ms = 0  # only what is protected stays
-            eras = protected_eras(timeline, points)
+            eras = protected_eras(timeline, self._points_of(timeline))
             plan = usage and trim_plan(timeline, usage, eras)
         except DataLoss:  # the scrub deals with it
             return None
@@ -275,6 +274,17 @@ class HistoryTrimmer:
             self.holds.clear_stale(timeline.table)
         protected = eras[0].revision if eras else NO_HOLD
         return usage and plan and Kept(usage, timeline.group, retention_ms, protected, plan)
+
+    def _points_of(self, timeline: Timeline) -> list[undo_points.UndoPoint]:
+        """Return the points of a name, except those that ended with switching its history off."""
+        points, option = self.points.get(timeline.name, []), timeline.retention_option
+        if not points or timeline.remnant or self.bounds.retention_ms(option):
+            return points
+        if option != HISTORY_OFF:  # the node's default does not apply to a deleted table's setting
+            for ended in timeline.deletions():
+                if self.bounds.retention_ms(ended.options.history_retention_ms):
+                    return [one for one in points if one.revision <= ended.last]
+        return []
 
     # Deciding.
 

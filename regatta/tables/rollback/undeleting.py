@@ -7,7 +7,7 @@ from regatta.base import limits
 from regatta.base.errors import Aborted, FailedPrecondition, NotFound, Reason, RegattaError
 from regatta.base.printable import client_name, table_name
 from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.regatta_pb2 import HistoryChange, UndeleteTableResponse
+from regatta.pb.regatta_pb2 import UndeleteTableResponse
 from regatta.storage import ReadSnapshot
 from regatta.storage._diff import DiffScan
 from regatta.storage._history_reads import era_before
@@ -27,7 +27,6 @@ from regatta.tables.staging.staged_table import StagedTable, discard_if_hidden
 log = logging.getLogger("regatta.history")
 
 NO_TABLE = 0, 0  # no key has this table id
-searched_eras_max = 1000
 
 
 class UndeletePlan(RollbackPlan):
@@ -121,12 +120,8 @@ def exists_again(name: bytes, revision: int) -> FailedPrecondition:
 def last_deletion(engine: Engine, name: bytes) -> EndedEra:
     """Return the era that the last deletion of a table has ended. Raises NotFound."""
     with engine.snapshot() as snapshot:
-        newest, ended = era_before(snapshot, name), era_before(snapshot, name, or_detached=True)
-        for _ in range(searched_eras_max):
-            if ended is None or ended.cause == HistoryChange.TABLE_DELETED:
-                break
-            ended = era_before(snapshot, name, ended.last, or_detached=True)
-    if ended is not None and ended.cause == HistoryChange.TABLE_DELETED:
+        newest, ended = era_before(snapshot, name), next(Timeline(snapshot, name).deletions(), None)
+    if ended is not None:
         if ended == newest:
             return ended
         if engine.tables.has(name):

@@ -17,7 +17,7 @@ from regatta.tables.history.undo_points import UndoPoint
 from regatta.tables.rollback.undeleting import last_deletion
 from testing import virtual_time
 from testing.waiting import wait_until_async
-from tests.unit.cluster.replica.nodes import TABLE, engine_in, write
+from tests.unit.cluster.replica.nodes import NO_HISTORY, TABLE, engine_in, write
 from tests.unit.storage.storage import delete
 from tests.unit.tables.history.scenes import caller, fill, history_bytes, is_readable, marks, read
 
@@ -144,6 +144,48 @@ def test_remnant_of_a_deleted_table_ends_with_its_point(
         await wait_until_async(lambda: not history_bytes(engine))
 
     run(tmp_path)
+
+
+@pytest.mark.parametrize("reuse", ["create", "put", "empty", "delete"])
+@pytest.mark.parametrize("ending", ["time", "compaction", "switching off"])
+def test_deleted_table_stays_protected_if_history_is_off_by_default(
+    tmp_path, monkeypatch, reuse, ending
+):
+    monkeypatch.setattr(limits, "undo_protection_s", 30)
+    monkeypatch.setattr(limits, "undo_grace_s", 0)
+
+    async def run():
+        async with engine_in(tmp_path, history=NO_HISTORY) as engine:
+            await fill(engine, b"a")
+            await engine.tables.set_retention(TABLE, 3_600_000)
+            await protect(engine)
+            revision = engine.revision_of(TABLE)[0]
+            await engine.tables.delete(TABLE)
+            if reuse != "create":
+                overwritten = await fill(engine, b"b")
+                await fill(engine, b"c", 20)
+                assert not is_readable(engine, overwritten)
+            if reuse == "empty":
+                await engine.empty_table(TABLE)
+            elif reuse == "delete":
+                await engine.tables.delete(TABLE)
+                await trimmed(engine)
+            await engine.tables.for_write(TABLE)
+            await trimmed(engine)
+            request = RollbackRequest(table=TABLE, to_revision=revision)
+            await HistoryService(engine).rollback(request, caller())
+            assert marks(await read(engine)) == b"a" * 10
+
+            if ending == "time":
+                await asyncio.sleep(limits.undo_protection_s)
+            elif ending == "compaction":
+                await TablesService(engine).compact(CompactRequest(name=TABLE), caller())
+            else:
+                await engine.tables.set_retention(TABLE, HISTORY_OFF)
+            await trimmed(engine)
+            assert history_bytes(engine) == 0
+
+    virtual_time.run(run())
 
 
 @with_small_budget
