@@ -118,7 +118,7 @@ coverage: $(DEV) ## report which lines of Python and Cython the tests reach; muc
 SANITIZED = PYTHONMALLOC=malloc ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_stacktrace=1 \
   LD_PRELOAD="$$(cc -print-file-name=libasan.so) $$(cc -print-file-name=libubsan.so)"
 SANITIZED_TESTS := tests/unit/base/wire tests/unit/base/http1 tests/unit/base/http2 tests/unit/raft tests/unit/storage \
-  tests/unit/tables/kv tests/unit/cluster/replica \
+  tests/unit/tables tests/unit/replication/test_swap_copies.py tests/unit/cluster/replica \
   tests/integration/python_client/test_calls.py tests/unit/server/net/test_tls_transport.py \
   tests/unit/server/api --ignore=tests/unit/server/api/test_sockets.py
 SANITIZED_TESTS_SHORT := tests/unit/base/wire tests/unit/base/http1 tests/unit/base/http2 \
