@@ -143,6 +143,10 @@ class Tables:
             self.note_origin(name)
         return name in self.followed
 
+    def is_left_over(self, name: bytes) -> bool:
+        """Return whether a table is still followed, although this cluster has no leader cluster."""
+        return self.is_followed(name) and self._policy.accepts_writes(name)
+
     def stored_states(self) -> list[TableState]:
         """Return the state of every table. Raises DataLoss and ResourceExhausted."""
         with ReadSnapshot(self._stores.data) as snapshot:

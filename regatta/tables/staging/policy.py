@@ -32,13 +32,16 @@ class StagingPolicy(NamedTuple):
     is_write: bool = False  # the quota applies, and the changed keys get the revision of the swap
     retries: bool = False  # the node repeats a step that has failed; otherwise its source does
     is_from_client: bool = False  # each request of a client is one step
+    ends_following: bool = False  # it may replace the copy that a former leader cluster has left
 
 
 _node_s, _client_s = limits.rollback_idle_s_max, limits.replacement_idle_s_max
 POLICIES = {
     Purpose.FOLLOWER_COPY: StagingPolicy("full copy", 3, None),
-    Purpose.RESTORE: StagingPolicy("restore", 3, None, retries=True),
-    Purpose.REFILL: StagingPolicy("refill", 3, limits.refill_idle_s_max, retries=True),
+    Purpose.RESTORE: StagingPolicy("restore", 3, None, retries=True, ends_following=True),
+    Purpose.REFILL: StagingPolicy(
+        "refill", 3, limits.refill_idle_s_max, retries=True, ends_following=True
+    ),
     Purpose.UNDELETE: StagingPolicy("undelete", 2, _node_s, retries=True),
     Purpose.ROLLBACK: StagingPolicy("rollback", 2, _node_s, is_write=True, retries=True),
     Purpose.SYNC: StagingPolicy("sync", 1, _client_s, is_write=True, is_from_client=True),

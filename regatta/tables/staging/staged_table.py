@@ -68,6 +68,8 @@ class StagedTable:
         self.name, self.id = engine.tables.name_of(replica.id), staged_id or new_id()
         self.position = 0  # after the last step that was proposed
         self.is_stated = engine.peers.all_have(STAGING_PURPOSES)  # the replicas know the purpose
+        if POLICIES[purpose].ends_following and engine.tables.is_left_over(self.name):
+            self.is_stated = False  # a followed table rejects all stated purposes but its copy
         self.ignores_conflicts = False  # writes to the keys of `copy` do not discard it
         self.author, self._slot = author, 0
         self._reserved = 0  # the revision that the first step reserves for the swap
