@@ -363,7 +363,7 @@ def backups(directory: Path) -> Iterator[Run]:
     """Fuzz the backup stream of a table. It must yield commands or be rejected."""
 
     def run(chance: Random) -> None:
-        stream = RecordReader(0, 0)
+        stream, position = RecordReader(0, 0), 0
         commands = [
             etcd_messages.any_command(chance).SerializeToString() for _ in range(below(chance, 9))
         ]
@@ -377,7 +377,9 @@ def backups(directory: Path) -> Iterator[Run]:
             for at in range(0, len(packed), step := 1 + below(chance, len(packed))):
                 stream.add(packed[at : at + step])
                 for part in stream.take():
-                    assert Command.FromString(part.command).restore.next == part.next
+                    assert not Command.FromString(part.command).HasField("restore")
+                    assert position == part.previous < part.next
+                    position = part.next
             stream.check_end()
 
     yield run
