@@ -21,8 +21,8 @@ else the command warns first."""
 def warn_of_dropped_table(name: bytes) -> None:
     """Warn that a new table without history is about to take the name of a deleted one."""
     print_notice(
-        f"regatta: warning: the new table {table_name(name)} has its history off, so the deleted "
-        "table's keys are dropped early, and its deletion then cannot be undone"
+        f"regatta: warning: assume that the deletion of table {table_name(name)} cannot be undone "
+        "after this: the new table's history is off, so the deleted keys are dropped early"
     )
 
 
