@@ -1,11 +1,13 @@
 """Starts the servers of bench.load.rest on one core, and stores the key in each."""
 
+import re
 import subprocess
 import sys
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
+from urllib.request import urlopen
 
 from bench.cluster.table import EtcdNode
 from bench.load.rest_requests import ETCD_PUT, GRPC_PUT, KEY_PATH, RAISE_REVISION, RAW_TYPE, VALUE
@@ -59,7 +61,13 @@ def start_regatta(
     target = start(stack, name, daemon)
     for request in (GRPC_PUT, RAISE_REVISION, GRPC_PUT):  # the first Put creates the table
         request.send(target)
-    return target
+    return replace(target, has_handshakes=lambda: has_handshakes(daemon))
+
+
+def has_handshakes(daemon: Daemon) -> bool:
+    """Return whether a TLS handshake with the API port is in progress."""
+    with urlopen(f"http://127.0.0.1:{daemon.rest_port}/metrics", timeout=TIMEOUT_S) as response:
+        return any(re.match(rb"regatta_api_handshakes [1-9]", line) for line in response)
 
 
 def python_of(checkout: Path) -> list[str]:

@@ -32,6 +32,7 @@ class Target:
     process_id: int | None  # None: the server is remote, so its CPU and memory are unknown
     # Whether it supports these options of drive. Unimplemented methods are detected at run time.
     takes: Callable[[tuple[str, ...]], bool] = everything
+    has_handshakes: Callable[[], bool] = lambda: False  # only needed if the server limits them
 
     @property
     def is_etcd(self) -> bool:

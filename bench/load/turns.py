@@ -64,6 +64,11 @@ class Sender:
             self._own_s += h2load.children_cpu_s() - own_s
         return has_more
 
+    def is_connecting(self) -> bool:
+        """Return whether h2load has yet to report progress, or its server to finish a handshake."""
+        has_begun = b"progress:" in os.pread(self._output.fileno(), 4096, 0)
+        return not has_begun or self._target.has_handshakes()
+
     def result(self) -> Result:
         """Return the result of all turns. Raises ProgramError if a response was wrong."""
         self._output.seek(0)
@@ -93,6 +98,12 @@ class Sender:
 def run(senders: Sequence[Sender], cpus: str) -> None:
     """Let *senders* take turns in random order until all have finished. Raises ProgramError."""
     deadline_s, left = time.monotonic() + h2load.TIMEOUT_S, list(senders)
+    # One at a time, since the suspended handshakes of all would exceed a node's limit.
+    for sender in random.sample(left, len(left)):
+        while sender.is_connecting() and time.monotonic() < deadline_s:
+            if not sender.take_turn(cpus):
+                left.remove(sender)
+                break
     while left:
         if time.monotonic() > deadline_s:
             raise ProgramError("h2load did not finish in time")
