@@ -56,6 +56,7 @@ def restore(run: Run) -> None:
 
 def reset(run: Run) -> None:
     """Empty the table through the Maintenance service, which ends its watches."""
+    run.protected.append(run.current_revision())
     run.write("Maintenance/Reset", node := run.leaders[0], operation=ResetRequest.CLUSTER)
     listed = node.read("History/Changes", table=run.table, limit=1)
     revision = listed.changes[0].revision if listed.changes else listed.oldest_revision
@@ -158,8 +159,10 @@ def shorten_retention(run: Run) -> None:
 
     def has_trimmed(node: Node) -> bool:
         reads.check_floor(run)
+        oldest = run.status(node).oldest_revision
+        kept = [run.reference.at(one).revision for one in run.protected if one >= oldest]
         # A follower cluster has its own times for the revisions at which it copied the table.
-        return run.status(node).oldest_revision >= due.revision or bool(node.gaps)
+        return oldest >= min([due.revision, *kept]) or bool(node.gaps)
 
     for node in run.nodes:
         wait_until(lambda node=node: has_trimmed(node), f"{node} trimming to {due.revision}")

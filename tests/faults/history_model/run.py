@@ -60,6 +60,7 @@ class Run:
         self.table = self.name.encode()
         self.seen: Counter[str] = Counter()  # what has happened, and what was checked
         self.watchers: list[Any] = []  # the live ones
+        self.protected: list[int] = []  # the revision before each reset
         self.is_off = self.is_trimming = False
         self.leaders[0].call("Tables/Create", name=self.name)
         self.newest = self.current_revision()
