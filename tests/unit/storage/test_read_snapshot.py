@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from regatta.base.errors import ResourceExhausted, StartError
-from regatta.pb.mvcc_pb2 import Compare, RequestOp, Txn
+from regatta.pb.mvcc_pb2 import Command, Compare, RequestOp, Txn
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.storage import BatchReader, FreedPages, HashScan, ReadSnapshot, ReadTxn, StateMachine
 from regatta.storage._env import Environment
@@ -141,7 +141,9 @@ def test_freed_pages_counts_pages_retained_by_snapshot(filled: Applier) -> None:
     file_pages = environment.state().page_count
     assert freed.measure() == (before, live, page_bytes)
     for round_number in range(10):
-        filled.apply(*[put(b"%05d" % i, b"%05d" % round_number * 20) for i in range(PAIR_COUNT)])
+        puts = [put(b"%05d" % i, b"%05d" % round_number * 20) for i in range(PAIR_COUNT)]
+        # One entry, since each further transaction would free some pages again.
+        filled.apply(Command(type=Command.SEQUENCE, sequence=puts))
     after, live_after, _ = freed.measure()
     # Every page of the table was rewritten ten times, and the file grew accordingly.
     assert live <= live_after < 2 * live
