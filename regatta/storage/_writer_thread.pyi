@@ -53,3 +53,13 @@ class BatchWriter:
         """Make the thread write all enqueued items and then exit."""
     def run(self) -> None:
         """Run the storage thread until close() or a failure, without the GIL."""
+    @property
+    def has_input(self) -> bool:
+        """Whether `take_input` has items to take."""
+    @property
+    def has_work(self) -> bool:
+        """Whether `write_batch` has anything to write."""
+    def take_input(self) -> None:
+        """Take the flushed items. With `write_batch`, it lets a simulation replace `run`."""
+    def write_batch(self, is_single: bool) -> None:
+        """Commit the items that were taken, or only the next one if *is_single*."""

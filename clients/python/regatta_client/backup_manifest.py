@@ -7,6 +7,7 @@ last and replaced atomically, so the files that it lists are always complete.
 import json
 import re
 import secrets
+import time
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
@@ -104,7 +105,7 @@ def decode(manifest: bytes, folder: str, location: object) -> StoredBackup:
 
 def now() -> str:
     """Return the current time in the manifest's format."""
-    return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return datetime.fromtimestamp(time.time(), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def in_folder(folder: str, name: str) -> str:

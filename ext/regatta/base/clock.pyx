@@ -24,8 +24,8 @@ def unix_time():
     return unix_ns() / 1e9
 
 
-def set_virtual(int64_t time_ns):
+def set_virtual(int64_t time_ns, int64_t unix_time_ns=0):
     global virtual_ns, unix_offset_ns
     if not virtual_ns:
-        unix_offset_ns = system_ns(CLOCK_REALTIME) - time_ns
+        unix_offset_ns = (unix_time_ns or system_ns(CLOCK_REALTIME)) - time_ns
     virtual_ns = time_ns

@@ -5,6 +5,7 @@ from libc.string cimport memset
 from posix.time cimport CLOCK_MONOTONIC, timespec
 from posix.unistd cimport usleep, write
 
+from regatta.base.clock cimport clock_ns
 from regatta.base.measure._histogram cimport Histogram, now_ns
 from regatta.base.wire._buffer cimport buffer_append, buffer_free, buffer_reserve
 from regatta.storage._env cimport error_text, sync_stats, txn_abort, txn_begin, txn_commit_when
@@ -124,6 +125,28 @@ cdef class BatchWriter:
                 if code != 0:
                     store_release_int(&self.failure_code, code)
                     self._wake()
+
+    @property
+    def has_input(self):
+        """Whether `take_input` has items to take."""
+        return (self.flushed or self.closed) and self.filling.size > 0
+
+    @property
+    def has_work(self):
+        """Whether `write_batch` has anything to write."""
+        return self.lanes.count > 0 or self.has_idle_work()
+
+    def take_input(self):
+        """Take the flushed items. With `write_batch`, it lets a simulation replace `run`."""
+        if self.has_input:
+            self._take(&self.failure_code)
+
+    def write_batch(self, bint is_single):
+        """Commit the items that were taken, or only the next one if *is_single*."""
+        cdef int64_t usual_ns = self.batch_ns_max
+        self.batch_ns_max = 0 if is_single else usual_ns
+        self.failure_code = self.failure_code or self._write_batch()
+        self.batch_ns_max = usual_ns
 
     cdef int enqueue(self, uint32_t kind, uint32_t entry_kind, uint64_t group, uint64_t index,
                      uint64_t term, const uint8_t *data, size_t size) except -1:
@@ -279,11 +302,11 @@ cdef class BatchWriter:
     cdef int _pick(self, MDB_txn *txn, size_t *tried) noexcept nogil:
         """Write queued items, each lane in its turn, until the batch is full."""
         cdef Item *item
-        cdef int64_t begun_ns = now_ns()
+        cdef int64_t begun_ns = clock_ns()
         cdef int64_t before_ns = begun_ns, after_ns
         cdef int code = 0
         self.picked_count = 0
-        while code == 0 and before_ns - begun_ns < self.batch_ns_max and self.batch_size < commit_batch_bytes_max:
+        while code == 0 and self.batch_size < commit_batch_bytes_max:
             if self._make_room_to_pick() < 0:
                 return 0 if tried[0] else ENOMEM
             item = lanes_pick(&self.lanes)
@@ -298,9 +321,11 @@ cdef class BatchWriter:
             tried[0] += 1
             self.batch_size += item_size(item)
             code = self.write_item(txn, item)
-            after_ns = now_ns()
+            after_ns = clock_ns()
             lanes_charge(item, after_ns - before_ns)
             before_ns = after_ns
+            if after_ns - begun_ns >= self.batch_ns_max:
+                break
         return code
 
     cdef int _make_room_to_pick(self) noexcept nogil:
