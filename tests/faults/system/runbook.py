@@ -1,0 +1,237 @@
+"""What the operator does once faults have stopped: only what a status or the manual says.
+
+Unless a promotion or a lost disk has forked the history, the clusters must heal by themselves.
+"""
+
+import asyncio
+from contextlib import suppress
+
+from regatta_client import RegattaError, ReplicationStatus
+from tests.faults.system.invariants import Invariant
+from tests.faults.system.operations import roles, tables
+from tests.faults.system.operations.registry import Place
+from tests.faults.system.states import difference
+from tests.faults.system.tree import Cluster
+from tests.faults.system.world import Refused, World
+
+POLL_S = 0.25
+QUIET_S = 16  # until nothing heals by itself any more: a follower waits 10 s for a silent leader
+REMEDIES_MAX = 12
+
+
+async def repair_members(world: World, cluster: Cluster) -> None:
+    """Finish all changes of the members, and replace the nodes that have lost data."""
+
+    async def repair() -> None:
+        cluster.kill(*(one for one in cluster.nodes if one.is_broken))
+        cluster.start(*(one for one in cluster.nodes if not one.is_broken))
+        async with world.client(cluster) as client:
+            members = {one.id: one for one in await client.membership.list()}
+            for node in cluster.nodes:
+                if node.is_broken and node.id in members and members[node.id].role != "leaving":
+                    await client.membership.remove(node.id)
+                    raise Refused(f"node {node.id} is being removed")
+        if any(
+            one.unfinished_count or one.problem or not one.is_there or one.role == "leaving"
+            for one in members.values()
+        ):
+            raise Refused(f"{cluster.name}: {members}")
+        for number, node in enumerate(cluster.nodes, 1):
+            if node.id in members:
+                async with world.client(cluster, number) as client:
+                    if {one.id for one in await client.membership.list()} != members.keys():
+                        raise Refused(f"the nodes of {cluster.name} disagree on its members")
+        cluster.discard(*(one for one in cluster.nodes if one.id not in members))
+        for node in cluster.nodes:
+            node.is_voter = members[node.id].role == "voter"
+
+    await world.retry("a cluster does not become healthy", repair)
+
+
+class Survey:
+    """What all nodes report, and what is really wrong."""
+
+    def __init__(self, world: World, statuses: dict[Cluster, list[ReplicationStatus]]) -> None:
+        self.world, self.statuses = world, statuses
+        self.leaders = [one for one, found in statuses.items() if found[0].role == "leader"]
+        self.leader = (
+            world.leader if world.leader in self.leaders else next(iter(self.leaders), None)
+        )
+
+    @classmethod
+    async def take(cls, world: World) -> "Survey":
+        statuses = {cluster: [] for cluster in world.clusters.values()}
+        for cluster, found in statuses.items():
+            for number in range(len(cluster.nodes)):
+                async with world.client(cluster, 1 + number) as client:
+                    found.append(await world.retry("a node does not respond", client.replication))
+        world.machines.collect_sightings()
+        return cls(world, statuses)
+
+    def complaints(self, cluster: Cluster) -> str:
+        """Return what a cluster reports, except that it keeps a table that was deleted."""
+        texts = []
+        for status in self.statuses[cluster]:
+            stopped = [
+                one
+                for one in status.tables
+                if one.waits_for and (one.has_diverged or one.is_held or self._exists(one.name))
+            ]
+            texts += [
+                status.problem,
+                *status.errors,
+                *(f"{one.name}: {one.waits_for}" for one in stopped),
+            ]
+        return "; ".join(dict.fromkeys(filter(None, texts)))
+
+    def _exists(self, table: str) -> bool:
+        return self.leader is None or self.world.ledger.head(self.leader.name, table).state.exists
+
+    def outdated_tables(self, cluster: Cluster) -> list[str]:
+        world, found = self.world, []
+        for table in world.tables if self.leader else ():
+            wanted, own = (
+                world.ledger.head(one.name, table).state for one in (self.leader, cluster)
+            )
+            is_copy = own.is_followed == (cluster is not self.leader)
+            is_right = (
+                is_copy and own[:3] == wanted[:3] if wanted.exists else is_copy or not own.exists
+            )
+            if not (
+                is_right
+                or world.is_local(cluster.name, table)
+                or world.is_local(self.leader.name, table)
+            ):
+                found.append(
+                    f"{table} needs {difference(own, wanted)}"
+                    + " and has the wrong role" * (not is_copy)
+                )
+        return found
+
+    @property
+    def is_healthy(self) -> bool:
+        return len(self.leaders) == 1 and not any(
+            self.complaints(one) or self.outdated_tables(one) for one in self.statuses
+        )
+
+    def __str__(self) -> str:
+        return "\n".join(
+            f"{one.name} ({found[0].role} by {found[0].role_cause}, {found[0].leader}): {self.complaints(one)} {self.outdated_tables(one)}"
+            for one, found in self.statuses.items()
+        )
+
+
+async def repair_roles(world: World) -> None:
+    """Bring the tree back to one leader, whose tables all others have."""
+    loop, done = asyncio.get_running_loop(), []
+    quiet_at_s = loop.time() + QUIET_S
+    while not (survey := await Survey.take(world)).is_healthy:
+        is_quiet = loop.time() > quiet_at_s
+        if is_quiet:
+            check_reported(survey)
+        remedies = [*named_remedies(survey), *(manual_remedies(survey) if is_quiet else ())]
+        named = [
+            ((run.__name__, place.cluster.name, place.table), run, place) for run, place in remedies
+        ]
+        name, run, place = min(
+            named, key=lambda one: done.count(one[0]), default=(None, None, None)
+        )
+        if is_quiet:
+            Invariant.ONE_WRITER.check(name, "the clusters do not converge", survey, done)
+            Invariant.HEALTH.check(
+                len(done) < REMEDIES_MAX + len(set(done)), "the remedies do not work", survey, done
+            )
+        if name and (is_quiet or name not in done):
+            world.machines.trace(f"{survey}\nremedy: {name}")
+            done.append(name)
+            try:
+                async with asyncio.timeout(QUIET_S):
+                    await run(place)
+            except (RegattaError, Refused, TimeoutError) as error:
+                world.machines.trace(f"the remedy has failed: {error}")
+            quiet_at_s = loop.time() + QUIET_S
+        await asyncio.sleep(POLL_S if loop.time() < quiet_at_s - QUIET_S + 2 else 4 * POLL_S)
+    world.leader = survey.leader
+
+
+def check_reported(survey: Survey) -> None:
+    """Two leaders that cannot hear of each other are the only fault that nobody can report."""
+    for cluster in survey.statuses:
+        is_wrong = not survey.leaders or (
+            len(survey.leaders) == 1 and survey.outdated_tables(cluster)
+        )
+        Invariant.HEALTH.check(
+            survey.complaints(cluster) or not is_wrong,
+            "a stopped cluster looks healthy",
+            cluster.name,
+            survey,
+        )
+
+
+def named_remedies(survey: Survey):
+    """Yield the commands that the clusters ask for."""
+    world = survey.world
+    for cluster, statuses in survey.statuses.items():
+        text, place = survey.complaints(cluster), Place(world, cluster, 0, "")
+        if any(table.is_held for table in statuses[0].tables):
+            yield release, place
+        if not world.ledger.forks or len(survey.leaders) != 1:
+            continue
+        if "`regatta replication rewind`" in text:
+            yield roles.rewind, place
+        if "`regatta replication adopt`" in text:
+            yield roles.adopt, place
+        for table in (table for status in statuses for table in status.tables):
+            if "delete it" in table.waits_for:
+                yield tables.drop, Place(world, cluster, 0, table.name)
+
+
+def manual_remedies(survey: Survey):
+    """Yield the steps of docs/followers.md after a promotion or a lost cluster."""
+    world, leader = survey.world, survey.leader
+    if not world.ledger.forks:
+        return
+    if leader is None or "`regatta replication promote`" in survey.complaints(leader):
+        yield promote, Place(world, leader or world.leader, 0, "")
+        return
+    promoted = [one for one in survey.leaders if survey.statuses[one][0].role_cause != "flags"]
+    leader = world.leader = leader if leader in promoted or not promoted else promoted[0]
+    for cluster in survey.statuses:
+        text, place = survey.complaints(cluster), Place(world, cluster, 0, "")
+        if cluster is leader:
+            if len(survey.leaders) > 1:
+                yield promote, place
+        elif (text or cluster in survey.leaders) and set(cluster.leader_urls) != set(leader.urls):
+            yield follow_leader, place
+        elif "`regatta replication adopt`" in text:
+            yield delete_copies, place
+
+
+async def release(place: Place) -> None:
+    await roles.release(place, net=0)
+
+
+async def promote(place: Place) -> None:
+    """Promote a cluster, after deleting the tables whose first copy can never be completed."""
+    for table in place.world.tables:
+        state = place.world.ledger.head(place.cluster.name, table).state
+        if state.is_followed and not state.exists:
+            await tables.drop(Place(place.world, place.cluster, 0, table))
+    for number in range(len(place.cluster.nodes)):
+        with suppress(RegattaError):
+            await roles.promote(Place(place.world, place.cluster, 1 + number, ""))
+
+
+async def follow_leader(place: Place) -> None:
+    cluster = place.cluster
+    cluster.leader_urls = place.world.leader.urls
+    cluster.consumes &= cluster.name != "hub"  # its table would become local
+    cluster.kill(*cluster.nodes)
+    await repair_members(place.world, cluster)
+
+
+async def delete_copies(place: Place) -> None:
+    """Start over, since an adoption is refused if the leader lacks the tables."""
+    for table in place.world.tables:
+        if place.world.ledger.head(place.cluster.name, table).state.is_followed:
+            await tables.drop(Place(place.world, place.cluster, 0, table))

@@ -1,0 +1,124 @@
+"""Lets the clusters heal, and checks what must hold afterwards."""
+
+import asyncio
+import json
+from functools import partial
+
+from tests.faults.system import runbook
+from tests.faults.system.invariants import Invariant
+from tests.faults.system.ledger import now_ms
+from tests.faults.system.machines import TOPIC
+from tests.faults.system.operations import backups, writes
+from tests.faults.system.operations.readers import Readers
+from tests.faults.system.operations.registry import Place
+from tests.faults.system.tree import PROBE_TABLE
+from tests.faults.system.world import World
+
+
+async def settle(world: World) -> None:
+    """Call it while no operation is running."""
+    await asyncio.gather(*(runbook.repair_members(world, one) for one in world.clusters.values()))
+    await runbook.repair_roles(world)
+    for cluster in world.clusters.values():
+        if cluster is world.leader or not world.setup.delayed:  # a delayed table rejects writes
+            await world.retry(
+                "a cluster rejects writes",
+                partial(writes.put, Place(world, cluster, 0, PROBE_TABLE), "a0"),
+            )
+    await runbook.repair_roles(world)
+    await world.until(
+        Invariant.ONE_WRITER, "a replica does not catch up", partial(lagging_replicas, world)
+    )
+    await world.until(Invariant.EFFECTS, "a topic is not consumed", partial(unread_records, world))
+    await world.until(
+        Invariant.EFFECTS, "a key does not expire", partial(overdue_keys, world, now_ms() - 30_000)
+    )
+    await world.until(
+        Invariant.HEALTH, "a reader does not catch up", partial(lagging_readers, world)
+    )
+    check_nothing_lost(world)
+    for point in world.part(backups.Backups).points:
+        if point.was_restored_after != point.location.ended_count:
+            await backups.check_restorable(world, point)
+    ledger = world.ledger
+    ledger.forks.clear()
+    ledger.replaying.clear()
+    ledger.newest = {table: ledger.head(world.leader.name, table).version for table in world.tables}
+
+
+def lagging_replicas(world: World) -> list[str]:
+    return [
+        f"{node.host.name} lacks {head.position} of {table}: {head.state}"
+        for cluster in world.clusters.values()
+        for table in world.tables
+        if (head := world.ledger.head(cluster.name, table)).state.exists
+        for node in cluster.nodes
+        if world.replicas[node.host.name].get(table, ())[1:3] != head.position
+    ]
+
+
+def unread_records(world: World) -> object:
+    cluster = world.cluster(world.setup.kafka)
+    state = world.ledger.head(cluster.name, TOPIC).state
+    is_writable = cluster is world.leader or world.is_local(cluster.name, TOPIC)
+    if not (cluster.consumes and is_writable) or any(state.options[1:]):
+        return None
+    counts = {partition: len(records) for partition, records in enumerate(world.topic) if records}
+    return not counts.items() <= state.offsets.items() and f"{state.offsets} instead of {counts}"
+
+
+def overdue_keys(world: World, due_ms: int) -> list[str]:
+    states = [
+        world.ledger.head(world.cluster("leader", table).name, table).state
+        for table in world.tables
+    ]
+    return [
+        str(state)
+        for state in states
+        if any(0 < one.expires_ms < due_ms for one in state.records.values())
+    ]
+
+
+def lagging_readers(world: World) -> str:
+    return "\n".join(filter(None, (reader.lag() for reader in world.part(Readers))))
+
+
+def check_nothing_lost(world: World) -> None:
+    """The last values of each abandoned line of history must be in a saved file."""
+    lines = [
+        line
+        for path in world.machines.directory.glob("saved-*")
+        for line in path.read_text().splitlines()
+    ]
+    saved = {
+        (one["table"], one["key"].encode(), one["after"]["value"].encode())
+        for one in map(json.loads, lines)
+        if one["after"]
+    }
+    for table, versions in world.ledger.versions.items():
+        head = world.ledger.head(world.cluster("leader", table).name, table).version
+        kept, parents = set(head.lineage()), {one.parent for one in versions}
+        survivors = {pair for one in kept for pair in one.state.values().items()}
+        for tip in (one for one in versions if one not in kept and one not in parents):
+            for version in tip.lineage():
+                if (
+                    version in kept
+                    or version.is_forfeited
+                    or not any(one.is_acknowledged for one in version.causes)
+                ):
+                    continue
+                written = version.state.values().items() - version.before.values().items()
+                lost = [
+                    pair
+                    for pair in written & tip.state.values().items() - survivors
+                    if (table, *pair) not in saved
+                ]
+                Invariant.DURABILITY.check(
+                    not lost,
+                    "an acknowledged write is lost",
+                    table,
+                    lost,
+                    version,
+                    "now:",
+                    head.state,
+                )
