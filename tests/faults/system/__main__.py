@@ -21,6 +21,12 @@ from tests.faults.system.shrinking import Shrinker
 ENVIRONMENT = {"PYTHONHASHSEED": "0", "SSL_CERT_FILE": os.devnull, "TZ": "UTC"}
 
 
+def operations(text: str) -> list[str]:
+    if unknown := [name for name in text.split(",") if name not in OPERATIONS]:
+        raise argparse.ArgumentTypeError(f"unknown operation {unknown[0]}")
+    return text.split(",")
+
+
 def parser() -> argparse.ArgumentParser:
     found = argparse.ArgumentParser("python -m tests.faults.system", description=__doc__)
     add = found.add_argument
@@ -28,6 +34,8 @@ def parser() -> argparse.ArgumentParser:
     add("--first", type=int, help="the first seed; by default a fresh one")
     add("--seeds", type=int, help="how many seeds to run, also for each file")
     add("--seconds", type=float, help="how long to begin new seeds")
+    add("--with", dest="required", type=operations, default=[], help="operations for every seed")
+    add("--without", dest="omitted", type=operations, default=[], help="operations for no seed")
     add("--jobs", type=int, default=os.cpu_count(), help="concurrent runs")
     add("--daemons", action="store_true", help="run real daemons in real time")
     add("--release", default="", help="begin with daemons of this commit, and upgrade them")
@@ -53,7 +61,7 @@ def scripts_for(options: argparse.Namespace) -> Iterator[Script]:
         ):
             if time.monotonic() > until_s:
                 return
-            yield generate(seed, options.release)
+            yield generate(seed, options.release, options.required, options.omitted)
 
 
 def save(report: Report, path: Path) -> str:

@@ -1,5 +1,6 @@
 """Turns a seed into a script, with tiny thresholds and a random subset of the operations."""
 
+from collections.abc import Sequence
 from random import Random
 
 from tests.faults.system.machines import TOPIC
@@ -58,14 +59,17 @@ COMPANIONS = {
 DELAYS_S = 0, 0.001, 0.002, 0.004, 0.007, 0.01, 0.02, 0.03, 0.05, 0.1, 0.5
 
 
-def generate(seed: int, release: str = "") -> Script:
+def generate(
+    seed: int, release: str = "", required: Sequence[str] = (), omitted: Sequence[str] = ()
+) -> Script:
     draw = Random(seed)
     names = [name for name, one in OPERATIONS.items() if one.needs != "release"]
     weights = [2 if OPERATIONS[name].actor is Actor.OPERATOR else 1 for name in names]
-    chosen = ["put", *draw.choices(names, weights, k=draw.choice((4, 6, 9, 14, 30)))]
+    chosen = ["put", *required, *draw.choices(names, weights, k=draw.choice((4, 6, 9, 14, 30)))]
     chosen += [COMPANIONS[name] for name in chosen if name in COMPANIONS] + ["upgrade"] * bool(
         release
     )
+    chosen = [name for name in chosen if name not in omitted]
     setup = choose_setup(draw, {OPERATIONS[name].needs for name in chosen})
     return Script(
         setup={

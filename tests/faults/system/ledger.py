@@ -49,6 +49,7 @@ class Version:
     parent: "Version | None" = None
     time_ms: int = 0
     causes: list[Request] = field(default_factory=list)  # any one of them accounts for it
+    last_revision: int = 0  # a replaced cluster's revisions go on without it
     is_forfeited: bool = False  # its disks are lost, or the operator has discarded it
 
     @property
@@ -98,10 +99,15 @@ class Ledger:
 
     def at(self, table: str, revision: int) -> list[Version]:
         """Return the versions that were current at a revision: one for each line of history."""
+        versions = self.versions[table]
         return [
-            one if one.state.revision == revision else one.parent
-            for one in self.versions[table]
-            if one.state.revision == revision or one.before.revision < revision < one.state.revision
+            *(
+                one.parent
+                for one in versions
+                if one.before.revision < revision < one.state.revision
+            ),
+            *(one for one in versions if one.state.revision < revision <= one.last_revision),
+            *(one for one in versions if one.state.revision == revision),
         ]
 
     def record(self, cluster: str, sighting: Sighting) -> Entry | None:
@@ -112,7 +118,8 @@ class Ledger:
             log[position] = lost[table][position]
             self.shown[cluster, table].append(log[position])
         head = self.head(cluster, table)
-        if position <= head.position:
+        is_recovered = cluster in self.replaying and state.revision > head.state.revision
+        if position < head.position or (position == head.position and not is_recovered):
             known = log[position].state if position in log and sighting.applied else state
             Invariant.AGREEMENT.check(
                 (known[:4], known.offsets) == (state[:4], state.offsets),
@@ -137,6 +144,7 @@ class Ledger:
             state.has_diverged or state.revision == before.revision or not before.is_followed
         )
         if is_unchanged and is_stopped:
+            head.version.last_revision = max(head.version.last_revision, state.revision)
             return head.version
         Invariant.EFFECTS.check(
             is_unchanged or not (before.is_held and state.is_held),

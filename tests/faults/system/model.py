@@ -186,11 +186,16 @@ def setting(**options: int) -> Effect:
     )
 
 
-def publishing(puts: Mapping[bytes, Put], prefix: bytes, *, deletes: bool) -> Effect:
+def publishing(
+    puts: Mapping[bytes, Put], prefix: bytes, *, deletes: bool, sees_leases: bool = True
+) -> Effect:
     """A replacement or a sync: it writes only what differs, and may create the table."""
 
     def differences(records: Records) -> Writes:
-        old = contents(selected(records, prefix))
+        old = {
+            key: (*one.content[:2], one.lease * sees_leases)
+            for key, one in selected(records, prefix).items()
+        }
         new = {
             key: put
             for key, put in puts.items()

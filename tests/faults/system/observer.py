@@ -49,7 +49,7 @@ def state_of(snapshot: ReadSnapshot, table) -> State:
         exists=True,
         records=records_of(snapshot, table),
         options=Options(*table.meta.options),
-        revision=upstream.revision if upstream else table.local_revision,
+        revision=upstream.revision if upstream and not upstream.was_own else table.local_revision,
         incarnation=table.incarnation,
         offsets={one.partition: one.next for one in snapshot.positions(table.group)},
         is_followed=bool(upstream),

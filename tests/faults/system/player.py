@@ -9,6 +9,7 @@ from tests.faults.system import runbook
 from tests.faults.system.invariants import Invariant, Violation
 from tests.faults.system.machines import Machines
 from tests.faults.system.operations import OPERATIONS
+from tests.faults.system.operations.members import repair_members
 from tests.faults.system.operations.registry import Actor, Place
 from tests.faults.system.reports import Report
 from tests.faults.system.script import SETTLE, Script, Step
@@ -55,9 +56,7 @@ class Player:
             cluster.leader_urls = above.urls + above.leader_urls * world.setup.fallback
         for cluster in world.clusters.values():
             cluster.create()
-        await asyncio.gather(
-            *(runbook.repair_members(world, one) for one in world.clusters.values())
-        )
+        await asyncio.gather(*(repair_members(world, one) for one in world.clusters.values()))
         await runbook.repair_roles(world)
         for number, step in enumerate((*self._script.steps, SETTLE), 1):
             world.machines.trace(f"step {number}: {step}")

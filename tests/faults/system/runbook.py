@@ -9,6 +9,7 @@ from contextlib import suppress
 from regatta_client import RegattaError, ReplicationStatus
 from tests.faults.system.invariants import Invariant
 from tests.faults.system.operations import roles, tables
+from tests.faults.system.operations.members import repair_members
 from tests.faults.system.operations.registry import Place
 from tests.faults.system.states import difference
 from tests.faults.system.tree import Cluster
@@ -17,35 +18,6 @@ from tests.faults.system.world import Refused, World
 POLL_S = 0.25
 QUIET_S = 16  # until nothing heals by itself any more: a follower waits 10 s for a silent leader
 REMEDIES_MAX = 12
-
-
-async def repair_members(world: World, cluster: Cluster) -> None:
-    """Finish all changes of the members, and replace the nodes that have lost data."""
-
-    async def repair() -> None:
-        cluster.kill(*(one for one in cluster.nodes if one.is_broken))
-        cluster.start(*(one for one in cluster.nodes if not one.is_broken))
-        async with world.client(cluster) as client:
-            members = {one.id: one for one in await client.membership.list()}
-            for node in cluster.nodes:
-                if node.is_broken and node.id in members and members[node.id].role != "leaving":
-                    await client.membership.remove(node.id)
-                    raise Refused(f"node {node.id} is being removed")
-        if any(
-            one.unfinished_count or one.problem or not one.is_there or one.role == "leaving"
-            for one in members.values()
-        ):
-            raise Refused(f"{cluster.name}: {members}")
-        for number, node in enumerate(cluster.nodes, 1):
-            if node.id in members:
-                async with world.client(cluster, number) as client:
-                    if {one.id for one in await client.membership.list()} != members.keys():
-                        raise Refused(f"the nodes of {cluster.name} disagree on its members")
-        cluster.discard(*(one for one in cluster.nodes if one.id not in members))
-        for node in cluster.nodes:
-            node.is_voter = members[node.id].role == "voter"
-
-    await world.retry("a cluster does not become healthy", repair)
 
 
 class Survey:

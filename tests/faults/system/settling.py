@@ -9,6 +9,7 @@ from tests.faults.system.invariants import Invariant
 from tests.faults.system.ledger import now_ms
 from tests.faults.system.machines import TOPIC
 from tests.faults.system.operations import backups, writes
+from tests.faults.system.operations.members import repair_members
 from tests.faults.system.operations.readers import Readers
 from tests.faults.system.operations.registry import Place
 from tests.faults.system.tree import PROBE_TABLE
@@ -17,7 +18,7 @@ from tests.faults.system.world import World
 
 async def settle(world: World) -> None:
     """Call it while no operation is running."""
-    await asyncio.gather(*(runbook.repair_members(world, one) for one in world.clusters.values()))
+    await asyncio.gather(*(repair_members(world, one) for one in world.clusters.values()))
     await runbook.repair_roles(world)
     for cluster in world.clusters.values():
         if cluster is world.leader or not world.setup.delayed:  # a delayed table rejects writes

@@ -38,7 +38,7 @@ class State(NamedTuple):
     """What a table's name stands for in one cluster. The defaults describe a missing table."""
 
     exists: bool = False
-    records: Records = {}
+    records: Mapping[bytes, Record] = {}
     options: Options = Options()
     revision: int = 0
     incarnation: bytes = b""

@@ -201,9 +201,7 @@ class World:
         self.machines.collect_sightings()
         attempt = Attempt(self, Request(name, table, effect, repeats))
         self.ledger.pending.append(attempt.request)
-        creation = self.allow(
-            f"creation for {name}", table, model.creation if creates else model.nothing
-        )
+        creation = creates and self.allow(f"creation by {name.split()[0]}", table, model.creation)
         try:
             yield attempt
         except RegattaError as error:

@@ -88,3 +88,32 @@ async def recopy(place):
     """Replace a node's replica with a snapshot from another node."""
     address = place.cluster.node(place.node).host.api.public
     await rpc.call(address, "maintenance.v1.Maintenance/Reset", table=place.table.encode())
+
+
+async def repair_members(world, cluster):
+    """Finish all changes of the members, and replace the nodes that have lost data."""
+
+    async def repair() -> None:
+        cluster.kill(*(one for one in cluster.nodes if one.is_broken))
+        cluster.start(*(one for one in cluster.nodes if not one.is_broken))
+        async with world.client(cluster) as client:
+            members = {one.id: one for one in await client.membership.list()}
+            for node in cluster.nodes:
+                if node.is_broken and node.id in members and members[node.id].role != "leaving":
+                    await client.membership.remove(node.id)
+                    raise Refused(f"node {node.id} is being removed")
+        if any(
+            one.unfinished_count or one.problem or not one.is_there or one.role == "leaving"
+            for one in members.values()
+        ):
+            raise Refused(f"{cluster.name}: {members}")
+        for number, node in enumerate(cluster.nodes, 1):
+            if node.id in members:
+                async with world.client(cluster, number) as client:
+                    if {one.id for one in await client.membership.list()} != members.keys():
+                        raise Refused(f"the nodes of {cluster.name} disagree on its members")
+        cluster.discard(*(one for one in cluster.nodes if one.id not in members))
+        for node in cluster.nodes:
+            node.is_voter = members[node.id].role == "voter"
+
+    await world.retry("a cluster does not become healthy", repair)

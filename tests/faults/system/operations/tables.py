@@ -3,6 +3,7 @@
 import asyncio
 import json
 from contextlib import suppress
+from itertools import pairwise
 
 import regatta_client as api
 from tests.faults.system import model
@@ -56,7 +57,7 @@ async def undelete(place):
     def effect(change):
         ends = [
             entry.state
-            for entry, later in zip(shown, shown[1:])
+            for entry, later in pairwise(shown)
             if entry.state.exists and not later.state.exists
         ]
         return any(
@@ -128,7 +129,9 @@ async def sync(place, prefix, keys, keep, delete):
         (directory / key.removeprefix(start).decode()).write_bytes(put.value)
     flags = ["--in=escaped", f"--prefix={prefix}"] * bool(prefix) + ["--delete", "--force"] * delete
     with place.attempt(
-        f"sync {puts}", model.publishing(puts, start, deletes=delete), creates=True
+        f"sync {puts}",
+        model.publishing(puts, start, deletes=delete, sees_leases=False),
+        creates=True,
     ) as attempt:
         done = await place.command("sync", place.table, directory, "-o", "json", *flags)
         attempt.confirm(json.loads(done.output)["written_revision"])
