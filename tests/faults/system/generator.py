@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from random import Random
 
+from tests.faults.system.daemons.upgrades import with_upgrades
 from tests.faults.system.machines import TOPIC
 from tests.faults.system.operations import OPERATIONS
 from tests.faults.system.operations.registry import TABLE, Actor
@@ -71,7 +72,7 @@ def generate(
     )
     chosen = [name for name in chosen if name not in omitted]
     setup = choose_setup(draw, {OPERATIONS[name].needs for name in chosen})
-    return Script(
+    script = Script(
         setup={
             name: value
             for name, value in {"seed": seed, **setup, "release": release}.items()
@@ -85,6 +86,7 @@ def generate(
         },
         steps=choose_steps(draw, list(dict.fromkeys(chosen)), setup),
     )
+    return with_upgrades(script)
 
 
 def choose_setup(draw: Random, needs: set[str]) -> dict:

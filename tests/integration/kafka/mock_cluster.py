@@ -17,6 +17,10 @@ class MockCluster:
         [broker] = self._producer.list_topics(timeout=TIMEOUT_S).brokers.values()
         self.address = f"{broker.host}:{broker.port}"
 
+    def create(self, topic: str) -> None:
+        """Create a topic without records."""
+        self._producer.list_topics(topic, timeout=TIMEOUT_S)
+
     def produce(
         self,
         topic: str,
