@@ -9,6 +9,7 @@ from pathlib import Path
 
 from tests.faults.system.invariants import Invariant
 from tests.faults.system.machines import TOPIC, Machines
+from tests.faults.system.membership import Membership
 
 CLUSTERS = "hub", "region", "edge"
 SPARE = "spare"  # a cluster outside the tree, for migrations and for checking backups
@@ -43,13 +44,15 @@ class Host:
         self.url = f"http://{self.api.public}"
 
 
-@dataclass
+@dataclass(eq=False)
 class Node:
     host: Host
     id: int
     initial_members: str
     release: str = ""
     is_voter: bool = False  # for certain, in all tables
+    is_known: bool = False  # all others have seen it since its directories were made or copied
+    replaces: int = 0
     is_broken: bool = False  # it has lost data, so it must be replaced
 
 
@@ -58,6 +61,8 @@ class Cluster:
         self.name, self._machines, self._setup, self._flags = name, machines, setup, flags
         self.hosts = [Host(machines, f"{name}{1 + one}") for one in range(HOSTS_PER_CLUSTER)]
         self.nodes: list[Node] = []
+        self.size = getattr(setup, name, 1)  # the operator keeps at least this many members
+        self.membership = Membership()
         self.id = self.last_node_id = 1
         self.leader_urls: list[str] = []
         self.consumes = setup.kafka == name
@@ -75,7 +80,7 @@ class Cluster:
 
     def create(self) -> None:
         """Start the cluster from empty directories."""
-        hosts = self.hosts[: getattr(self._setup, self.name, 1)]
+        hosts = self.hosts[: self.size]
         members = ",".join(f"{number}={host.raft.public}" for number, host in enumerate(hosts, 1))
         members = "" if len(hosts) == 1 and self._setup.standalone else members
         release = min((one.release for one in self.nodes), default=self._setup.release)
@@ -92,6 +97,7 @@ class Cluster:
         members = ",".join(
             f"{one.id}={one.host.raft.public}" for one in self.nodes if one.host is not host
         )
+        self.membership.assume(self.last_node_id)
         return Node(host, self.last_node_id, members)
 
     def flags(self, node: Node) -> list[str]:

@@ -229,10 +229,12 @@ class World:
             await asyncio.sleep(0.1)
         raise invariant.violation(summary, problem())
 
-    async def retry(self, summary: str, call: Callable[[], Awaitable[Part]]) -> Part:
+    async def retry(
+        self, summary: str, call: Callable[[], Awaitable[Part]], patience_s: float = PATIENCE_S
+    ) -> Part:
         """Repeat a call that must succeed soon."""
         loop = asyncio.get_running_loop()
-        until_s = loop.time() + PATIENCE_S
+        until_s = loop.time() + patience_s
         while True:
             try:
                 return await call()

@@ -6,9 +6,11 @@ from dataclasses import dataclass, replace
 from tests.faults.system.invariants import Invariant
 from tests.faults.system.ledger import Log
 from tests.faults.system.operations.locks import Tokens
-from tests.faults.system.operations.registry import Actor, operation
+from tests.faults.system.operations.registry import RARELY, Actor, operation
 from tests.faults.system.tree import Node, copy_directory
 from tests.faults.system.world import Refused
+
+RECOVERY_MARK = "regatta.recovery"
 
 
 @dataclass
@@ -41,6 +43,7 @@ def can_lose_one(place):
 def lose_all(world, cluster, logs):
     """Destroy all volumes of a cluster, whose tables go back to *logs*."""
     cluster.wipe(*cluster.nodes)
+    cluster.membership.is_known = False
     world.ledger.go_back(cluster.name, logs)
     world.part(Tokens).clear()
 
@@ -68,6 +71,7 @@ async def copy_directories(place):
         await cluster.stop(*cluster.nodes)
         for node in cluster.nodes:
             copy_directory(node.host.directory, copy_of(node))
+            node.is_known = False
         logs = {table: dict(log) for table, log in place.world.ledger.logs[cluster.name].items()}
         place.world.part(Copies)[cluster.name] = Copy(
             cluster.id, list(map(replace, cluster.nodes)), logs
@@ -84,7 +88,8 @@ async def revert(place):
         return await copy_directories(place)
     async with cluster.maintenance:
         copy, node = copies[cluster.name], cluster.node(place.node)
-        if can_lose_one(place) and copy.id == cluster.id and node in copy.nodes:
+        has_copy = copy.id == cluster.id and any(one.id == node.id for one in copy.nodes)
+        if can_lose_one(place) and has_copy:
             node.is_broken, nodes = True, [node]
             cluster.kill(node)
         elif len(copy.nodes) == 1 or all(one.is_voter and not one.is_broken for one in copy.nodes):
@@ -98,35 +103,56 @@ async def revert(place):
     await asyncio.sleep(0.1)
 
 
-@operation(Actor.OPERATOR, weight=0.5, is_procedure=True)
-async def recover(place):
-    """Lose all nodes but one, and make that node a new cluster."""
+@operation(
+    Actor.OPERATOR,
+    weight=0.5,
+    is_procedure=True,
+    dry_run=RARELY,
+    interrupted=("", "", "early", "late"),
+)
+async def recover(place, dry_run, interrupted):
+    """Lose all nodes but one, and make that node a new cluster, unless a dry run objects."""
     world, cluster = place.world, place.cluster
     async with cluster.maintenance:
-        voters = [one for one in cluster.nodes if one.is_voter and not one.is_broken]
-        if len(voters) < 2:
-            raise Refused("the cluster has no majority to lose")
-        survivor = voters[place.node % len(voters)]
-        cluster.discard(*(one for one in cluster.nodes if one is not survivor))
+        survivor = cluster.node(place.node)
+        if len(cluster.nodes) < 2 or survivor.is_broken:
+            raise Refused("the cluster cannot be recovered from this node")
+        voters = [one for one in cluster.nodes if one.is_voter and one.is_known]
         cluster.kill(survivor)
-        lost = world.ledger.logs[cluster.name]
-        world.ledger.go_back(cluster.name, {})
-        world.ledger.recovered[cluster.name] = lost
-        cluster.id = 1 + world.number()
-        arguments = [
-            "recover",
-            "--force-new-cluster",
-            "--accept-missing-tables",
-            *cluster.flags(survivor),
-        ]
-        done = await world.machines.command(arguments, survivor.host.name)
-        world.machines.collect_sightings()
-        del world.ledger.recovered[cluster.name]
-        Invariant.HEALTH.check(not done.code, "a recovery fails", done.output, done.errors)
-        survivor.release, survivor.initial_members = (
-            "",
-            f"{survivor.id}={survivor.host.raft.public}",
-        )
-        cluster.discard(*(one for one in cluster.nodes if one is not survivor))  # added meanwhile
-        cluster.start(survivor)
+        survivor.release, new_id = "", 1 + world.number()  # the command migrates the files
+        done = await run_recovery(place, survivor, new_id, "--dry-run", "--even-if-others-answer")
+        is_fit = survivor in voters and len(voters) > 1
+        Invariant.HEALTH.check(not (done.code and is_fit), "the dry run of a recovery fails", *done)
+        if not (done.code or dry_run):
+            await force_new_cluster(place, survivor, new_id, interrupted)
+        cluster.start(*[survivor] * (survivor in cluster.nodes))
+    if done.code:
+        raise Refused(done.errors)
     await asyncio.sleep(0.1)
+
+
+async def force_new_cluster(place, survivor, new_id, interrupted):
+    ledger, cluster = place.world.ledger, place.cluster
+    cluster.discard(*(one for one in cluster.nodes if one is not survivor))
+    lost = ledger.logs[cluster.name]
+    ledger.go_back(cluster.name, {})
+    ledger.recovered[cluster.name] = lost
+    cluster.id, cluster.membership.is_known = new_id, False
+    for is_repetition in {"": [False], "early": [True], "late": [False, True]}[interrupted]:
+        if is_repetition:  # a recovery begins by creating this file, and ends by deleting it
+            (survivor.host.directory / "log" / RECOVERY_MARK).write_text(str(new_id))
+        done = await run_recovery(place, survivor, new_id)
+        Invariant.HEALTH.check(not done.code, "a recovery fails", *done)
+    del ledger.recovered[cluster.name]
+    survivor.initial_members = f"{survivor.id}={survivor.host.raft.public}"
+    cluster.discard(*(one for one in cluster.nodes if one is not survivor))  # added meanwhile
+
+
+async def run_recovery(place, node, new_id, *options):
+    flags = [one for one in place.cluster.flags(node) if not one.startswith("--raft.cluster-id=")]
+    options += "--force-new-cluster", "--accept-missing-tables", f"--raft.cluster-id={new_id}"
+    machines = place.world.machines
+    done = await machines.command(["recover", *options, *flags], node.host.name)
+    machines.collect_sightings()
+    machines.trace(f"  recover {options[0]}: exit code {done.code}: {done.output}{done.errors}")
+    return done

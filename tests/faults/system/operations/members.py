@@ -1,12 +1,28 @@
 """Changes of a cluster's members."""
 
+import asyncio
+from contextlib import suppress
+from functools import partial
+
 from regatta_client import Outcome, RegattaError
+from tests.faults.system.invariants import Invariant
+from tests.faults.system.membership import (
+    ABSENT,
+    IS_DRAINED,
+    LEARNER,
+    LEAVING,
+    ROLE,
+    VOTER,
+    Assignment,
+)
 from tests.faults.system.operations import rpc
-from tests.faults.system.operations.registry import TABLE, YES_OR_NO, Actor, operation
+from tests.faults.system.operations.registry import TABLE, YES_OR_NO, Actor, Place, operation
 from tests.faults.system.world import Refused
 
 MEMBERS = "regatta.v1.Members"
 MEMBER = 1, 2, 3, 4
+IN_DOUBT_S = 2  # until a request that its client has given up has had its effect
+HEALING_S_MAX = 200  # each snapshot can wait a minute for an abandoned restore
 
 
 def free_host(cluster):
@@ -16,11 +32,12 @@ def free_host(cluster):
     raise Refused("all hosts are in use")
 
 
-async def admit(cluster, node, request):
+async def admit(cluster, node, request, *effects):
     """Await a *request* that adds a node, and start the node unless that has certainly failed."""
     cluster.nodes.append(node)
     try:
-        await request
+        with cluster.membership.attempt(*effects):
+            await request
     except RegattaError as error:
         if error.outcome == Outcome.NOT_APPLIED and node in cluster.nodes:
             cluster.discard(node)
@@ -31,50 +48,63 @@ async def admit(cluster, node, request):
 
 def leaving_node(cluster, member):
     """Choose a broken node first: without a healthy one, the majority could be lost for good."""
-    node = next((one for one in cluster.nodes if one.is_broken), cluster.node(member))
-    node.is_voter = False
-    return node
+    return next((one for one in cluster.nodes if one.is_broken), cluster.node(member))
 
 
 @operation(Actor.OPERATOR, f"{MEMBERS}/Add", learner=YES_OR_NO)
 async def add_member(place, learner):
     async with place.client() as client:
         node = place.cluster.new_node(free_host(place.cluster))
-        await admit(
-            place.cluster,
-            node,
-            client.membership.add(node.id, node.host.raft.public, learner=bool(learner)),
-        )
+        request = client.membership.add(node.id, node.host.raft.public, learner=bool(learner))
+        effect = Assignment(node.id, ROLE, LEARNER if learner else VOTER)
+        await admit(place.cluster, node, request, effect)
 
 
 @operation(Actor.OPERATOR, f"{MEMBERS}/Replace", member=MEMBER)
 async def replace_member(place, member):
+    await replace_node(place, leaving_node(place.cluster, member), free_host(place.cluster))
+
+
+async def replace_node(place, old, host):
     async with place.client() as client:
-        node, old = (
-            place.cluster.new_node(free_host(place.cluster)),
-            leaving_node(place.cluster, member),
-        )
-        await admit(
-            place.cluster, node, client.membership.replace(old.id, node.id, node.host.raft.public)
-        )
+        node = place.cluster.new_node(host)
+        roles = [VOTER] if old.is_voter else [VOTER, LEARNER]
+        effects = [Assignment(node.id, ROLE, role) for role in roles]
+        node.replaces, old.is_voter = old.id, False
+        request = client.membership.replace(old.id, node.id, host.raft.public)
+        await admit(place.cluster, node, request, Assignment(old.id, ROLE, ABSENT), *effects)
 
 
 @operation(Actor.OPERATOR, f"{MEMBERS}/Remove", member=MEMBER)
 async def remove_member(place, member):
+    node = leaving_node(place.cluster, member)
+    node.is_voter = False
+    await remove_node(place, node.id, node.replaces)
+
+
+async def remove_node(place, node, replaces=0):
+    """Remove a node, which cancels its replacement of another node if that is unfinished."""
+    roles = (VOTER, LEARNER, ABSENT) if replaces else ()
+    cancellation = [Assignment(replaces, ROLE, role, is_optional=True) for role in roles]
     async with place.client() as client:
-        await client.membership.remove(leaving_node(place.cluster, member).id)
+        with place.cluster.membership.attempt(Assignment(node, ROLE, ABSENT), *cancellation):
+            await client.membership.remove(node)
 
 
 @operation(Actor.OPERATOR, f"{MEMBERS}/Promote", member=(0, *MEMBER))
 async def promote_member(place, member):
+    node = place.cluster.node(member).id
     async with place.client() as client:
-        await client.membership.promote(place.cluster.node(member).id)
+        with place.cluster.membership.attempt(Assignment(node, ROLE, VOTER)):
+            await client.membership.promote(node)
 
 
 @operation(Actor.OPERATOR, f"{MEMBERS}/Drain", member=MEMBER, undo=YES_OR_NO)
 async def drain(place, member, undo):
+    node = place.cluster.node(member).id
     async with place.client() as client:
-        await client.membership.drain(place.cluster.node(member).id, undo=bool(undo))
+        with place.cluster.membership.attempt(Assignment(node, IS_DRAINED, not undo)):
+            await client.membership.drain(node, undo=bool(undo))
 
 
 @operation(Actor.OPERATOR, f"{MEMBERS}/Transfer", member=MEMBER)
@@ -91,29 +121,80 @@ async def recopy(place):
 
 
 async def repair_members(world, cluster):
-    """Finish all changes of the members, and replace the nodes that have lost data."""
+    """Finish all changes of the members, replace the nodes that have lost data, and grow back."""
+    broken = [one for one in cluster.nodes if one.is_broken]
+    cluster.start(*cluster.nodes)
+    if broken or cluster.membership.is_in_doubt:
+        await asyncio.sleep(IN_DOUBT_S)
+    for node in broken:
+        await check_rejected(world, cluster, node)
+    cluster.discard(*broken)
+    step = partial(continue_repair, Place(world, cluster, 0, ""), broken)
+    await world.retry("a cluster does not become healthy", step, HEALING_S_MAX)
 
-    async def repair() -> None:
-        cluster.kill(*(one for one in cluster.nodes if one.is_broken))
-        cluster.start(*(one for one in cluster.nodes if not one.is_broken))
-        async with world.client(cluster) as client:
-            members = {one.id: one for one in await client.membership.list()}
-            for node in cluster.nodes:
-                if node.is_broken and node.id in members and members[node.id].role != "leaving":
-                    await client.membership.remove(node.id)
-                    raise Refused(f"node {node.id} is being removed")
-        if any(
-            one.unfinished_count or one.problem or not one.is_there or one.role == "leaving"
-            for one in members.values()
-        ):
-            raise Refused(f"{cluster.name}: {members}")
-        for number, node in enumerate(cluster.nodes, 1):
-            if node.id in members:
-                async with world.client(cluster, number) as client:
-                    if {one.id for one in await client.membership.list()} != members.keys():
-                        raise Refused(f"the nodes of {cluster.name} disagree on its members")
-        cluster.discard(*(one for one in cluster.nodes if one.id not in members))
-        for node in cluster.nodes:
-            node.is_voter = members[node.id].role == "voter"
 
-    await world.retry("a cluster does not become healthy", repair)
+async def check_rejected(world, cluster, node):
+    if node.is_known:
+        async with world.client(cluster, 1 + cluster.nodes.index(node)) as client:
+            with suppress(RegattaError):
+                members = await client.membership.list()
+                raise Invariant.HEALTH.violation(
+                    "a node that has lost data serves clients", node.host.name, *members
+                )
+
+
+async def continue_repair(place, broken):
+    """Take the next step. Raises Refused or RegattaError unless nothing is left to do."""
+    cluster = place.cluster
+    cluster.start(*cluster.nodes)
+    members = await members_at(place)
+    for member in members.values():
+        if member.role != LEAVING and all(one.id != member.id for one in cluster.nodes):
+            old = next((one for one in broken if one.id == member.id), None)
+            if old is not None and all(one.host is not old.host for one in cluster.nodes):
+                await replace_node(place, old, old.host)
+            else:
+                await remove_node(place, member.id, member.replaces)
+            raise Refused(f"node {member.id} is leaving {cluster.name}")
+    check_finished(cluster.name, members)
+    for number, node in enumerate(cluster.nodes, 1):
+        if node.id in members:
+            seen = await members_at(Place(place.world, cluster, number, ""))
+            check_finished(node.host.name, seen)
+            if settings_of(seen) != settings_of(members):
+                raise Refused(f"the nodes of {cluster.name} disagree on its members")
+    cluster.membership.check(members)
+    cluster.discard(*(one for one in cluster.nodes if one.id not in members))
+    for node in cluster.nodes:
+        node.is_voter, node.is_known, node.replaces = members[node.id].role == VOTER, True, 0
+    if len(members) < cluster.size:
+        await add_member(place, learner=0)
+        raise Refused(f"{cluster.name} is growing")
+
+
+async def members_at(place):
+    async with place.client() as client:
+        return {one.id: one for one in await client.membership.list()}
+
+
+def settings_of(members):
+    return [(one.id, one.role, one.is_drained) for one in members.values()]
+
+
+def check_finished(where, members):
+    """Raise Refused unless all changes have had their whole effect."""
+    can_drain = any(one.role == VOTER and not one.is_drained for one in members.values())
+    problems = [
+        f"node {one.id} ({one.role}): {problem}"
+        for one in members.values()
+        for problem in (
+            one.problem,
+            one.unfinished and f"{one.unfinished} wait for {one.waits_for!r}",
+            not one.is_there and "unreachable",
+            one.role == LEAVING and "still listed",
+            can_drain and one.is_drained and one.led_count and "leads although it is drained",
+        )
+        if problem
+    ]
+    if problems:
+        raise Refused(f"{where}: {'; '.join(problems)}")
