@@ -235,6 +235,8 @@ class Peers:
         replicas = [one for name, one in tables.items() if name == only or not only]
         effects.current().begin_step()
         await asyncio.gather(*[asyncio.shield(self._copy(one)) for one in replicas])
+        if not self._driver.other_nodes:
+            raise Unavailable("no other node is left to copy tables from")
 
     def _copy(self, replica: Replica) -> asyncio.Task[None]:
         assert self.fetcher is not None

@@ -41,7 +41,7 @@ class CopyProgress:
 def source_for(replica: Replica, nodes: list[int], failed_count: int) -> int:
     """Return which node to ask next, alternating between the leader and the other members.
 
-    While the members are unknown, each of *nodes* is asked.
+    While the members are unknown, each of *nodes* is asked. There must be at least one.
     """
     leader = replica.core.leader
     if leader and leader != replica.node and not failed_count % 2:
@@ -109,10 +109,16 @@ class Fetcher:
         """
         task = self._tasks.get(replica)
         if task is None:
-            task = asyncio.create_task(self._replace(replica) if anew else self._fetch(replica))
+            task = asyncio.create_task(
+                self._replace(replica) if anew and replica.has_members else self._fetch(replica)
+            )
             self._tasks[replica] = task
             task.add_done_callback(lambda _: self._on_done(replica))
         return task
+
+    def _is_futile(self, replica: Replica) -> bool:
+        """Return whether a transfer must end: its replica has stopped, or no other node is left."""
+        return bool(replica.failure) or not self._driver.other_nodes
 
     def _on_done(self, replica: Replica) -> None:
         del self._tasks[replica]
@@ -131,10 +137,10 @@ class Fetcher:
         # The catalogue needs no slot: it lists the tables, so it is copied immediately.
         async with contextlib.nullcontext() if replica.id == META_GROUP else self._slots:
             copied, progress = await self._copy(replica, self._stored(replica.id))
-            while not (can_install(replica, copied) or replica.failure):
+            while not (can_install(replica, copied) or self._is_futile(replica)):
                 await asyncio.sleep(retry_s)
                 copied, progress = await self._copy(replica, progress)
-            if replica.failure:
+            if self._is_futile(replica):
                 self._writer.discard(replica)
                 return
         # Outside the slot, so that other tables are copied while this one waits for a checkpoint.
@@ -146,8 +152,10 @@ class Fetcher:
         logger.info("copying group %d from another node", replica.id)
         async with self._slots:
             progress = self._stored(replica.id)
-            while not replica.failure:
+            while True:
                 copied, progress = await self._copy(replica, progress)
+                if self._is_futile(replica):
+                    break
                 # Briefly hold back new entries, until the snapshot has caught up and replaces the
                 # table.
                 replica.is_held = True
@@ -174,11 +182,11 @@ class Fetcher:
     ) -> tuple[Snapshot, CopyProgress]:
         """Run a transfer to completion; return the snapshot's metadata and the progress.
 
-        The snapshot's index is 0 if the replica fails first, or if the next chunk does not arrive
-        by *deadline_s*, which is on the event loop's clock.
+        The snapshot's index is 0 if the transfer becomes futile, or if the next chunk does not
+        arrive by *deadline_s*, which is on the event loop's clock.
         """
         failed_count, pause_s = 0, retry_s
-        while not replica.failure:
+        while not self._is_futile(replica):
             source = source_for(replica, self._driver.other_nodes, failed_count)
             try:
                 async with asyncio.timeout_at(deadline_s):
