@@ -76,6 +76,8 @@ class Reconciler:
         self._proposed: dict[Replica, int] = {}  # log index of each group's last proposed change
         self._balance = Balance(driver, own.id)
         self._is_stale = False  # the record could not be read
+        for replica in driver.handler.replicas:
+            self.add(replica)
         self.reload()
         self._task = asyncio.create_task(self._run())
 
@@ -175,7 +177,11 @@ class Reconciler:
         self.connect_members()
 
     def add(self, replica: Replica) -> None:
-        """Schedule a membership check for a new group."""
+        """Schedule a membership check for a group that is new, or whose members have changed.
+
+        A step can take effect long after its change was cancelled, and must then be undone.
+        """
+        replica.on_members = self.add
         self._unreconciled.setdefault(replica, "")
 
     def reload(self) -> None:
@@ -290,7 +296,7 @@ class Reconciler:
             # Move the group to the end first, so that it stays listed if the step fails.
             self._unreconciled[replica] = self._unreconciled.pop(replica)
             staying = self._still_in_tables() if replica.id == META_GROUP else ()
-            desired = desired_members(self.record.members, staying)
+            desired = desired_members(self.record.members).keeping(staying, replica.core.conf_state)
             if replica.is_deleted or (desired.is_met(replica.core.conf_state) and not staying):
                 del self._unreconciled[replica]
                 self._proposed.pop(replica, None)
@@ -316,13 +322,24 @@ class Reconciler:
         can_vote = partial(self._can_vote, replica)
         step = next_step(self.own.id, core.conf_state, desired, can_vote, self.is_reachable)
         if step.hands_over:
-            self._driver.transfer(replica, avoid=self._leaving())
+            self._driver.transfer(replica, avoid=self._leaving() - desired.voters)
         elif serving := [node for node in step.dropped if self._driver.conditions.serves(node)]:
+            if serving[0] in core.conf_state.voters and not self._has_remaining_service():
+                return "a remaining node to serve clients"
             self._release(serving)
             return f"node {serving[0]} to finish its requests"
         elif step.change is not None:
             self._propose_step(replica, step)
         return step.waits_for
+
+    def _has_remaining_service(self) -> bool:
+        """Return whether clients can use a member that is not leaving."""
+        conditions = self._driver.conditions
+        return any(
+            conditions.own.serves if member.id == self.own.id else conditions.serves(member.id)
+            for member in self.members
+            if member.role != Member.LEAVING
+        )
 
     def _release(self, nodes: list[int]) -> None:
         """Ask leaving nodes to stop serving clients."""

@@ -38,9 +38,22 @@ class DesiredMembers:
             and not is_outgoing
         )
 
+    def keeping(self, staying: Collection[int], members: ConfState) -> "DesiredMembers":
+        """Return the desired members of a group that must keep the leaving nodes in *staying*.
 
-def desired_members(members: Members, staying: Collection[int] = ()) -> DesiredMembers:
-    """Return a group's desired members. Leaving nodes in *staying* are kept for now."""
+        Until they can leave, neither they nor their replacements gain or lose a vote.
+        """
+        replacing = {new for old, new in self.replacements.items() if old in staying}
+        waiting = (replacing & self.voters).union(staying)
+        return DesiredMembers(
+            self.voters - waiting | waiting.intersection(members.voters),
+            self.learners | waiting.difference(members.voters),
+            {old: new for old, new in self.replacements.items() if old not in staying},
+        )
+
+
+def desired_members(members: Members) -> DesiredMembers:
+    """Return a group's desired members."""
     by_role: dict[int, set[int]] = {role: set() for role in Member.Role.values()}
     replacements = {}
     for member in members.members:
@@ -48,12 +61,6 @@ def desired_members(members: Members, staying: Collection[int] = ()) -> DesiredM
         if member.replaces:
             replacements[member.replaces] = member.id
     voters, learners = by_role[Member.VOTER], by_role[Member.LEARNER]
-    for node in by_role[Member.LEAVING] & set(staying):
-        replacement = replacements.pop(node, None)
-        voters.add(node)
-        if replacement is not None:
-            voters.discard(replacement)
-            learners.add(replacement)
     return DesiredMembers(frozenset(voters), frozenset(learners), replacements)
 
 
@@ -98,6 +105,8 @@ def next_step(
         leaving = {
             old for old, new in desired.replacements.items() if new == node and old in voters
         }
+        if own in leaving and not any(map(is_reachable, voters & desired.voters)):
+            leaving = set()  # only the replacement can take over, so it needs its vote first
         step = _change_voters(own, voters, {node}, leaving, is_reachable)
         if step.waits_for:
             reason = step.waits_for

@@ -132,6 +132,7 @@ class Replica:
         # Called with applied entries before their callers get a response. Called with empty lists
         # after a snapshot has replaced the table, the table was deleted, or the replica stopped.
         self.listeners: list[Callable[[list[Entry], list[Result]], None]] = []
+        self.on_members: Callable[[Replica], None] | None = None  # called when they have changed
         # An applied index, and the time of the last write up to it; a cache for readers of the log.
         self.last_write = (0, 0)
         # Counters for metrics, since the start.
@@ -149,6 +150,8 @@ class Replica:
             self.former_members_index = self.core.last_index
         self.is_only_member = is_only_member
         self.is_latest = self.is_latest and is_only_member
+        if self.on_members is not None:
+            self.on_members(self)
 
     @property
     def leads(self) -> bool:

@@ -31,6 +31,9 @@ async def begin_to_leave(nodes: Neighbours) -> None:
     serving = asyncio.create_task(reconciler_of(nodes, 3).serve())
     await wait_until_async(lambda: reconciler_of(nodes, 1)._driver.conditions.serves(3))
     await reconciler_of(nodes, 1).change(partial(member_changes.remove, node=3))
+    await asyncio.sleep(2)
+    assert not serving.done()  # clients have no other node yet
+    reconciler_of(nodes, 1)._driver.conditions.own.serves = True
     await serving
 
 
@@ -56,6 +59,23 @@ def test_node_must_restart_if_removal_is_cancelled_late(tmp_path: Path) -> None:
         await reconciler_of(nodes, 1).change(partial(member_changes.promote, node=3))
         await wait_until_async(lambda: nodes.failures)
         assert nodes.failures == ["its removal was cancelled after it stopped serving: restart it"]
+        await nodes.close()
+
+    virtual_time.run(run())
+
+
+def test_late_step_of_cancelled_change_is_undone(tmp_path: Path) -> None:
+    async def run() -> None:
+        nodes = Neighbours(tmp_path, (1, 2, 3))
+        await nodes.start(1, 2, 3)
+        await write(nodes.engines[1], put(b"key"))
+        await asyncio.sleep(3)  # until all groups count as reconciled
+        tables = [await engine.tables.for_write(TABLE) for engine in nodes.engines.values()]
+        (table,) = (one for one in tables if one.leads)
+        table.core.propose_conf_change(to_change((ChangeKind.REMOVE_NODE, table.node % 3 + 1)))
+        reconciler_of(nodes, table.node)._driver.schedule(table)
+        await wait_until_async(lambda: len(table.core.conf_state.voters) == 2)
+        await wait_until_async(lambda: len(table.core.conf_state.voters) == 3)
         await nodes.close()
 
     virtual_time.run(run())

@@ -84,7 +84,7 @@ def bring_on(group: Group, members: Members, there: set[int]) -> None:
         )
         if step.waits_for or (step.change is None and not step.hands_over):
             return
-        group.take(step, there)
+        group.take(step, there & desired.voters if step.hands_over else there)
     raise AssertionError(f"{group.members} does not converge to {desired}")
 
 
@@ -136,4 +136,26 @@ def test_cancelled_replacement_keeps_old_node() -> None:
     replace_command = member_changes.replace(members, 2, 4, "h:4")
     assert desired_members(replace_command).voters == {1, 3, 4}
     assert desired_members(member_changes.remove(replace_command, 4)).voters == {1, 2, 3}
-    assert desired_members(replace_command, staying=[2]).voters == {1, 2, 3}  # while tables need it
+
+
+@pytest.mark.parametrize(
+    "present",
+    [
+        ConfState(voters=(1, 2), learners=(3, 4)),
+        ConfState(voters=(1, 2, 4), learners=(3,)),
+        ConfState(voters=(1, 4), learners=(2, 3)),
+    ],
+)
+def test_nodes_keep_their_votes_while_tables_need_them(present: ConfState) -> None:
+    members = Members(members=[Member(id=1), Member(id=2), Member(id=3, role=Member.LEARNER)])
+    members = member_changes.remove(member_changes.replace(members, 2, 4, "h:4"), 3)
+    assert desired_members(members).keeping({2, 3}, present).is_met(present)
+
+
+@pytest.mark.parametrize("voters", [{1}, {1, 2}, {1, 2, 3}])
+def test_all_voters_can_be_replaced_at_once(voters: set[int]) -> None:
+    members, group = Members(members=[Member(id=node) for node in voters]), Group(voters)
+    for node in voters:
+        members = asked(members, "replace", node, node + 3)
+    bring_on(group, members, set(NODES))
+    assert set(group.members.voters) == {node + 3 for node in voters}
