@@ -37,6 +37,14 @@ class Put(NamedTuple):
     keeps_ttl: bool = False
 
 
+class Saved(NamedTuple):
+    """A state in a backup."""
+
+    records: Records
+    options: Sequence[Options]  # one of them
+    times_ms: tuple[int, int]  # its TTLs are measured at some time between these
+
+
 Effect = Callable[[Change], bool]
 Writes = Mapping[bytes, Put | None]  # None deletes a key
 
@@ -61,9 +69,12 @@ def fits_quota(change: Change) -> bool:
     return not (has_extra_keys or (bytes_max and size(after) > max(bytes_max, size(before))))
 
 
+def is_between(earliest_ms: float, time_ms: float, latest_ms: float) -> bool:
+    return earliest_ms - CLOCK_ERROR_MS <= time_ms <= latest_ms + CLOCK_ERROR_MS
+
+
 def has_ttl(change: Change, record: Record, ttl_s: float) -> bool:
-    begun_ms = record.expires_ms - ttl_s * 1000
-    return change.asked_ms - CLOCK_ERROR_MS <= begun_ms <= change.applied_ms + CLOCK_ERROR_MS
+    return is_between(change.asked_ms, record.expires_ms - ttl_s * 1000, change.applied_ms)
 
 
 def is_written(change: Change, key: bytes, put: Put | None) -> bool:
@@ -186,12 +197,12 @@ def setting(**options: int) -> Effect:
     )
 
 
-def publishing(
+def differences(
     puts: Mapping[bytes, Put], prefix: bytes, *, deletes: bool, sees_leases: bool = True
-) -> Effect:
-    """A replacement or a sync: it writes only what differs, and may create the table."""
+) -> Callable[[Records], Writes]:
+    """A replacement or a sync writes only what differs."""
 
-    def differences(records: Records) -> Writes:
+    def writes_for(records: Records) -> Writes:
         old = {
             key: (*one.content[:2], one.lease * sees_leases)
             for key, one in selected(records, prefix).items()
@@ -203,9 +214,20 @@ def publishing(
         }
         return dict.fromkeys(old.keys() - puts.keys() if deletes else ()) | new
 
-    return lambda change: writing(differences)(
+    return writes_for
+
+
+def publishing(writes_for: Callable[[Records], Writes]) -> Effect:
+    """Write, and create the table in the same step."""
+    return lambda change: writing(writes_for)(
         change._replace(before=change.before._replace(exists=True))
     )
+
+
+def counts(records: Records, writes: Mapping[bytes, object]) -> tuple[int, int, int]:
+    """Return how many keys are created, changed and deleted."""
+    created, deleted = len(writes.keys() - records.keys()), list(writes.values()).count(None)
+    return created, len(writes) - created - deleted, deleted
 
 
 def is_lock(key: bytes, record: Record | None) -> bool:
@@ -217,14 +239,14 @@ def may_have_expired(change: Change, record: Record) -> bool:
     return 0 < record.expires_ms <= change.applied_ms + CLOCK_ERROR_MS
 
 
-def rolling_back(target: State, prefix: bytes, *, is_forced: bool, asked_at: int) -> Effect:
-    """If it *is_forced*, it may keep what was written after the revision *asked_at*."""
+def rolling_back(target: State, prefix: bytes, may_keep: Callable[[bytes], bool]) -> Effect:
+    """A forced rollback *may_keep* the keys that are written meanwhile."""
 
     def is_right(change: Change, key: bytes) -> bool:
         old, new, wanted = (state.records.get(key) for state in (*change[:2], target))
         if is_lock(key, old or wanted):
             return new == old
-        if is_forced and new == old and change.before.revision > asked_at:
+        if new == old and may_keep(key):
             return True
         if wanted is None or (
             wanted.lease and lease_key(wanted.lease) not in change.before.records
@@ -259,20 +281,41 @@ def undeleting(deleted: State) -> Effect:
     return effect
 
 
-def restoring(saved: Records, options: Sequence[Options]) -> Effect:
-    """A restore or a migration. A table without keys may get any of the saved *options*."""
+def restoring(saved: Saved) -> Effect:
+    """A restore or a migration."""
+
+    def keeps_ttl(change: Change, key: bytes) -> bool:
+        shift_ms = change.after.records[key].expires_ms - saved.records[key].expires_ms
+        margin_ms = 2 * (change.applied_ms - change.asked_ms)  # slow commits add to the TTL
+        first_ms, last_ms = saved.times_ms
+        return is_between(
+            change.asked_ms - last_ms, shift_ms, change.applied_ms + margin_ms - first_ms
+        )
 
     def effect(change: Change) -> bool:
         before, after = change[:2]
-        allowed = [before.options] * before.exists + list(options) * (not before.records)
         return (
             after.revision > before.revision
             and after.incarnation != before.incarnation
-            and contents(after.records) == contents(saved)
-            and after.options in allowed
+            and contents(after.records) == contents(saved.records)
+            and all(keeps_ttl(change, key) for key, one in saved.records.items() if one.expires_ms)
+            and after.options in ([before.options] if before.exists else saved.options)
         )
 
     return effect
+
+
+def inheriting(saved: Sequence[Options]) -> Effect:
+    """Before a restore, a table without keys may get the options that it lacks."""
+    return lambda change: (
+        change.before[:2] == change.after[:2] == (True, {})
+        and all(
+            new == old or (not old and new in wanted)
+            for old, new, *wanted in zip(
+                change.before.options, change.after.options, *saved, strict=True
+            )
+        )
+    )
 
 
 def revoking_any(change: Change) -> bool:

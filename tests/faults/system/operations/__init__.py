@@ -10,6 +10,7 @@ from tests.faults.system.operations import (  # noqa: F401
     readers,
     roles,
     tables,
+    undo,
     writes,
 )
 from tests.faults.system.operations.registry import OPERATIONS

@@ -2,13 +2,16 @@
 
 import asyncio
 import json
-from dataclasses import dataclass, field
-from pathlib import Path
+import random
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from datetime import UTC, datetime
 
 from tests.faults.system import model
 from tests.faults.system.invariants import Invariant
-from tests.faults.system.ledger import Window, now_ms
+from tests.faults.system.ledger import now_ms
 from tests.faults.system.operations import etcd, rpc
+from tests.faults.system.operations.backup_locations import Chain, Location, Point
 from tests.faults.system.operations.registry import (
     KEY_SPAN,
     LEADER,
@@ -23,65 +26,96 @@ from tests.faults.system.world import Refused
 
 MAINTENANCE = "maintenance.v1.Maintenance"
 LOCATION = "own", "own", "own", "shared"
-
-
-@dataclass
-class Location:
-    """A directory with backups."""
-
-    path: Path
-    names: dict[str, None] = field(default_factory=dict)  # of all its backups, oldest first
-    begun_count: int = 0  # of runs
-    ended_count: int = 0
-
-    def note_newest(self) -> str:
-        manifest = self.path / "manifest.json"
-        name = json.loads(manifest.read_text())["name"] if manifest.exists() else ""
-        self.names[name] = None
-        return name
-
-
-@dataclass(eq=False)
-class Point:
-    """What a successful run has saved of a table."""
-
-    location: Location
-    backup: str
-    run: int  # 0 if others have overlapped with it
-    table: str
-    states: list[State]  # one of them
-    options: list[Options]
-    was_restored_after: int = -1  # this number of runs
-
-    @property
-    def is_newest(self) -> bool:
-        return self.run == self.location.begun_count
-
-    def arguments(self) -> list[object]:
-        to = [] if self.is_newest else [f"--to={self.states[0].revision}"]
-        return [self.location.path, f"--table={self.table}", "--yes", *to]
+WAYS = "end", "inside", "time"  # of naming a restore point
 
 
 class Backups:
     def __init__(self) -> None:
         self.locations: dict[str, Location] = {}
-        self.points: list[Point] = []  # that retention has not removed
         self.migrating = asyncio.Lock()
+
+    @property
+    def points(self) -> list[Point]:
+        """The points that retention has not removed, oldest first."""
+        chains = [chain for one in self.locations.values() for chain in one.chains.values()]
+        return sorted(
+            (one for chain in chains for one in chain.points), key=lambda one: one.taken_ms
+        )
 
     def location(self, place, into) -> Location:
         name = place.cluster.name if into == "own" else into
-        return self.locations.setdefault(
-            name, Location(place.world.machines.directory / f"backups-{name}")
-        )
+        path = place.world.machines.directory / f"backups-{name}"
+        return self.locations.setdefault(name, Location(place.world, path))
 
-    def apply_retention(self, location, keep, table) -> None:
-        """Forget the points that a full backup may remove."""
-        kept = list(location.names)[::-1][: keep - 1]
-        self.points = [
-            one
-            for one in self.points
-            if one.location is not location or (one.table != table if table else one.backup in kept)
+
+class Selection:
+    """The arguments of a restore that begins now, and what they stand for."""
+
+    def __init__(self, point: Point, way: str = "end") -> None:
+        self._point, chain, location = point, point.chain, point.location
+        self._known = location.chains_of(chain.table)
+        self._point_counts = {one: len(one.points) for one in self._known}
+        self._revision = self._time_ms = 0
+        rivals = [one for one in self._known if one.backup == chain.backup]
+        rivals = rivals[rivals.index(chain) + 1 :]
+        if way == "inside" and point.inner_revisions():
+            self._revision = random.choice(point.inner_revisions())
+        elif rivals or point is not chain.points[-1]:
+            self._revision = point.revision
+        to = self._revision
+        if way == "time" or any(map(self._covers, rivals)):  # a lost disk repeats revisions
+            self._revision, self._time_ms = 0, point.taken_ms
+            to = datetime.fromtimestamp(point.taken_ms / 1000, UTC).isoformat()
+        self.arguments = [str(location.folder(chain)), f"--table={chain.table}", "--yes"]
+        self.arguments += [f"--to={to}"] * bool(to)
+
+    def _covers(self, chain: Chain) -> bool:
+        return chain.points[0].revision <= self._revision <= chain.points[-1].revision
+
+    def candidates(self) -> Iterator[model.Saved]:
+        """Yield what may be restored. The command may see the points of concurrent runs."""
+        own = self._point.chain
+        self._known += [
+            one for one in self._point.location.chains_of(own.table) if one not in self._known
         ]
+        for chain in (one for one in self._known if one is own or one not in self._point_counts):
+            for last in chain.points[self._point_counts.get(chain, 1) - 1 :]:
+                for version, times_ms in self._versions_in(chain, last):
+                    yield model.Saved(version.state.records, last.options, times_ms)
+
+    def _versions_in(self, chain: Chain, last: Point) -> Iterator[tuple]:
+        """Yield versions, each with the bounds of the time at which its TTLs are measured."""
+        lineage = list(last.version.lineage())
+        if self._time_ms:  # a change that was under way may be included
+            ends = [one.version for one in chain.points if one.taken_ms <= self._time_ms]
+            for version in lineage[lineage.index(ends[-1]) :: -1] if ends else ():
+                if asked_ms(version) > self._time_ms + model.CLOCK_ERROR_MS:
+                    break
+                yield version, (self._time_ms, self._time_ms)
+        elif not self._revision:
+            yield last.version, (last.taken_ms, last.taken_ms)
+        elif self._covers(chain):
+            earlier = [one for one in lineage if one.state.revision <= self._revision]
+            taken_ms = [one.taken_ms for one in chain.points if one.revision <= self._revision]
+            written_ms = next(filter(None, map(asked_ms, earlier)))
+            yield earlier[0], (written_ms, max(earlier[0].time_ms, *taken_ms))
+
+    def effect(self, change: model.Change) -> bool:
+        return any(model.restoring(one)(change) for one in self.candidates())
+
+    def __str__(self) -> str:
+        return f"{' '.join(self.arguments)} of {self._point.version.state}"
+
+
+def asked_ms(version) -> int:
+    return min((one.asked_ms for one in version.causes), default=0)
+
+
+def events_in(output: str, kind: str) -> dict[str, dict]:
+    """Return some lines of a command's output, by table."""
+    return {
+        one["table"]: one for one in map(json.loads, output.splitlines()) if one["event"] == kind
+    }
 
 
 @operation(
@@ -94,116 +128,112 @@ class Backups:
     keep=(0, 0, 0, 0, 1, 2),
     one_table=(0, 0, 0, 0, 0, 1),
 )
-async def backup(place, into, keep, one_table):
+async def backup(place, into="own", keep=0, one_table=0):
     """Add an increment, or take a full backup and *keep* that many."""
-    world, backups = place.world, place.world.part(Backups)
-    location = backups.location(place, into)
-    windows = {table: Window(world.ledger, table) for table in world.tables}
+    location = place.world.part(Backups).location(place, into)
     flags = [f"--keep={keep}" if keep else "--incremental", *[f"--table={place.table}"] * one_table]
-    location.begun_count += 1
-    run = location.begun_count * (location.begun_count == location.ended_count + 1)
-    try:
+    async with location.running(place.cluster.name, keep) as run:
         done = await place.command("backup", location.path, "--json", *flags)
-    finally:
-        if keep:
-            backups.apply_retention(location, keep, place.table * one_table)
-        name = location.note_newest()
-        location.ended_count += 1
-    saved = {
-        one["table"]: one["index"]
-        for one in map(json.loads, done.output.splitlines())
-        if one["event"] == "table"
-    }
-    for table, window in windows.items():
-        entries = window.entries(place.cluster.name)
-        if table in saved:
-            states = [
-                one.state
-                for one in entries
-                if saved[table] in (one.position[1], one.state.revision) and one.state.exists
-            ]
+    counts = {table: one["pairs"] for table, one in events_in(done.output, "table").items()}
+    for table, window in run.windows.items():
+        if table in counts:
+            point = location.chains_of(table)[-1].points[-1]
             Invariant.BACKUPS.check(
-                states,
-                "a backup has a stale state",
-                table,
-                saved,
-                *(f"{one.position} {one.state}" for one in entries),
-            )
-            backups.points.append(
-                Point(location, name, run, table, states, [one.state.options for one in entries])
+                point.version in [one.version for one in window.entries(run.cluster)]
+                and counts[table] == len(point.version.state.records),
+                "a backup differs from its report",
+                *(done.output, point.version.state),
             )
         elif not one_table:
-            Invariant.BACKUPS.check(
-                not all(one.state.exists for one in entries), "a backup lacks a table", table
-            )
+            has_existed = all(one.exists for one in window.states(run.cluster))
+            Invariant.BACKUPS.check(not has_existed, "a backup lacks a table", table)
 
 
-def restoring(world, point):
-    """Return the effect of a restore that begins now."""
-    is_newest, versions = point.is_newest, world.ledger.versions[point.table]
-
-    def effect(change):
-        if point.is_newest:
-            return any(model.restoring(one.records, point.options)(change) for one in point.states)
-        # After a lost disk a revision is ambiguous, and a concurrent run may add any state.
-        found = versions if is_newest else world.ledger.at(point.table, point.states[0].revision)
-        options = [Options(), *(one.state.options for one in versions)]
-        return any(
-            model.restoring(state.records, options)(change)
-            for state in [*point.states, *(one.state for one in found)]
-        )
-
-    return effect
+@contextmanager
+def succeeding(location, summary, *details):
+    """The command in the block must succeed, unless a concurrent run changes its files."""
+    runs = location.ended_count
+    try:
+        yield
+    except Refused as error:
+        Invariant.BACKUPS.check(location.begun_count > runs, summary, *details, error)
+        raise
 
 
-async def check_restorable(world, point):
-    """Restore a point in the spare cluster."""
+async def check_restorable(world, point, way=""):
+    """Restore a point in the spare cluster: at first its end, and later in any way."""
     spare, name, location = await world.spare(), f"copy-{world.number()}", point.location
     if point not in world.part(Backups).points:
         return
-    effect, runs, what = (
-        restoring(world, point),
-        location.ended_count,
-        f"{point.arguments()}: {point.states[0]}",
-    )
-    try:
-        await world.command("restore", *point.arguments(), f"--as={name}", at=spare)
-    except Refused as error:
-        Invariant.BACKUPS.check(
-            location.begun_count > runs, "a backup cannot be restored", what, error
-        )
-        raise
+    way = way or ("end" if point.was_restored_after < 0 else random.choice(WAYS))
+    selection, runs, begun_ms = Selection(point, way), location.ended_count, now_ms()
+    with succeeding(location, "a backup cannot be restored", selection):
+        await world.command("restore", *selection.arguments, f"--as={name}", at=spare)
     restored = world.first_spare_states[name]
     Invariant.BACKUPS.check(
-        effect(model.Change(State(), restored, 0, now_ms())),
+        selection.effect(model.Change(State(), restored, begun_ms, now_ms())),
         "a backup restores a wrong state",
-        what,
-        restored,
+        *(selection, restored),
     )
-    point.was_restored_after = runs
+    if way == "end" or point.was_restored_after >= 0:
+        point.was_restored_after = runs
     async with world.client(spare) as client:
         await client.tables.delete(name)
 
 
-@operation(Actor.OPERATOR, into=LOCATION, compare=YES_OR_NO)
-async def verify(place, into, compare):
-    """Verify the files, and restore the newest point."""
-    world, backups = place.world, place.world.part(Backups)
-    if not backups.points:
-        raise Refused("there is no backup")
-    own = [one for one in backups.points if one.location is backups.location(place, into)]
-    point = (own or backups.points)[-1]
-    runs = point.location.ended_count
-    try:
-        await world.command("backup", "--verify", point.location.path)
-    except Refused as error:
-        Invariant.BACKUPS.check(
-            point.location.begun_count > runs, "a backup fails its verification", error
-        )
-        raise
-    await check_restorable(world, point)
+async def choose_point(place, back, location=None):
+    """Return a point, if possible of the step's table and at a *location*."""
+    if not place.world.part(Backups).points:
+        await backup(place)
+    points = sorted(
+        place.world.part(Backups).points,
+        key=lambda one: (one.chain.table == place.table, one.location is location),
+    )
+    if not points:
+        raise Refused("there is no table")
+    return points[-1 - back :][0]
+
+
+@operation(Actor.OPERATOR, table=TABLE, into=LOCATION, way=WAYS, compare=YES_OR_NO)
+async def verify(place, into, way, compare):
+    """Verify the files, restore the newest point, and *compare* the backup with a cluster."""
+    point = await choose_point(place, 0, place.world.part(Backups).location(place, into))
+    with succeeding(point.location, "a backup fails its verification"):
+        await place.world.command("backup", "--verify", point.location.path)
+    await check_restorable(place.world, point, way)
     if compare:
-        await place.command("backup", "--verify", point.location.path)
+        async with point.location.lock:
+            await check_comparison(place, point.location)
+
+
+async def check_comparison(place, location):
+    """A table can only differ from its backup if two states have had the backup's revision."""
+    world, addresses = place.world, ",".join(one.host.url for one in place.cluster.nodes)
+    arguments = ["backup", "--verify", str(location.path), "--json", f"--address={addresses}"]
+    done = await world.machines.command(arguments)
+    for table, event in events_in(done.output, "failed").items():
+        states = [one.state for one in world.ledger.at(table, event["revision"])]
+        if not world.ledger.lost_disk_count:
+            states = [one for one in states if one.revision == event["revision"]]
+        Invariant.BACKUPS.check(
+            any(one.values() != states[0].values() for one in states),
+            "a verification reports a false difference",
+            *(event, *states),
+        )
+
+
+@contextmanager
+def restoring(world, table, selection):
+    """Announce a restore. The command repeats it if a response is lost."""
+
+    def sets_options(change):
+        return any(model.inheriting(one.options)(change) for one in selection.candidates())
+
+    world.allow("the end of displaced locks", table, model.revoking_any)
+    options = world.allow("the options of a backup", table, sets_options)
+    with world.attempt(f"restore {selection}", table, selection.effect, repeats=True) as attempt:
+        yield attempt
+    world.ledger.end(options)
 
 
 @operation(
@@ -213,23 +243,35 @@ async def verify(place, into, compare):
     at=LEADER,
     table=TABLE,
     back=(0, 0, 1, 3),
+    way=WAYS,
     give_up=(*[0] * 7, 1),
 )
-async def restore(place, back, give_up):
+async def restore(place, back, way, give_up):
     """Restore a point of the same table, or else one of another table."""
-    if not place.world.part(Backups).points:
-        await backup(place, "own", 0, 0)
-    points = place.world.part(Backups).points
-    if not points:
-        raise Refused("there is no table")
-    point = ([one for one in points if one.table == place.table] or points)[-1 - back :][0]
-    arguments = [*point.arguments(), *[f"--as={place.table}"] * (point.table != place.table)]
+    point = await choose_point(place, back)
+    selection = Selection(point, way)
+    arguments = selection.arguments + [f"--as={place.table}"] * (point.chain.table != place.table)
     if give_up:
         await place.command("restore", *arguments, "--give-up")
         return
-    place.world.allow("the end of displaced locks", place.table, model.revoking_any)
-    with place.attempt(f"restore {point.states[0]}", restoring(place.world, point), repeats=True):
-        await place.command("restore", *arguments)
+    with restoring(place.world, place.table, selection) as attempt:
+        done = await place.command("restore", *arguments, "--json")
+        event = events_in(done.output, "table")[place.table]
+        attempt.confirm(event["index"], lambda change: len(change.after.records) == event["pairs"])
+
+
+@operation(Actor.OPERATOR, at=LEADER)
+async def restore_all(place):
+    """Restore all tables of the cluster's newest backup."""
+    location = place.world.part(Backups).location(place, "own")
+    if not location.chains:
+        await backup(place)
+    async with location.lock:
+        with ExitStack() as stack:
+            for chain in location.newest_chains():
+                selection = Selection(chain.points[-1])
+                stack.enter_context(restoring(place.world, chain.table, selection))
+            await place.command("restore", location.path, "--yes")
 
 
 @etcd.etcd_operation(actor=Actor.OPERATOR, at=LEADER, keys=KEY_SPAN)
@@ -248,7 +290,6 @@ async def migrate(place, keys):
         ]
         await rpc.call(source, f"{etcd.KV}/Txn", success=puts)
         world.allow("the end of displaced locks", place.table, model.revoking_any)
-        with place.attempt(
-            "migrate", model.restoring(world.spare_table(place.table).records, [Options()])
-        ):
+        saved = model.Saved(world.spare_table(place.table).records, [Options()], (0, 2**63))
+        with place.attempt("migrate", model.restoring(saved)):
             await place.command("migrate-etcd", f"http://{source}", "--yes")

@@ -2,12 +2,10 @@
 
 import asyncio
 import json
-from contextlib import suppress
+from contextlib import ExitStack
 from itertools import pairwise
 
-import regatta_client as api
 from tests.faults.system import model
-from tests.faults.system.invariants import Invariant
 from tests.faults.system.model import Put
 from tests.faults.system.operations import rpc
 from tests.faults.system.operations.registry import (
@@ -15,7 +13,6 @@ from tests.faults.system.operations.registry import (
     KEY_SPAN,
     LEADER,
     PREFIX,
-    RARELY,
     TABLE,
     TTL,
     YES_OR_NO,
@@ -26,6 +23,7 @@ from tests.faults.system.operations.registry import (
 from tests.faults.system.states import HISTORY_OFF
 
 TABLES, STAGING = "regatta.v1.Tables", "regatta.v1.Staging"
+RESET = "regatta.v1.Maintenance/Reset"
 
 
 def table_operation(*rpcs, at=LEADER, **choices):
@@ -67,16 +65,49 @@ async def undelete(place):
 
     async with place.client() as client:
         with place.attempt("undelete", effect) as attempt:
-            attempt.confirm((await client.undelete_table(place.table)).revision)
+            done = await client.undelete_table(place.table)
+            attempt.confirm(
+                done.revision, lambda change: len(change.after.values()) == done.key_count
+            )
 
 
-@table_operation("regatta.v1.Maintenance/Reset")
+@table_operation(RESET)
 async def reset(place):
     address = place.cluster.node(place.node).host.api.public
     with place.attempt("reset", model.emptying):
-        await rpc.call(
-            address, "regatta.v1.Maintenance/Reset", operation="CLUSTER", table=place.table.encode()
-        )
+        await rpc.call(address, RESET, operation="CLUSTER", table=place.table.encode())
+
+
+@operation(Actor.OPERATOR, at=LEADER, weight=0.5)
+async def reset_all(place):
+    """Empty all tables that the cluster does not follow."""
+    world, address = place.world, place.cluster.node(place.node).host.api.public
+    with ExitStack() as stack:
+        attempts = [
+            stack.enter_context(world.attempt("reset_all", table, model.emptying))
+            for table in world.tables
+        ]
+        await rpc.call(address, RESET, operation="CLUSTER")
+        world.machines.collect_sightings()
+        for attempt in attempts:  # the others are confirmed at the end of the block
+            states = attempt.window.states(place.cluster.name)
+            attempt.request.is_acknowledged = any(
+                one.is_followed or not one.exists for one in states
+            )
+
+
+def has_counts(attempt, writes_for, counts):
+    """The counts in a response are those of a comparison, which takes several reads."""
+    states = [change.after for change in attempt.window.changes()]
+    return is_disturbed(attempt) or any(
+        model.counts(one.records, writes_for(one.records)) == counts for one in states
+    )
+
+
+def is_disturbed(attempt):
+    """Return whether another request has changed the table since an attempt began."""
+    changes = [one for one in attempt.window.changes() if one.before[:2] != one.after[:2]]
+    return len(changes) > 1 or not all(map(attempt.request.effect, changes))
 
 
 def new_contents(place, keys, keep, ttl=0):
@@ -101,8 +132,9 @@ def new_contents(place, keys, keep, ttl=0):
 async def replace(place, keys, keep, ttl, pause, end):
     puts = new_contents(place, keys_in(keys), keep, ttl)
     pairs = [(key, put.value) for key, put in puts.items()]
+    writes_for = model.differences(puts, b"", deletes=True)
     async with place.client() as client:
-        effect = model.publishing(puts, b"", deletes=True) if end == "commit" else model.nothing
+        effect = model.publishing(writes_for) if end == "commit" else model.nothing
         with place.attempt(f"replace {pairs}", effect) as attempt:
             staging = client.table(place.table).stage(dry_run=end == "dry_run")
             for some in pairs[::2], pairs[1::2]:
@@ -112,7 +144,8 @@ async def replace(place, keys, keep, ttl, pause, end):
                 await staging.cancel()
             else:
                 done = await staging.commit(force=True)
-                attempt.confirm(done.revision)
+                counts = done.created, done.changed, done.deleted
+                attempt.confirm(done.revision, lambda _: has_counts(attempt, writes_for, counts))
 
 
 @table_operation(
@@ -128,63 +161,14 @@ async def sync(place, prefix, keys, keep, delete):
     for key, put in puts.items():
         (directory / key.removeprefix(start).decode()).write_bytes(put.value)
     flags = ["--in=escaped", f"--prefix={prefix}"] * bool(prefix) + ["--delete", "--force"] * delete
-    with place.attempt(
-        f"sync {puts}",
-        model.publishing(puts, start, deletes=delete, sees_leases=False),
-        creates=True,
-    ) as attempt:
+    writes_for = model.differences(puts, start, deletes=delete, sees_leases=False)
+    with place.attempt(f"sync {puts}", model.publishing(writes_for), creates=True) as attempt:
         done = await place.command("sync", place.table, directory, "-o", "json", *flags)
-        attempt.confirm(json.loads(done.output)["written_revision"])
-
-
-@table_operation(
-    "regatta.v1.History/Rollback",
-    at=ANYWHERE,
-    weight=2,
-    prefix=PREFIX,
-    back=(1, 0, 2, 5, 25),
-    force=RARELY,
-)
-async def rollback(place, prefix, back, force):
-    """Go *back* by some changes; with 0, let the node find the last change."""
-    ledger, asked_at = place.world.ledger, place.head().state.revision
-    revision = back and place.earlier_revision(back)
-
-    def effect(change):
-        targets = ledger.at(place.table, revision) if revision else ledger.versions[place.table]
-        effects = (
-            model.rolling_back(one.state, prefix.encode(), is_forced=force, asked_at=asked_at)
-            for one in targets
+        result = json.loads(done.output)
+        counts = result["created"], result["changed"], result["deleted"]
+        attempt.confirm(
+            result["written_revision"], lambda _: has_counts(attempt, writes_for, counts)
         )
-        return any(one(change) for one in effects)
-
-    async with place.client() as client:
-        with place.attempt(f"rollback {prefix} to {revision}", effect) as attempt:
-            done = await client.table(place.table).rollback(
-                revision or None, prefix=prefix or None, last_change=not revision, force=bool(force)
-            )
-            revision = revision or done.to_revision
-            attempt.confirm(done.written_revision)
-
-
-@table_operation("regatta.v1.History/Protect", at=ANYWHERE, prefix=PREFIX)
-async def protect(place, prefix):
-    async with place.client() as client:
-        await client.table(place.table).protect(prefix=prefix or None)
-
-
-@table_operation(f"{TABLES}/Compact", node=(1, 2, 3), back=(0, 1, 5))
-async def compact(place, back):
-    revision, dropped = place.earlier_revision(back), place.earlier_revision(back + 1)
-    async with place.client() as client:
-        table = client.table(place.table)
-        await table.compact(revision or None)
-        if 0 < dropped < revision and not place.world.ledger.forks:
-            with suppress(api.RegattaError):
-                await table.count(at=dropped)
-                Invariant.EFFECTS.check(
-                    place.world.ledger.forks, "a compacted revision can be read", dropped, revision
-                )
 
 
 @table_operation(f"{TABLES}/SetQuota", keys=(100, 0, 5, 15), size=(0, 0, 300))
