@@ -207,6 +207,7 @@ view_tables_max = 1_000
 # gc.freeze() is called once the peak table count has grown by this much: scanning 100 takes 2 ms.
 tables_frozen_together = 100
 
+leftovers_interval_s = 60.0  # between checks for unused hidden tables and unfinished deletions
 emptied_lines_max = 20  # log lines about emptied tables per emptied_lines_s
 emptied_lines_s = 10.0
 reset_tables_together_max = 64  # entries of one Reset in the log at once; others write in between

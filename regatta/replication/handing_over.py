@@ -27,6 +27,7 @@ from regatta.tables.history.epochs import first_id
 
 UNCHANGED = "nothing was changed"
 NOT_FOLLOWED = "is not followed by the successor: check its --replication.tables and permissions"
+HAS_TOPIC = "is filled from Kafka: restart the leader's nodes without its topic first"
 OVERTAKEN = "another switchover or a promotion has come first"
 LEADER_TOO_OLD = "the leader cluster, or one in between, cannot switch over: upgrade it"
 
@@ -78,6 +79,9 @@ class HandOvers:
     def _check_tables(self, followed: set[bytes]) -> None:
         """Raise FailedPrecondition unless all tables can move to a cluster that has *followed*."""
         flags = self._roles.flags
+        # Also before a topic's first record, which would create a local table in a follower.
+        if topics := flags.topics - flags.listed - self._roles.local_names:
+            raise FailedPrecondition(f"{UNCHANGED}: table {table_name(min(topics))} {HAS_TOPIC}")
         for table in self._engine.tables.stored_states():
             name, problem, reason = table_name(table.name), "", None
             if table.name in flags.listed or table.name in self._roles.local_names:
@@ -87,8 +91,6 @@ class HandOvers:
                         f"cluster {self._follower.name}: remove it from --replication.local-tables "
                         "there, or keep the successor from following it"
                     )
-            elif table.name in flags.topics:
-                problem = "is filled from Kafka: restart the leader's nodes without its topic first"
             elif table.name in self._engine.tables.damaged:
                 problem = "is damaged in the leader cluster"
             elif table.meta.upstream is not None:

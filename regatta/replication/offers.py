@@ -248,6 +248,8 @@ class Offers:
             return None
         if table is None or table.group != replica.id:
             return None
+        if table.closed_index:  # the next table of this name uses its further revisions again
+            return None
         revision, upstream = newest_revision(table), table.meta.upstream
         role = self._follower and self._follower.roles.role
         if upstream is None and role and role.state is RoleState.REPLACED:

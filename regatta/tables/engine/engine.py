@@ -39,7 +39,7 @@ from regatta.storage import BatchReader, Position, ReadSnapshot
 from regatta.storage._scrub import ScrubFinding
 from regatta.storage.opening import Stores
 from regatta.storage.scrubber import Scrubber
-from regatta.tables.engine.hidden_sweep import sweep_hidden
+from regatta.tables.engine.leftovers import sweep_leftovers
 from regatta.tables.engine.local_tables import Tables, incarnation_bytes
 from regatta.tables.engine.peer_messages import Peers
 from regatta.tables.engine.status import EngineStatus
@@ -137,7 +137,7 @@ class Engine:
         self.expirer.start(loop)
         self.tables.on_undo_points = self.history.load_points
         self.history.start(loop, list(self.tables.groups()), self.tables.refresh)
-        self._sweeping = loop.create_task(sweep_hidden(self.tables, self.snapshot))
+        self._sweeping = loop.create_task(sweep_leftovers(self.tables, self.snapshot))
         self.scrubber.start()
 
     def _on_applied(self) -> None:

@@ -632,7 +632,7 @@ class Tables:
 
         One entry closes the table's log, so that all nodes agree on its last index. A catalogue
         entry then deletes the table. Raises NotFound if the table does not exist, and write errors.
-        After a write error the table may still exist and reject writes until the delete is retried.
+        After a write error the table may reject writes until a retry or `leftovers` deletes it.
 
         Deleting a hidden table cancels the operation that fills it.
         """

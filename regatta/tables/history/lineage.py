@@ -81,13 +81,25 @@ def last_revision_up_to(
     if not segment.is_followed or revision >= segment.last_revision:
         return revision
     if is_exact or block_of(revision) < block_of(segment.last_revision):
-        index = index_of(snapshot, replica, table, revision)
-        if found := next_batch(snapshot, replica, index, index + 1):
-            batch_index, previous = found
-            reader = LogReader(snapshot, replica, table, batch_index - 1, previous)
-            batches = reader.batches(batch_index, revision).batches
-            return batches[-1].revision if batches else previous
+        return last_received_up_to(snapshot, replica, table, revision)
+    if block_of(revision):  # another promoted cluster may have jumped to the same block
+        with suppress(OutOfRange):
+            received = last_received_up_to(snapshot, replica, table, revision)
+            return received if block_of(received) < block_of(revision) else revision
     return revision
+
+
+def last_received_up_to(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int
+) -> int:
+    """Return the last revision up to *revision* in a followed table's log. Raises OutOfRange."""
+    index = index_of(snapshot, replica, table, revision)
+    if not (found := next_batch(snapshot, replica, index, index + 1)):
+        return revision
+    batch_index, previous = found
+    reader = LogReader(snapshot, replica, table, batch_index - 1, previous)
+    batches = reader.batches(batch_index, revision).batches
+    return batches[-1].revision if batches else previous
 
 
 def checksum_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> int:

@@ -52,6 +52,7 @@ def state_of(snapshot: ReadSnapshot, table) -> State:
         revision=upstream.revision if upstream and not upstream.was_own else table.local_revision,
         incarnation=table.incarnation,
         offsets={one.partition: one.next for one in snapshot.positions(table.group)},
+        is_closed=bool(table.closed_index),
         is_followed=bool(upstream),
         is_held=bool(upstream and upstream.is_held),
         has_diverged=bool(upstream and upstream.has_diverged),

@@ -7,13 +7,14 @@ from itertools import pairwise
 from regatta_client import RegattaError
 from tests.faults.system import runbook
 from tests.faults.system.invariants import Invariant, Violation
-from tests.faults.system.machines import Machines
+from tests.faults.system.machines import TOPIC, Machines
 from tests.faults.system.operations import OPERATIONS
 from tests.faults.system.operations.members import repair_members
 from tests.faults.system.operations.registry import Actor, Place
+from tests.faults.system.operations.writes import produce
 from tests.faults.system.reports import Report
 from tests.faults.system.script import SETTLE, Script, Step
-from tests.faults.system.settling import settle
+from tests.faults.system.settling import settle, unread_records
 from tests.faults.system.world import Refused, World
 
 STEP_S_MAX = 20  # then the next step begins anyway
@@ -57,6 +58,11 @@ class Player:
         for cluster in world.clusters.values():
             cluster.create()
         await asyncio.gather(*(repair_members(world, one) for one in world.clusters.values()))
+        if world.is_local(world.setup.kafka, TOPIC):  # only if its cluster creates it as a follower
+            await produce(Place(world, world.leader, 0, TOPIC), "a0-a0", tombstones=0)
+            await world.until(
+                Invariant.EFFECTS, "a topic is not consumed", lambda: unread_records(world)
+            )
         await runbook.repair_roles(world)
         for number, step in enumerate((*self._script.steps, SETTLE), 1):
             world.machines.trace(f"step {number}: {step}")

@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from regatta_client import RegattaError, ReplicationStatus
 from tests.faults.system.invariants import Invariant
+from tests.faults.system.machines import TOPIC
 from tests.faults.system.operations import roles, tables
 from tests.faults.system.operations.members import repair_members
 from tests.faults.system.operations.registry import Place
@@ -20,12 +21,17 @@ QUIET_S = 16  # until nothing heals by itself any more: a follower waits 10 s fo
 REMEDIES_MAX = 12
 
 
+def leads(status: ReplicationStatus) -> bool:
+    """Version 0.8 reports no role."""
+    return status.role == "leader" if status.role else not status.leader
+
+
 class Survey:
     """What all nodes report, and what is really wrong."""
 
     def __init__(self, world: World, statuses: dict[Cluster, list[ReplicationStatus]]) -> None:
         self.world, self.statuses = world, statuses
-        self.leaders = [one for one, found in statuses.items() if found[0].role == "leader"]
+        self.leaders = [one for one, found in statuses.items() if leads(found[0])]
         self.leader = (
             world.leader if world.leader in self.leaders else next(iter(self.leaders), None)
         )
@@ -80,10 +86,19 @@ class Survey:
                 )
         return found
 
+    def has_stray_consumer(self, cluster: Cluster) -> bool:
+        """Return whether a former leader still consumes its topic, whose table could become local."""
+        return (
+            cluster.consumes
+            and cluster is not self.leader
+            and not self.world.is_local(cluster.name, TOPIC)
+        )
+
     @property
     def is_healthy(self) -> bool:
         return len(self.leaders) == 1 and not any(
-            self.complaints(one) or self.outdated_tables(one) for one in self.statuses
+            self.complaints(one) or self.outdated_tables(one) or self.has_stray_consumer(one)
+            for one in self.statuses
         )
 
     def __str__(self) -> str:
@@ -149,6 +164,11 @@ def named_remedies(survey: Survey):
             yield release, place
         if not world.ledger.forks or len(survey.leaders) != 1:
             continue
+        if survey.has_stray_consumer(cluster):
+            yield stop_consuming, place
+        for name in statuses[0].local_tables:
+            if not world.is_local(cluster.name, name) and not statuses[0].problem:
+                yield tables.drop, Place(world, cluster, 0, name)
         if "`regatta replication rewind`" in text:
             yield roles.rewind, place
         if "`regatta replication adopt`" in text:
@@ -195,11 +215,18 @@ async def promote(place: Place) -> None:
 
 
 async def follow_leader(place: Place) -> None:
-    cluster = place.cluster
-    cluster.leader_urls = place.world.leader.urls
-    cluster.consumes &= cluster.name != "hub"  # its table would become local
-    cluster.kill(*cluster.nodes)
-    await repair_members(place.world, cluster)
+    place.cluster.leader_urls = place.world.leader.urls
+    await restart(place)
+
+
+async def stop_consuming(place: Place) -> None:
+    place.cluster.consumes = False
+    await restart(place)
+
+
+async def restart(place: Place) -> None:
+    place.cluster.kill(*place.cluster.nodes)
+    await repair_members(place.world, place.cluster)
 
 
 async def delete_copies(place: Place) -> None:

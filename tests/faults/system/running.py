@@ -38,8 +38,13 @@ PRELOADED = (
     "regatta.pb.regatta_pb2",
     "tests.faults.system.player",
 )
-# These keep the files small, and allow the tiny values of the flags.
-BASE_LIMITS = {"journal_bytes": 1, "file_room_bytes": 4096, "history_bytes_min": 1}
+# These keep the files small and the waits short, and allow the tiny values of the flags.
+BASE_LIMITS = {
+    "journal_bytes": 1,
+    "file_room_bytes": 4096,
+    "history_bytes_min": 1,
+    "leftovers_interval_s": 10.0,
+}
 # A virtual disk decides when the journal is copied, and real time must not end a slice of a read.
 VIRTUAL_LIMITS = {"log_late_s_max": 0, "read_slice_s": 60.0, "lateness_idle_interval_s": 60.0}
 CPU_S_MAX = 120

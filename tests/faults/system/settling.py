@@ -3,6 +3,7 @@
 import asyncio
 import json
 from functools import partial
+from itertools import product
 
 from tests.faults.system import runbook
 from tests.faults.system.invariants import Invariant
@@ -19,6 +20,9 @@ from tests.faults.system.world import World
 async def settle(world: World) -> None:
     """Call it while no operation is running."""
     await asyncio.gather(*(repair_members(world, one) for one in world.clusters.values()))
+    await world.until(
+        Invariant.HEALTH, "a deletion stays unfinished", partial(closed_tables, world)
+    )
     await runbook.repair_roles(world)
     for cluster in world.clusters.values():
         if cluster is world.leader or not world.setup.delayed:  # a delayed table rejects writes
@@ -45,6 +49,11 @@ async def settle(world: World) -> None:
     ledger.forks.clear()
     ledger.replaying.clear()
     ledger.newest = {table: ledger.head(world.leader.name, table).version for table in world.tables}
+
+
+def closed_tables(world: World) -> list[tuple[str, str]]:
+    places = product(world.clusters, world.tables)
+    return [place for place in places if world.ledger.head(*place).state.is_closed]
 
 
 def lagging_replicas(world: World) -> list[str]:

@@ -43,6 +43,7 @@ class State(NamedTuple):
     revision: int = 0
     incarnation: bytes = b""
     offsets: Mapping[int, int] = {}  # of a Kafka topic, by partition
+    is_closed: bool = False  # its deletion has begun
     is_followed: bool = False
     is_held: bool = False
     has_diverged: bool = False

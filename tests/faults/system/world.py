@@ -59,7 +59,7 @@ class Attempt:
 
 class World:
     def __init__(self, machines: Machines, script: Script) -> None:
-        self.machines, self.setup = machines, Setup(**script.setup)
+        self.machines, self.script, self.setup = machines, script, Setup(**script.setup)
         self.clusters = {
             name: Cluster(machines, name, self.setup, script.flags)
             for name in CLUSTERS

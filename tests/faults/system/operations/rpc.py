@@ -16,7 +16,7 @@ TIMEOUT_S = 10
 
 @asynccontextmanager
 async def calling(
-    address: str, method: str, timeout_s: float | None, **fields: Any
+    address: str, method: str, timeout_s: float | None, metadata: Any = None, **fields: Any
 ) -> AsyncIterator:
     """Begin a call with one request, on a new connection. Raises RegattaError."""
     found = descriptor_pool.Default().FindMethodByName(method.replace("/", "."))
@@ -27,7 +27,7 @@ async def calling(
             f"/{method}", None, GetMessageClass(found.output_type).FromString
         )
         try:
-            yield begin(request, timeout=timeout_s)
+            yield begin(request, timeout=timeout_s, metadata=metadata)
         except grpc.RpcError as error:
             raise error_of(error, address) from None
 

@@ -34,10 +34,12 @@ from tests.faults.system.states import Record, selected
 )
 async def put(place, key, ttl=0, keep_ttl=0, previous=0):
     key, write = key.encode(), Put(place.world.value(), ttl, keeps_ttl=bool(keep_ttl and not ttl))
+
+    def writes(records):
+        return {key: write._replace(lease=records.get(key, Record(b"")).lease * write.keeps_ttl)}
+
     async with place.client() as client:
-        with place.attempt(
-            f"put {key} {write}", model.writing(lambda _: {key: write}), creates=True
-        ) as attempt:
+        with place.attempt(f"put {key} {write}", model.writing(writes), creates=True) as attempt:
             done = await client.table(place.table).put(
                 key,
                 write.value,

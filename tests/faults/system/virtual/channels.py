@@ -42,7 +42,11 @@ class Connection(asyncio.Protocol):
             self.transport.write(data)
 
     def data_received(self, data: bytes) -> None:
-        self.session.receive_data(data)
+        try:
+            self.session.receive_data(data)
+        except ngh2.ConnectionStateError:  # it has ended after a GOAWAY
+            self.transport.close()
+            return
         self.is_ready.set()
         self.flush()
         for event in self.session.events():

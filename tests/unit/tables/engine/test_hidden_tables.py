@@ -6,9 +6,9 @@ import pytest
 
 from regatta.base import effects
 from regatta.base.errors import Aborted, NotFound, Outcome, ResourceExhausted, Unavailable
+from regatta.base.limits import leftovers_interval_s
 from regatta.pb.mvcc_pb2 import Command
 from regatta.tables.engine import Timeline
-from regatta.tables.engine.hidden_sweep import sweep_interval_s
 from regatta.tables.kv.table_limit import TableLimit
 from testing import virtual_time
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, pairs, put, write
@@ -139,9 +139,9 @@ def test_sweep_after_a_restart_keeps_only_what_can_be_resumed(tmp_path):
             await engine.change(await hide(engine, b"closed"), CLOSE)
             await stage(engine, await hide(engine))
         async with engine_in(tmp_path) as engine:
-            await asyncio.sleep(1.5 * sweep_interval_s)
+            await asyncio.sleep(1.5 * leftovers_interval_s)
             assert len(engine.tables.hidden) == 3
-            await asyncio.sleep(sweep_interval_s)
+            await asyncio.sleep(leftovers_interval_s)
             assert list(engine.tables.hidden) == [TABLE]
             await finish(engine, await engine.tables.for_staging(TABLE, creates=False))
             assert list(engine.tables.groups()) == [TABLE]
