@@ -434,6 +434,7 @@ rollback_listed_max = 100  # differences in the response to a rollback
 rollback_forwarded_s_max = 3600.0  # for the leader cluster, if the client sets no timeout
 rollback_idle_s_max = 60.0  # without progress, a staged rollback is cancelled
 rollback_renewal_s_max = 300  # between two renewals of a key that a rollback must not let expire
+rollback_guard_attempts_max = 2  # with each guard of a rollback's transaction
 rollback_attempts_max = 3  # of a transaction whose keys expire; then it is staged
 
 # Replacements of tables, and quotas.

@@ -18,6 +18,7 @@ from regatta.tables.history.change_pages import KeySelection
 from regatta.tables.history.timeline import Moment, Timeline
 
 DIFFERENCES_FIELD = RollbackResponse.DESCRIPTOR.fields_by_name["differences"].number
+NO_TABLE = 0, 0  # no key has this table id
 KEEP_TTL = -1  # as the expiry time of a put
 # Upper bounds for the encoding of a transaction, and of the comparison and write of each key.
 txn_overhead_bytes, key_overhead_bytes = limits.KIB, 32

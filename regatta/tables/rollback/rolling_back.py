@@ -11,17 +11,18 @@ from itertools import count
 from typing import NamedTuple
 
 from regatta.base import effects, limits
-from regatta.base.errors import NO_FEATURE, FailedPrecondition, PermissionDenied, Reason
+from regatta.base.errors import NO_FEATURE, Aborted, FailedPrecondition, PermissionDenied, Reason
 from regatta.base.printable import client_name, table_name
 from regatta.pb.members_pb2 import STAGING_PURPOSES
 from regatta.pb.regatta_pb2 import RollbackResponse
 from regatta.storage import TableState
 from regatta.storage._quotas import check_quota
-from regatta.tables.engine import Engine, readable
+from regatta.tables.engine import Engine, Replica, readable
 from regatta.tables.engine.client_changes import before_last_change
 from regatta.tables.engine.undo_protection import WHOLE_TABLE, ChangedKeys, protect_undo
 from regatta.tables.history.change_pages import KeySelection
 from regatta.tables.history.timeline import Moment, Timeline
+from regatta.tables.rollback.guards import guarded
 from regatta.tables.rollback.planning import (
     RollbackPlan,
     Writes,
@@ -182,9 +183,23 @@ async def apply(plan: RollbackPlan, found: RollbackSurvey, author: bytes, *, for
         work = found.table.key_count + change_count(found.response)
         with effects.single_step():
             return await StagedRollback(plan, staged, work).run()
-    if not force:
-        await plan.check_unchanged(plan.revision)
-    applied = await plan.engine.propose(replica, found.command, adds_data=True, author=author)
+    if force:
+        return await transact(plan.engine, replica, found.command, author)
+    async for command in guarded(plan, found.command):
+        await plan.check_unchanged(plan.revision)  # the guard detects later writes
+        if revision := await transact(plan.engine, replica, command, author):
+            return revision
+    return 0
+
+
+async def transact(engine: Engine, replica: Replica, command: bytes, author: bytes) -> int:
+    """Propose a transaction, and return its revision; 0 if one of its conditions was false."""
+    try:
+        applied = await engine.propose(replica, command, adds_data=True, author=author)
+    except Aborted as error:
+        if error.reason != Reason.CONFLICT:
+            raise
+        return 0
     if applied.failure_branch:
         effects.current().drop_step()
         return 0

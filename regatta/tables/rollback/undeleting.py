@@ -17,7 +17,7 @@ from regatta.tables.engine import Engine
 from regatta.tables.engine.undo_protection import WHOLE_TABLE
 from regatta.tables.engine.write_policy import Creation
 from regatta.tables.history.timeline import Moment, Timeline
-from regatta.tables.rollback.planning import RollbackPlan
+from regatta.tables.rollback.planning import NO_TABLE, RollbackPlan
 from regatta.tables.rollback.rolling_back import Requester
 from regatta.tables.rollback.staging import StagedRollback
 from regatta.tables.staging.options import options_for, restore_options
@@ -25,8 +25,6 @@ from regatta.tables.staging.policy import Purpose
 from regatta.tables.staging.staged_table import StagedTable, discard_if_hidden
 
 log = logging.getLogger("regatta.history")
-
-NO_TABLE = 0, 0  # no key has this table id
 
 
 class UndeletePlan(RollbackPlan):
