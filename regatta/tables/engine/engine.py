@@ -378,6 +378,7 @@ class Engine:
 
     async def empty_all_tables(self, client: str = "", author: bytes = b"") -> None:
         """Delete all keys of all tables except followed ones. *client* is logged."""
+        await self.tables.look_up_all()  # a node that lags may not know all tables
         encoded = reset_command()
         tables = self.tables.intact | self.tables.damaged
         groups = [group for name, group in tables.items() if not self.tables.is_followed(name)]
