@@ -160,12 +160,9 @@ async def finish(staged: StagedTable, info: RestoreInfo, floor: int) -> RestoreR
     locks = await asyncio.to_thread(held_locks, staged)
     # A failed attempt may use up the shift's allowance, so it precedes each one.
     shift = ExpiryShift(staged, stored.key_count, info.taken_ms)
-    await staged.finish(Command(revision_floor=floor), shift.run)
+    revision = max(await staged.finish(Command(revision_floor=floor), shift.run), floor)
     if locks is not None:
         await asyncio.shield(revoke_lost_locks(staged, locks, info.taken_ms))
-    with staged.engine.snapshot() as snapshot:
-        table = staged.table(snapshot)
-    revision = table.local_revision if table else 0
     return RestoreResponse(position=position, index=revision, key_count=stored.key_count)
 
 
