@@ -81,9 +81,9 @@ def is_written(change: Change, key: bytes, put: Put | None) -> bool:
     old, new = change.before.records.get(key), change.after.records.get(key)
     if put is None or new is None:
         return put is new
-    kept_ms = old.expires_ms if old and put.keeps_ttl else 0
+    kept_ms, lease = (old.expires_ms, old.lease) if old and put.keeps_ttl else (0, put.lease)
     return (
-        (new.value, new.lease) == (put.value, put.lease)
+        (new.value, new.lease) == (put.value, lease)
         and change.before.revision < new.modified <= change.after.revision
         and new.created == (old.created if old else new.modified)
         and (has_ttl(change, new, put.ttl_s) if put.ttl_s else new.expires_ms == kept_ms)
@@ -254,7 +254,7 @@ def rolling_back(target: State, prefix: bytes, may_keep: Callable[[bytes], bool]
             return new is None
         if new is None:
             return may_have_expired(change, wanted)
-        if old is not None and old.content == wanted.content and not old.expires_ms:
+        if old and old.content == wanted.content and not (old.expires_ms or may_keep(key)):
             return new == old
         return new.content == wanted.content and (
             new == old or new.modified > change.before.revision

@@ -13,6 +13,7 @@ from tests.faults.system.operations.registry import (
     KEY_SPAN,
     LEADER,
     PREFIX,
+    RARELY,
     TABLE,
     TTL,
     YES_OR_NO,
@@ -127,22 +128,25 @@ def new_contents(place, keys, keep, ttl=0):
     keep=YES_OR_NO,
     ttl=TTL,
     pause=(0, 0, 0.02, 2),
-    end=(*["commit"] * 5, "cancel", "dry_run"),
+    end=(*["commit"] * 5, "cancel", "dry_run", "leave"),
+    copy=RARELY,
 )
-async def replace(place, keys, keep, ttl, pause, end):
+async def replace(place, keys, keep, ttl, pause, end, copy):
+    """With *copy*, stage the keys in a copy of the table, as a large sync does."""
+    copy = copy and end != "dry_run"
     puts = new_contents(place, keys_in(keys), keep, ttl)
     pairs = [(key, put.value) for key, put in puts.items()]
-    writes_for = model.differences(puts, b"", deletes=True)
+    writes_for = model.differences(puts, b"", deletes=not copy)
     async with place.client() as client:
         effect = model.publishing(writes_for) if end == "commit" else model.nothing
         with place.attempt(f"replace {pairs}", effect) as attempt:
-            staging = client.table(place.table).stage(dry_run=end == "dry_run")
+            staging = client.table(place.table).stage(copy=bool(copy), dry_run=end == "dry_run")
             for some in pairs[::2], pairs[1::2]:
                 await staging.put_many(some, ttl_s=ttl or None)
                 await asyncio.sleep(pause)
             if end == "cancel":
                 await staging.cancel()
-            else:
+            elif end != "leave":
                 done = await staging.commit(force=True)
                 counts = done.created, done.changed, done.deleted
                 attempt.confirm(done.revision, lambda _: has_counts(attempt, writes_for, counts))
