@@ -16,7 +16,14 @@ from tests.faults.system.membership import (
     Assignment,
 )
 from tests.faults.system.operations import rpc
-from tests.faults.system.operations.registry import TABLE, YES_OR_NO, Actor, Place, operation
+from tests.faults.system.operations.registry import (
+    FOLLOWER,
+    TABLE,
+    YES_OR_NO,
+    Actor,
+    Place,
+    operation,
+)
 from tests.faults.system.world import Refused
 
 MEMBERS = "regatta.v1.Members"
@@ -113,11 +120,20 @@ async def transfer(place, member):
         await client.membership.transfer(place.cluster.node(member).id)
 
 
-@operation(Actor.OPERATOR, "maintenance.v1.Maintenance/Reset", table=TABLE)
-async def recopy(place):
-    """Replace a node's replica with a snapshot from another node."""
+@operation(
+    Actor.OPERATOR,
+    "maintenance.v1.Maintenance/Reset",
+    weight=2,
+    at=("leader", *FOLLOWER),
+    table=TABLE,
+    waits=(1, 0, 0, 0),
+)
+async def recopy(place, waits):
+    """Replace a node's replica with a snapshot from another node, often during the next steps."""
     address = place.cluster.node(place.node).host.api.public
-    await rpc.call(address, "maintenance.v1.Maintenance/Reset", table=place.table.encode())
+    with suppress(TimeoutError):
+        async with asyncio.timeout(None if waits else 0.01):  # the transfer outlives its request
+            await rpc.call(address, "maintenance.v1.Maintenance/Reset", table=place.table.encode())
 
 
 async def repair_members(world, cluster):
