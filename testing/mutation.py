@@ -31,6 +31,7 @@ from testing.program import ProgramError
 from testing.waiting import TIMEOUT_S
 
 ROOT = Path(__file__).parents[1]
+CLIENT = "clients/python/regatta_client"
 SELECTOR = "REGATTA_MUTANT"  # the number of the active mutant, from 1; 0 selects none
 STEPS = 5_000  # per seed of the Raft simulation; the known seeds depend on it
 # Stops at the first failing example, without shrinking it.
@@ -75,6 +76,7 @@ class MutantSet:
     name: str
     mutants: Sequence[Mutant]
     detector: Detector
+    chooses_seeds: bool = False  # its detector gets only the known seed
 
     def sources(self) -> dict[str, str]:
         """Return the text of each mutated file, without compiling. Raises PatchError."""
@@ -106,12 +108,15 @@ class MutantSet:
     def prefix(self, mutant: Mutant | None) -> tuple[str, ...]:
         """Return a command prefix that makes Python import the copy, with *mutant* active."""
         number = self.mutants.index(mutant) + 1 if mutant else 0
-        return "env", f"PYTHONPATH={self.copy}:{ROOT}", "PYTHONSAFEPATH=1", f"{SELECTOR}={number}"
+        path = f"{self.copy}:{(self.copy / CLIENT).parent}:{ROOT}"
+        return "env", f"PYTHONPATH={path}", "PYTHONSAFEPATH=1", f"{SELECTOR}={number}"
 
     def detect(self, mutant: Mutant | None, seeds: Sequence[int] = (), steps: int = STEPS) -> str:
         """Run the detector on the mutant's known seed, then on *seeds*; return what it found."""
         known = [mutant.seed] if mutant and mutant.seed is not None else []
-        return self.detector(self.prefix(mutant), [*known, *seeds], steps)
+        return self.detector(
+            self.prefix(mutant), known if self.chooses_seeds else [*known, *seeds], steps
+        )
 
 
 def read_mutants(path: Path) -> list[Mutant]:
@@ -176,6 +181,7 @@ def main(sets: Sequence[MutantSet], arguments: Sequence[str] | None = None) -> i
     parser.add_argument("--seeds", type=int, default=2_000, help="seeds to try for each mutant")
     parser.add_argument("--steps", type=int, default=STEPS, help="steps per Raft simulation")
     parser.add_argument("--only", default="", help="select mutants by a part of 'set: name'")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="concurrent detectors")
     options = parser.parse_args(arguments)
     seeds = range(options.first, options.first + options.seeds)
     start_s, jobs = time.monotonic(), {}
@@ -188,7 +194,7 @@ def main(sets: Sequence[MutantSet], arguments: Sequence[str] | None = None) -> i
         parser.error(f"no mutant matches {options.only!r}")
     print(f"built in {time.monotonic() - start_s:.0f} s", flush=True)
     width, detected = max(map(len, jobs)), 0
-    with ThreadPoolExecutor(os.cpu_count()) as pool:
+    with ThreadPoolExecutor(options.jobs) as pool:
         for label, failure in zip(jobs, pool.map(lambda job: job(), jobs.values()), strict=True):
             detected += bool(failure)
             print(f"{label:{width}}  {failure or 'SURVIVED'}", flush=True)
@@ -207,15 +213,16 @@ def _with_switch(file: str, text: str) -> str:
 def _digest(sources: Mapping[str, str]) -> str:
     """Return a hash of everything that the copy depends on."""
     digest = sha256(f"{sys.version}{sources}".encode())
-    for path in sorted([*ROOT.glob("regatta/**/*"), *ROOT.glob("ext/**/*.pxd")]):
+    patterns = "regatta/**/*", f"{CLIENT}/**/*", "ext/**/*.pxd"
+    for path in sorted(path for pattern in patterns for path in ROOT.glob(pattern)):
         if path.suffix in {".py", ".so", ".pxd"}:
             digest.update(bytes(path) + path.read_bytes())
     return digest.hexdigest()[:16]
 
 
 def _build(directory: Path, sources: Mapping[str, str]) -> None:
-    """Copy the package, write the mutated files, and compile those that are Cython."""
-    for tree in ("regatta", "ext"):
+    """Copy the packages, write the mutated files, and compile those that are Cython."""
+    for tree in ("regatta", CLIENT, "ext"):
         shutil.copytree(ROOT / tree, directory / tree)
     # tests is a namespace package, so a mutated test module needs no copy of its neighbours.
     for file, text in sources.items():

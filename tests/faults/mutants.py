@@ -3,13 +3,13 @@
 import sys
 
 from testing.mutation import main
-from tests.faults.history_model.mutants import HISTORY
 from tests.faults.simulation.mutants import RAFT
+from tests.faults.system.mutants import HISTORY, SYSTEM
 from tests.integration.kafka.mutants import KAFKA
 from tests.unit.raft.mutants import CORE
 from tests.unit.tables.expiry.mutants import EXPIRY
 
-SETS = EXPIRY, HISTORY, KAFKA, RAFT, CORE
+SETS = EXPIRY, KAFKA, RAFT, CORE, HISTORY, SYSTEM
 
 if __name__ == "__main__":
     sys.exit(main(SETS))

@@ -69,7 +69,7 @@ class DataWatcher:
         reader, writer = os.pipe()
         os.close(reader)
         ctypes.CDLL(None).signal(signal.SIGPIPE, self._handler)
-        usual_s, limits.commit_batch_fill_s_max = limits.commit_batch_fill_s_max, 0
+        usual_s, limits.commit_batch_fill_s_max = limits.commit_batch_fill_s_max, 1e-9
         machine = StateMachine(environment, writer)
         limits.commit_batch_fill_s_max = usual_s
         return machine
