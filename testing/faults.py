@@ -4,7 +4,6 @@ A fault is a context manager that takes the driver. It injects the fault on entr
 description, and recovers on exit. It need not wait until a restarted node serves.
 """
 
-import math
 import os
 import random
 import shutil
@@ -12,8 +11,7 @@ import signal
 import subprocess
 import threading
 import time
-from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
@@ -35,10 +33,10 @@ from testing.waiting import TIMEOUT_S, wait_until
 
 SMALL_DISK_MIB = 192
 SMALL_DISK_NODE = 3  # full_disk() expects this node on a small disk
-DURATION_S = 0.3, 3.0  # the default range for the duration of a fault
+DURATION_S = 0.3, 3.0  # the range for the duration of a fault
+REST_S = 0.0, 2.0  # between two faults
 
 Fault = Callable[["Driver"], AbstractContextManager[str]]
-Range = tuple[float, float]
 
 
 class Driver:
@@ -60,10 +58,8 @@ class Driver:
         self.all = dict(nodes)  # includes former and joining members
         self.random = random.Random(seed)
         self.history: dict[float, str] = {}  # descriptions of faults by start time
-        self.counts: Counter[str] = Counter()  # by the name of the fault
         # Stops and resets that failed. That is legitimate while a node recovers from another fault.
         self.failed_requests: list[str] = []
-        self._active: list[tuple[float, AbstractContextManager[str]]] = []  # with their end times
 
     def start(self) -> None:
         """Start all nodes and wait until they serve."""
@@ -81,51 +77,21 @@ class Driver:
         nodes = self.nodes.values()
         wait_until(lambda: len({hash_of(node, TIMEOUT_S) for node in nodes}) == 1, "equal hashes")
 
-    def run(
-        self,
-        faults: Sequence[Fault],
-        seconds: float,
-        *,
-        durations_s: Mapping[Fault, Range] | None = None,
-        rest_s: Range = (0.0, 2.0),
-        concurrency: int = 1,
-    ) -> None:
-        """Inject random *faults* for *seconds*, then wait until all nodes serve.
-
-        At most *concurrency* faults are active. When a slot is free, the next fault starts after
-        a pause. Only faults that tolerate a killed node may overlap: killed, paused and partitions.
-        """
+    def run(self, faults: Sequence[Fault], seconds: float) -> None:
+        """Inject random *faults* one by one for *seconds*, then wait until all nodes serve."""
         end_s = time.monotonic() + seconds
-        while time.monotonic() < end_s:
-            fault = self.random.choice(faults)
-            self._begin(fault, (durations_s or {}).get(fault, DURATION_S))
-            if len(self._active) >= concurrency:
-                self._recover(until_s=self._active[0][0])
-            next_s = time.monotonic() + self.random.uniform(*rest_s)
-            self._recover(until_s=next_s)
-            _sleep_until(next_s)
-        self._recover(until_s=math.inf)
+        while (start_s := time.monotonic()) < end_s:
+            with self.random.choice(faults)(self) as description:
+                self.history[start_s] = description
+                time.sleep(self.random.uniform(*DURATION_S))
+            time.sleep(self.random.uniform(*REST_S))
         self.wait_until_serving()
 
     def inject(self, fault: Fault) -> None:
         """Inject one fault, recover at once, and wait until all nodes serve."""
-        self._begin(fault, (0.0, 0.0))
-        self._recover(until_s=math.inf)
+        with fault(self):
+            pass
         self.wait_until_serving()
-
-    def _begin(self, fault: Fault, duration_s: Range) -> None:
-        start_s, context = time.monotonic(), fault(self)
-        self.history[start_s] = context.__enter__()
-        self.counts[fault.__name__] += 1
-        self._active.append((time.monotonic() + self.random.uniform(*duration_s), context))
-        self._active.sort(key=lambda entry: entry[0])
-
-    def _recover(self, until_s: float) -> None:
-        """End the faults that are due by *until_s*, each at its time."""
-        while self._active and self._active[0][0] <= until_s:
-            end_s, context = self._active.pop(0)
-            _sleep_until(end_s)
-            context.__exit__(None, None, None)
 
     def pick(self) -> int:
         """Return the id of a node for the next fault. A target must be running."""
@@ -200,10 +166,6 @@ class Driver:
             return False
 
         wait_until(is_complete, f"the members {numbers}")
-
-
-def _sleep_until(time_s: float) -> None:
-    time.sleep(max(0.0, time_s - time.monotonic()))
 
 
 @contextmanager

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.faults.nemesis.members import run_member_changes
-from tests.faults.nemesis.run import run
+from tests.faults.availability.members import run_member_changes
+from tests.faults.availability.run import run
 
 
 def test_writes_pause_briefly_while_members_change(tmp_path: Path) -> None:
@@ -22,4 +22,4 @@ def test_writes_and_locks_make_progress_under_faults(tmp_path: Path, seed: int) 
     print(verdict.text())
     assert not verdict.problems
     assert not verdict.delays
-    assert verdict.outcomes["put: OK"] > 100
+    assert verdict.outcomes["write: OK"] > 100

@@ -12,7 +12,7 @@ HAS_SANITIZERS = $(and $(wildcard $(shell cc -print-file-name=libasan.so)),$(wil
 long-checks: $(DEV) ## run the short forms of sanitize, fuzz, h2spec, simulate, history-model and both soaks
 	$(MAKE) --jobs=2 --output-sync=target INPUTS=5000 $(if $(HAS_SANITIZERS),sanitize-short fuzz) h2spec simulate
 	$(MAKE) --jobs=2 --output-sync=target SECONDS=45 soak soak-cluster
-	$(MAKE) history-model RUNS=1 ARGS=--setup=single
+	$(MAKE) history-model RUNS=1
 	$(if $(HAS_SANITIZERS),,@echo "!!! SKIPPED sanitize-short and fuzz: the compiler has no sanitizers" >&2)
 
 conformance: $(DEV) ## compare the Raft core with recorded scenarios; DIR=directory
@@ -62,28 +62,34 @@ simulate: $(DEV) ## simulate a Raft group under faults; SEEDS=300, or SEED=4711 
 simulate-long: $(DEV) ## run the simulation for 10,000 seeds
 	@.venv/bin/python -m tests.faults.simulation --seeds 10000 $(ARGS)
 
-history-model: $(DEV) ## compare the history with a reference that keeps everything; RUNS=5, FIRST=100
-	@.venv/bin/python -m tests.faults.history_model --runs=$(or $(RUNS),5) --first=$(or $(FIRST),100) $(ARGS)
-
-mutants: $(DEV) ## check that the Raft, expiry, history and Kafka tests detect every mutant
+mutants: $(DEV) ## check that the Raft, expiry, Kafka and system tests detect every mutant
 	@.venv/bin/python -m tests.faults.mutants $(ARGS)
 
-nemesis: $(DEV) ## check clusters under faults for linearizability; RUNS=10, SECONDS=60
-	@.venv/bin/python -m tests.faults.nemesis --runs=$(or $(RUNS),10) --seconds=$(or $(SECONDS),60) $(ARGS)
+SYSTEM_TEST = @.venv/bin/python -m tests.faults.system --shrink=120
 
-# ARGS="--hub-nodes=3 --region-nodes=3" gives the hub and one region three nodes each.
-# ARGS=--release=cc91d050 runs that release in every second cluster.
-failovers: $(DEV) ## switch over and promote in a tree of 13 clusters under load; SEED=1
-	@.venv/bin/python -m tests.integration.replication.failovers --seed=$(or $(SEED),1) $(ARGS)
+system-test: $(DEV) ## check trees of clusters under faults against a model; SECONDS=600, FIRST=seed
+	$(SYSTEM_TEST) --seconds=$(or $(SECONDS),600) $(if $(FIRST),--first=$(FIRST)) $(ARGS)
 
-switchovers: $(DEV) ## switch over 200 times under load, with random kills; SEED=1
-	@.venv/bin/python -m tests.integration.replication.switchovers --seed=$(or $(SEED),1) $(ARGS)
+# Presets, which add some operations to every seed. ARGS=--daemons runs them in real time.
+history-model: $(DEV) ## run the system test with reads of the history and rollbacks; RUNS=5 of 20 seeds, FIRST=100
+	$(SYSTEM_TEST) --with=rewrite,read_history,list_changes,diff,watch_events,preview_rollback \
+	  --first=$(or $(FIRST),100) --seeds=$$((20 * $(or $(RUNS),5))) $(ARGS)
+
+nemesis: $(DEV) ## run the system test with kills, pauses and partitions; RUNS=10 of SECONDS=60
+	$(SYSTEM_TEST) --with=txn,read,watch,lock,kill,pause,partition,bridge \
+	  --first=$(or $(FIRST),0) --seconds=$$(($(or $(RUNS),10) * $(or $(SECONDS),60))) $(ARGS)
+
+failovers: $(DEV) ## run the system test with switchovers, promotions and partitions; SEED=1
+	$(SYSTEM_TEST) --with=switchover,promote,rewind,partition,read_lags,read_recent --first=$(or $(SEED),1) --seeds=50 $(ARGS)
+
+switchovers: $(DEV) ## run the system test with switchovers and kills; SEED=1
+	$(SYSTEM_TEST) --with=switchover,kill,put_many,list_changes --first=$(or $(SEED),1) --seeds=50 $(ARGS)
 
 role-model: $(DEV) ## explore all orders of changes of role; ARGS="--changes=4 --promotions=1"
 	@.venv/bin/python -m tests.unit.replication.roles.exploration $(ARGS)
 
 bad-days: $(DEV) ## show what clients, commands and alerts report in each incident; needs Prometheus
-	@.venv/bin/python -m tests.faults.nemesis.incidents $(ARGS)
+	@.venv/bin/python -m tests.faults.availability.incidents $(ARGS)
 
 abuse: $(DEV) ## measure the cost of each known HTTP/2 attack
 	.venv/bin/python -m tests.faults.abuse.table

@@ -10,11 +10,11 @@ import pytest
 
 from testing.daemon import KV, Daemon
 from testing.waiting import wait_until
-from tests.faults.nemesis.follower import Follower, judge
-from tests.faults.nemesis.written import EVERYTHING, Change, Log, Written
 from tests.integration.daemon.filling import FLAGS as SHORT_LOGS
 from tests.integration.daemon.tables import Table, op_delete, op_put
+from tests.integration.daemon.watch_checker import Follower, judge
 from tests.integration.daemon.watches import Watch, told
+from tests.integration.daemon.write_log import EVERYTHING, Change, Log, Written
 
 pytestmark = pytest.mark.long
 

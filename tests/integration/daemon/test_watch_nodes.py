@@ -12,10 +12,10 @@ from testing.daemon import KV, Daemon, unary
 from testing.network import Line, Network
 from testing.nodes import make_nodes, running, set_members
 from testing.waiting import TIMEOUT_S
-from tests.faults.nemesis.follower import Follower, judge
-from tests.faults.nemesis.written import EVERYTHING, Change, Log, Written
 from tests.integration.daemon.tables import Table
+from tests.integration.daemon.watch_checker import Follower, judge
 from tests.integration.daemon.watches import Watch
+from tests.integration.daemon.write_log import EVERYTHING, Change, Log, Written
 
 pytestmark = pytest.mark.long
 FAR_S = 0.5  # longer than the other nodes take to apply a change

@@ -27,16 +27,8 @@ from tests.integration.replication.clusters import (
 )
 from tests.integration.replication.directories import copy_directories, put_back, recover
 from tests.integration.replication.interruptions import SlowLinks
-from tests.integration.replication.switchovers import Plan, Run
 
 pytestmark = pytest.mark.long
-
-
-@pytest.mark.parametrize("plan", [Plan(1, 16, clusters=3), Plan(2, 8, nodes=3, tables=5)], ids=str)
-def test_switchovers_with_random_kills_lose_nothing(site, plan):
-    counts = Run(site, plan).run()
-    assert counts["nodes killed"]
-    assert counts["writes acknowledged, none lost"]
 
 
 def test_interrupted_switch_back_is_reported_and_completes_by_itself(site):

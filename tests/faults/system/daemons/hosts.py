@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from functools import cached_property, partial
 from typing import Any
 
+from regatta.pb import maintenance_pb2, regatta_pb2  # noqa: F401 - operations call their methods
 from tests.faults.system.daemons.launcher import die_with_parent
 from tests.faults.system.daemons.network import Network
 from tests.faults.system.daemons.processes import Process

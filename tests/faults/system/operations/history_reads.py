@@ -90,7 +90,11 @@ async def read_history(place, keys, variant):
     oldest = await past.oldest_revision()
     recent = [place.earlier_revision(draw.randrange(most)) for most in (3, 6, 12, 30)]
     for revision in sorted({oldest - 1, oldest, *recent} - {-1, 0}):
-        if not any(one.exists for one in past.states(revision)):
+        # A deletion has the revision of the table's last entry.
+        is_last = any(
+            one.before.revision == revision and not one.state.exists for one in past.versions
+        )
+        if is_last or not any(one.exists for one in past.states(revision)):
             continue
         try:
             await check_any_read(past, revision, draw)

@@ -1,10 +1,10 @@
-"""Client histories stay linearizable during membership changes."""
+"""Requests keep working during membership changes."""
 
 from pathlib import Path
 
 import pytest
 
-from tests.faults.nemesis.members import run_member_changes
+from tests.faults.availability.members import run_member_changes
 
 
 @pytest.mark.long
@@ -12,6 +12,5 @@ def test_membership_changes_under_load(tmp_path: Path) -> None:
     verdict = run_member_changes(tmp_path)
     print(verdict.text())
     assert not verdict.problems
-    # Killed or leaving nodes return UNAVAILABLE. Watches get OUT_OF_RANGE after a snapshot.
-    del verdict.outcomes["watch: OUT_OF_RANGE"]
+    # Killed or leaving nodes return UNAVAILABLE.
     assert {name.partition(": ")[2] for name in verdict.outcomes} <= {"OK", "UNAVAILABLE"}

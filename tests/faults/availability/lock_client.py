@@ -1,6 +1,6 @@
 """A program that contends for a lock and an election, and prints its events as JSON lines.
 
-python -m tests.faults.nemesis.lock_client NAME SEED CA ADDRESS...
+python -m tests.faults.availability.lock_client NAME SEED CA ADDRESS...
 """
 
 import json

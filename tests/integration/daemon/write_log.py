@@ -17,8 +17,6 @@ class Change(NamedTuple):
 
 Write = tuple[Change, ...]  # all changes of one revision
 ZERO = b"\0"  # as range_end: no end
-# An error contains this text if the write has not taken effect and never will.
-NOTHING_HAPPENED = "nothing was written"
 
 
 class Selection(NamedTuple):

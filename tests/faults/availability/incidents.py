@@ -28,9 +28,8 @@ from testing import faults
 from testing.daemon import KV, Daemon, unary
 from testing.faults import Driver, Fault
 from testing.waiting import TIMEOUT_S, wait_until
-from tests.faults.nemesis.alerts import Prometheus
-from tests.faults.nemesis.availability import KINDS, Pulse
-from tests.faults.nemesis.clients import TABLE
+from tests.faults.availability.alerts import Prometheus
+from tests.faults.availability.pulse import KINDS, TABLE, Pulse
 
 LEADER = faults.SMALL_DISK_NODE
 BEFORE_S, AFTER_S = 5.0, 3.0

@@ -15,8 +15,8 @@ from typing import NamedTuple
 
 from testing.daemon import Daemon
 from testing.waiting import wait_until
-from tests.faults.nemesis.availability import Pulse
-from tests.faults.nemesis.lock_client import ELECTION, LOCK, TTL_S
+from tests.faults.availability.lock_client import ELECTION, LOCK, TTL_S
+from tests.faults.availability.pulse import Pulse
 
 FIGHTERS = 3
 REST_S = 0.5, 4.0  # between two client faults
@@ -81,7 +81,7 @@ class Contest:
         nodes = list(self._nodes.values())
         process = subprocess.Popen(
             [
-                *(sys.executable, "-m", "tests.faults.nemesis.lock_client"),
+                *(sys.executable, "-m", "tests.faults.availability.lock_client"),
                 *(f"fighter {fighter}", str(self._draw.random())),
                 str(nodes[0].certificate.certificate_path),
                 *(f"https://localhost:{node.port}" for node in nodes),

@@ -8,7 +8,7 @@ from typing import Any
 
 from regatta.pb import regatta_pb2 as pb
 from regatta.pb.mvcc_pb2 import KeyValue
-from tests.faults.nemesis.written import EVERYTHING, Change, Log, Pair, Selection, Told, apply
+from tests.integration.daemon.write_log import EVERYTHING, Change, Log, Pair, Selection, Told, apply
 
 shown_max = 3  # faults reported per watcher
 

@@ -11,12 +11,11 @@ import grpc
 
 from regatta.pb.regatta_pb2 import PutRequest, RangeRequest
 from testing.daemon import CHANNEL_OPTIONS, KV, Daemon
-from tests.faults.nemesis.written import NOTHING_HAPPENED, Change, Written
 
 PERIOD_S = 0.05
 EARLY_S = 0.1
 CALL_S = 10.0  # longer than a node waits for a leader, so that the node reports the error
-KEY = b"pulse"
+TABLE, KEY = b"t", b"pulse"
 KINDS = "write", "linearizable read", "read"
 # A channel's growing reconnect backoff would otherwise count as a pause of the cluster.
 OPTIONS = (
@@ -29,12 +28,13 @@ OPTIONS = (
 class Pulse:
     """Writes and reads a key through all nodes, and records when requests succeeded."""
 
-    def __init__(self, nodes: Mapping[int, Daemon], table: bytes) -> None:
+    def __init__(self, nodes: Mapping[int, Daemon], table: bytes, call_s: float = CALL_S) -> None:
         """Probe *nodes*, by id. The mapping may change during the run."""
         self.errors: dict[str, Counter[str]] = {kind: Counter() for kind in KINDS}
-        self.written = Written()
+        self.stale_reads: list[str] = []
+        self._acknowledged = [0]  # the revisions of the writes
         self._ends: dict[str, list[float]] = {kind: [] for kind in KINDS}
-        self._nodes, self._table = nodes, table
+        self._nodes, self._table, self._call_s = nodes, table, call_s
 
     def run(self, stop: threading.Event) -> None:
         """Send requests until *stop* is set."""
@@ -51,27 +51,36 @@ class Pulse:
                 put = PutRequest(table=self._table, key=KEY, value=b"beat %d" % count)
                 calls = (stub.put, put), (stub.range, newest), (stub.range, read)
                 for kind, (method, request) in zip(KINDS, calls, strict=True):
-                    call = method.future(request, timeout=CALL_S)
-                    self._watch(kind, call)
-                    if request is put:
-                        call.add_done_callback(partial(self._note_write, Change(KEY, put.value)))
+                    due = max(self._acknowledged)
+                    call = method.future(request, timeout=self._call_s)
+                    call.add_done_callback(partial(self._note, kind, due))
         for channel in channels.values():
             channel.close()
 
-    def _watch(self, kind: str, call: grpc.Future) -> None:
-        def note(_: grpc.Future) -> None:
-            if call.code() is grpc.StatusCode.OK:
-                self._ends[kind].append(time.monotonic())
-            elif call.code() is not grpc.StatusCode.CANCELLED:  # by closing the channel
+    def _note(self, kind: str, due: int, call: grpc.Future) -> None:
+        """Record a call that began after the revision *due* was acknowledged."""
+        if call.code() is not grpc.StatusCode.OK:
+            if call.code() is not grpc.StatusCode.CANCELLED:  # by closing the channel
                 self.errors[kind][call.code().name] += 1
+            return
+        self._ends[kind].append(time.monotonic())
+        if kind == "write":
+            self._acknowledged.append(call.result().header.revision)
+        elif kind == "linearizable read":
+            found = max((one.mod_revision for one in call.result().kvs), default=0)
+            if found < due:
+                self.stale_reads.append(f"revision {found} was read after {due} was acknowledged")
 
-        call.add_done_callback(note)
-
-    def _note_write(self, change: Change, call: grpc.Future) -> None:
-        if call.code() is grpc.StatusCode.OK:
-            self.written.note(call.result().header.revision, change)
-        elif NOTHING_HAPPENED not in (call.details() or ""):
-            self.written.in_doubt.append((change,))
+    @property
+    def outcomes(self) -> Counter[str]:
+        """The number of requests, by their kind and status code."""
+        return Counter(
+            {
+                f"{kind}: {code}": count
+                for kind in KINDS
+                for code, count in [("OK", len(self._ends[kind])), *self.errors[kind].items()]
+            }
+        )
 
     def pauses_s(self, kind: str, begin_s: float, end_s: float) -> list[float]:
         """Return the lengths of the pauses in successful requests that began in the interval."""

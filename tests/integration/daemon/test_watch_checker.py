@@ -8,16 +8,39 @@ import pytest
 
 from regatta.pb import regatta_pb2 as pb
 from regatta.pb.mvcc_pb2 import KeyValue
-from tests.faults.nemesis.follower import Follower, judge
-from tests.faults.nemesis.watchers import followers
-from tests.faults.nemesis.written import Change, Log, Pair, Told, Write, Written, revision_of
+from tests.integration.daemon.watch_checker import Follower, judge
+from tests.integration.daemon.write_log import (
+    EVERYTHING,
+    Change,
+    Log,
+    Pair,
+    Selection,
+    Told,
+    Write,
+    Written,
+    revision_of,
+)
 
 LAST = 300
 BREAKS = 0, 100, 200, LAST  # revisions at which connections break
 INCARNATION = bytes(16)
+KEYS = Selection(b"key ", b"key!")
 
 Responses = list[pb.WatchResponse]
 Plant = Callable[[Responses], None]
+
+
+def followers() -> list[Follower]:
+    """Return one watch of each kind. The first receives all changes since the first revision."""
+    return [
+        Follower("everything", EVERYTHING, since_revision=1),
+        Follower("everything, with its state", EVERYTHING, state=True),
+        Follower("newest only", EVERYTHING, newest_only=True, since_revision=1),
+        Follower("a prefix", KEYS),
+        Follower("a prefix, newest and with its state", KEYS, state=True, newest_only=True),
+        Follower("a key", Selection(b"key 1", b"")),
+        Follower("a key, with its state", Selection(b"key 2", b""), state=True),
+    ]
 
 
 def write_table() -> tuple[Written, Log]:

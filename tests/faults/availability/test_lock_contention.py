@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.faults.nemesis.lock_contention import (
+from tests.faults.availability.lock_contention import (
     Sign,
     gaps,
     judge_losses,

@@ -8,30 +8,23 @@ from testing.daemon import free_port
 from testing.faults import Driver, proxied_cluster, under_load
 from testing.nodes import call_members
 from testing.waiting import TIMEOUT_S, wait_until
-from tests.faults.nemesis.availability import Pulse
-from tests.faults.nemesis.clients import TABLE, Client
-from tests.faults.nemesis.run import KEYS, Verdict, judge
-from tests.faults.nemesis.watchers import Audience
-from tests.integration.daemon.node_calls import put
-
-CLIENTS = 8
+from tests.faults.availability.pulse import Pulse
+from tests.faults.availability.run import Verdict
+from tests.integration.daemon.node_calls import TABLE, put
 
 
 def run_member_changes(directory: Path, call_s: float = TIMEOUT_S) -> Verdict:
-    """Change the members under load, and check the clients. *call_s* is their request timeout."""
+    """Change the members under load, and measure the pauses. *call_s* is the request timeout."""
     verdict = Verdict()
     with proxied_cluster(directory, 0) as driver:
         driver.start()
         put(driver.nodes[1], b"key")
         driver.wait_for_members(1, 2, 3)
-        crew = [Client(number, driver.nodes, KEYS, call_s) for number in range(CLIENTS)]
-        pulse = Pulse(driver.nodes, TABLE)
-        audience = Audience(driver.nodes, 0, [one.written for one in (*crew, pulse)])
+        pulse = Pulse(driver.nodes, TABLE, call_s)
         begin_s = time.monotonic()
-        with audience.watching(), under_load(one.run for one in (*crew, pulse)):
+        with under_load([pulse.run]):
             change_all(driver)
-        verdict.note_pauses(pulse, {begin_s: "membership changes"})
-        judge(crew, audience, verdict)
+        verdict.note_pulse(pulse, {begin_s: "membership changes"})
         driver.wait_for_equal_hashes()
     return verdict
 
