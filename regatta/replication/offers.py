@@ -165,6 +165,10 @@ class Offers:
         """Return how a listed table differs from one that is up to date."""
         return self._upstream.shortfall(name) if self._upstream else Shortfall()
 
+    def table_as_of_s(self, name: bytes) -> float:
+        """Return the last time at which a listed table had all of the origin's writes."""
+        return min(self.as_of_s[1], self.shortfall(name).as_of_s)
+
     def origin_time_ms(self) -> int:
         """Return the time by which the origin stamps its writes; 0 if it does not, or unknown."""
         return self._upstream.origin_time_ms() if self._upstream else write_time_ms(self._engine)

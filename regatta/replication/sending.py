@@ -321,9 +321,16 @@ class ChangeStream:
         return bool(wanted.locating and wanted.locating.done() and wanted.locating.result())
 
     async def _locate(self, wanted: Subscription) -> bool:
+        has_answer, position = False, wanted.position
         while wanted.cursor is None:
             with suppress(RegattaError):
-                return await self._offers.is_lost_upstream(wanted.position)
+                if not has_answer and await self._offers.is_lost_upstream(position):
+                    return True
+                has_answer = True
+            # The origin cannot locate a position in another incarnation. But this node would have
+            # reached any of its positions by now.
+            if self._offers.table_as_of_s(position.table) > self._begun_s + limits.leader_wait_s:
+                return True
             await asyncio.sleep(limits.follower_retry_s)
         return False
 

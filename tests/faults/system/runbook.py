@@ -18,7 +18,7 @@ from tests.faults.system.world import Refused, World
 
 POLL_S = 0.25
 QUIET_S = 16  # until nothing heals by itself any more: a follower waits 10 s for a silent leader
-REMEDIES_MAX = 12
+ATTEMPTS_MAX = 3  # of each remedy
 
 
 def leads(status: ReplicationStatus) -> bool:
@@ -126,7 +126,7 @@ async def repair_roles(world: World) -> None:
         if is_quiet:
             Invariant.ONE_WRITER.check(name, "the clusters do not converge", survey, done)
             Invariant.HEALTH.check(
-                len(done) < REMEDIES_MAX + len(set(done)), "the remedies do not work", survey, done
+                done.count(name) < ATTEMPTS_MAX, "the remedies do not work", survey, done
             )
         if name and (is_quiet or name not in done):
             world.machines.trace(f"{survey}\nremedy: {name}")
@@ -184,7 +184,8 @@ def manual_remedies(survey: Survey):
     if not world.ledger.forks:
         return
     if leader is None or "`regatta replication promote`" in survey.complaints(leader):
-        yield promote, Place(world, leader or world.leader, 0, "")
+        for cluster in [leader] if leader else [world.leader, *survey.statuses]:
+            yield promote, Place(world, cluster, 0, "")
         return
     promoted = [one for one in survey.leaders if survey.statuses[one][0].role_cause != "flags"]
     leader = world.leader = leader if leader in promoted or not promoted else promoted[0]
