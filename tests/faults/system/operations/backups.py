@@ -87,8 +87,12 @@ class Selection:
         """Yield versions, each with the bounds of the time at which its TTLs are measured."""
         lineage = list(last.version.lineage())
         if self._time_ms:  # a change that was under way may be included
-            ends = [one.version for one in chain.points if one.taken_ms <= self._time_ms]
-            for version in lineage[lineage.index(ends[-1]) :: -1] if ends else ():
+            ends = [
+                one.version.state.revision for one in chain.points if one.taken_ms <= self._time_ms
+            ]
+            for version in (
+                one for one in reversed(lineage) if ends and one.state.revision >= ends[-1]
+            ):
                 if asked_ms(version) > self._time_ms + model.CLOCK_ERROR_MS:
                     break
                 yield version, (self._time_ms, self._time_ms)

@@ -166,13 +166,30 @@ async def sync(place, prefix, keys, keep, delete):
         (directory / key.removeprefix(start).decode()).write_bytes(put.value)
     flags = ["--in=escaped", f"--prefix={prefix}"] * bool(prefix) + ["--delete", "--force"] * delete
     writes_for = model.differences(puts, start, deletes=delete, sees_leases=False)
-    with place.attempt(f"sync {puts}", model.publishing(writes_for), creates=True) as attempt:
+    has_weak_guard = "txn.max-operations" in place.world.script.flags
+
+    def is_step(change):
+        """If not all comparisons fit, another write leads to a mix, which later steps repair."""
+        keys = model.changed_keys(*change[:2])
+        return (
+            has_weak_guard
+            and any(
+                one.before[:2] != one.after[:2] and one.after is not change.after
+                for one in attempt.window.changes()
+            )
+            and all(key in puts or (delete and key.startswith(start)) for key in keys)
+            and model.writing(lambda _: {key: puts.get(key) for key in keys})(change)
+        )
+
+    effect = model.either(model.publishing(writes_for), is_step)
+    with place.attempt(f"sync {puts}", effect, repeats=has_weak_guard, creates=True) as attempt:
         done = await place.command("sync", place.table, directory, "-o", "json", *flags)
         result = json.loads(done.output)
         counts = result["created"], result["changed"], result["deleted"]
         attempt.confirm(
             result["written_revision"], lambda _: has_counts(attempt, writes_for, counts)
         )
+        attempt.confirm(0, lambda change: not writes_for(change.after.records))
 
 
 @table_operation(f"{TABLES}/SetQuota", keys=(100, 0, 5, 15), size=(0, 0, 300))

@@ -11,7 +11,6 @@ from tests.faults.system.operations import writes
 from tests.faults.system.operations.registry import ANYWHERE, DURATION, PREFIX, RARELY
 from tests.faults.system.operations.tables import TABLES, is_disturbed, table_operation
 from tests.faults.system.states import HISTORY_OFF, contents, selected
-from tests.faults.system.tree import ETCD_TABLE
 
 SPLIT_CHANGES = "delete_range", "touch", "sync"  # each is one change, however many steps it takes
 
@@ -57,7 +56,9 @@ async def roll_back(place, prefix, revision, force=0):
     def has_counts(change):
         written = {key: change.after.records.get(key) for key in model.changed_keys(*change[:2])}
         counts = model.counts(change.before.records, written)
-        return counts == (done.created, done.changed, done.deleted) or is_disturbed(attempt)
+        return (change.before != change.after or not done.written_revision) and (
+            counts == (done.created, done.changed, done.deleted) or is_disturbed(attempt)
+        )
 
     async with place.client() as client:
         with place.attempt(f"rollback {prefix} to {revision}", effect) as attempt:
@@ -129,11 +130,11 @@ async def protect(place, prefix, s):
     except api.OutOfRange as error:
         is_lost = await all_lack(place, cluster, states[-1].revision)
         others = [one.name for one in requests() if one not in place.world.standing]
-        has_budget = any("history.max-bytes" in one for one in cluster.flags(nodes[0]))
+        has_budget = "history.max-bytes" in place.world.script.flags
         has_ended = (
             now_ms() > until_ms
             or "compact" in others
-            or place.table == ETCD_TABLE  # etcd's compactions are not announced
+            or any(step.name == "etcd_compact" for step in place.world.script.steps)
             or (has_budget and (len(others) > 2 or cluster.consumes))
             or ledger.forks
             or nodes != cluster.nodes
