@@ -145,7 +145,7 @@ class WatchHub:
         changed, newest = table.meta.key_space.changed, newest_revision(table)
         if watcher.start - 1 != watcher.revision > newest:  # the table has lost revisions
             raise EventsLost(changed + 1)
-        if has_ended and watcher.revision <= newest:
+        if table.group != watcher.group or (has_ended and watcher.revision <= newest):
             raise EventsLost(changed + 1)
         is_doubtful = may_be_lost(table, watcher.revision)
         if watcher.revision >= changed and not is_doubtful:
@@ -190,10 +190,11 @@ class WatchHub:
 class LaggingWatcher(EtcdWatcher):
     """A watcher with the state that it needs whenever it is behind."""
 
-    __slots__ = ("compacted", "index", "is_running", "start", "watch")
+    __slots__ = ("compacted", "group", "index", "is_running", "start", "watch")
 
     start: int  # as in its request
     compacted: int  # as of its creation
+    group: int  # likewise; a table that was deleted and created again has another one
     index: int  # the table's, when the watcher was created or last behind
     is_running: bool  # it has been up to date
     watch: TableWatch | None  # its own reader of the log

@@ -7,7 +7,12 @@ from regatta.base.errors import OutOfRange
 from regatta.base.printable import table_name
 from regatta.replication.follower_node import Follower
 from regatta.replication.initial_copy import HistoryMismatch, TableCopy
-from regatta.replication.rewinding import rewind_from_history, rewind_position, shared_position
+from regatta.replication.rewinding import (
+    compare_last_writes,
+    rewind_from_history,
+    rewind_position,
+    shared_position,
+)
 from regatta.replication.throttle import Throttle
 from regatta.tables.engine import Engine, Replica
 
@@ -58,7 +63,7 @@ class Copier:
         if upstream is None or not upstream.revision or not upstream.has_diverged:
             return False
         shared = await rewind_position(self._engine, follower.link, name)
-        return bool(shared.revision) and await rewind_from_history(
+        return bool(compare_last_writes(self._engine, shared)) and await rewind_from_history(
             self._engine, replica, follower.path[0], shared
         )
 

@@ -34,7 +34,7 @@ from regatta.tables.engine import Engine, Moment, Replica, Timeline, newest_revi
 from regatta.tables.history import chunk_after
 from regatta.tables.history.continuation import has_same_writes
 from regatta.tables.history.entry_batches import position_in, position_message
-from regatta.tables.history.lineage import last_change, last_revision_up_to
+from regatta.tables.history.lineage import last_change, last_revision_up_to, last_write
 from regatta.tables.history.revisions import swaps_of
 
 rounds_max = 16  # each passes one promotion on either side
@@ -110,9 +110,33 @@ async def rewind_position(engine: Engine, link: LeaderConnection, name: bytes) -
         return TablePosition()
     with engine.snapshot() as snapshot:
         upstream = readable(snapshot.find(name)).meta.upstream
-    # Only a former leader can have diverged without a lost write.
-    is_unexplained = upstream and not upstream.was_own and shared.revision >= upstream.revision
-    return TablePosition() if is_unexplained else shared
+    if upstream is None or not shared.revision:
+        return shared
+    # Only a former leader can have diverged without a lost write, and needs no proof.
+    proof = compare_last_writes(engine, shared)
+    if upstream.was_own:
+        return TablePosition() if proof is False else shared
+    return shared if proof and shared.revision < upstream.revision else TablePosition()
+
+
+def compare_last_writes(engine: Engine, theirs: TablePosition) -> bool | None:
+    """Return whether a table has the leader's last write up to a position; None if unknown.
+
+    A cluster that has gone back to a copy of its directories uses the same revisions again.
+    """
+    if (replica := engine.tables.intact.get(theirs.table)) is None:
+        return None
+    with engine.snapshot() as snapshot:
+        table = readable(snapshot.find(theirs.table))
+        written_ms = last_write(snapshot, replica, table, theirs.revision).written_ms
+        own = last_change(snapshot, table, theirs.revision)
+    if written_ms and theirs.last_write.written_ms:
+        return written_ms == theirs.last_write.written_ms
+    other = position_in(theirs).last_change
+    if not (own.latest_ms and other.latest_ms):
+        return None
+    overlaps = own.allows(other.latest_ms) or other.allows(own.latest_ms)
+    return own.revision == other.revision and overlaps
 
 
 async def diverged_names(engine: Engine, names: Sequence[bytes]) -> list[bytes]:

@@ -4,12 +4,13 @@ Unless a promotion or a lost disk has forked the history, the clusters must heal
 """
 
 import asyncio
+from collections import defaultdict
 from contextlib import suppress
 
 from regatta_client import RegattaError, ReplicationStatus
 from tests.faults.system.invariants import Invariant
 from tests.faults.system.machines import TOPIC
-from tests.faults.system.operations import roles, tables
+from tests.faults.system.operations import disasters, roles, tables
 from tests.faults.system.operations.members import repair_members
 from tests.faults.system.operations.registry import Place
 from tests.faults.system.states import difference
@@ -37,12 +38,15 @@ class Survey:
         )
 
     @classmethod
-    async def take(cls, world: World) -> "Survey":
+    async def take(cls, world: World, problems: dict[Cluster, dict]) -> "Survey":
         statuses = {cluster: [] for cluster in world.clusters.values()}
         for cluster, found in statuses.items():
             for number in range(len(cluster.nodes)):
                 async with world.client(cluster, 1 + number) as client:
                     found.append(await world.retry("a node does not respond", client.replication))
+                if found[-1].problem:
+                    problems[cluster][found[-1].problem] = None
+                    found[-1].errors += tuple(problems[cluster])
         world.machines.collect_sightings()
         return cls(world, statuses)
 
@@ -94,10 +98,25 @@ class Survey:
             and not self.world.is_local(cluster.name, TOPIC)
         )
 
+    def orphans(self, cluster: Cluster) -> list[str]:
+        """Return the copies of tables that the leader may have lost together with its disks."""
+        ledger = self.world.ledger
+        heads = {
+            table: ledger.head(cluster.name, table) for table in self.world.tables if ledger.forks
+        }
+        return [
+            table
+            for table, head in heads.items()
+            if head.state.is_followed and head.version.is_forfeited and not self._exists(table)
+        ]
+
     @property
     def is_healthy(self) -> bool:
         return len(self.leaders) == 1 and not any(
-            self.complaints(one) or self.outdated_tables(one) or self.has_stray_consumer(one)
+            self.complaints(one)
+            or self.outdated_tables(one)
+            or self.has_stray_consumer(one)
+            or self.orphans(one)
             for one in self.statuses
         )
 
@@ -112,7 +131,8 @@ async def repair_roles(world: World) -> None:
     """Bring the tree back to one leader, whose tables all others have."""
     loop, done = asyncio.get_running_loop(), []
     quiet_at_s = loop.time() + QUIET_S
-    while not (survey := await Survey.take(world)).is_healthy:
+    problems = defaultdict(dict)  # a node reports one address after the other
+    while not (survey := await Survey.take(world, problems)).is_healthy:
         is_quiet = loop.time() > quiet_at_s
         if is_quiet:
             check_reported(survey)
@@ -137,6 +157,7 @@ async def repair_roles(world: World) -> None:
             except (RegattaError, Refused, TimeoutError) as error:
                 world.machines.trace(f"the remedy has failed: {error}")
             quiet_at_s = loop.time() + QUIET_S
+            problems.clear()
         await asyncio.sleep(POLL_S if loop.time() < quiet_at_s - QUIET_S + 2 else 4 * POLL_S)
     world.leader = survey.leader
 
@@ -173,6 +194,8 @@ def named_remedies(survey: Survey):
             yield roles.rewind, place
         if "`regatta replication adopt`" in text:
             yield roles.adopt, place
+        for name in survey.orphans(cluster) * (not text):
+            yield tables.drop, Place(world, cluster, 0, name)
         for table in (table for status in statuses for table in status.tables):
             if "delete it" in table.waits_for:
                 yield tables.drop, Place(world, cluster, 0, table.name)
@@ -181,7 +204,12 @@ def named_remedies(survey: Survey):
 def manual_remedies(survey: Survey):
     """Yield the steps of docs/followers.md after a promotion or a lost cluster."""
     world, leader = survey.world, survey.leader
+    has_moved = any(one.last_node_id > getattr(world.setup, one.name) for one in survey.statuses)
     if not world.ledger.forks:
+        for cluster, statuses in survey.statuses.items():
+            if has_moved and leader and statuses[0].problem and statuses[0].role_cause != "flags":
+                world.leader = leader
+                yield follow_leader, Place(world, cluster, 0, "")
         return
     if leader is None or "`regatta replication promote`" in survey.complaints(leader):
         for cluster in [leader] if leader else [world.leader, *survey.statuses]:
@@ -194,6 +222,10 @@ def manual_remedies(survey: Survey):
         if cluster is leader:
             if len(survey.leaders) > 1:
                 yield promote, place
+        elif "`regatta replication promote` at the most recent follower" in text:
+            yield promote, place
+        elif cluster in promoted and "from empty directories" in text + survey.complaints(leader):
+            yield rebuild, place
         elif (text or cluster in survey.leaders) and set(cluster.leader_urls) != set(leader.urls):
             yield follow_leader, place
         elif "`regatta replication adopt`" in text:
@@ -218,6 +250,12 @@ async def promote(place: Place) -> None:
 async def follow_leader(place: Place) -> None:
     place.cluster.leader_urls = place.world.leader.urls
     await restart(place)
+
+
+async def rebuild(place: Place) -> None:
+    place.cluster.leader_urls = place.world.leader.urls
+    await disasters.lose_volume(place)
+    await repair_members(place.world, place.cluster)
 
 
 async def stop_consuming(place: Place) -> None:
