@@ -315,9 +315,11 @@ class Refill:
             )
             for one in new
         ]
-        sources = sources_of(
-            positions, in_turn=not (self._may_go_back or self._replaces_settings())
-        )
+        in_turn = not (self._may_go_back or self._replaces_settings())
+        sources = sources_of(positions, in_turn=in_turn)
+        for source in sources if in_turn else ():
+            # Replicas do not compare 0. With 1, at most a single record is missing for a moment.
+            source.previous = max(source.previous, 1)
         try:
             await incoming.finish(Command(positions=sources))
         except Aborted:
