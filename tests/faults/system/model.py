@@ -136,8 +136,8 @@ def deleting_some(prefix: bytes) -> Effect:
 def incrementing(key: bytes, ttl_s: float) -> Effect:
     def adding(records: Records) -> Writes:
         old = records.get(key, Record(b"0"))
-        new_ttl_s = 0 if old.expires_ms or old.lease else ttl_s
-        return {key: Put(b"%d" % (int(old.value) + 1), new_ttl_s, old.lease, keeps_ttl=True)}
+        new_ttl_s = 0 if old.expires_ms else ttl_s
+        return {key: Put(b"%d" % (int(old.value) + 1), new_ttl_s, keeps_ttl=not new_ttl_s)}
 
     def starting_over(change: Change) -> bool:
         old, new = (state.records.get(key, Record(b"")) for state in change[:2])
@@ -335,8 +335,15 @@ def consuming(topic: Topic, *, is_refill: bool = False) -> Effect:
         for partition, end in after.offsets.items():
             values.update(topic[partition][before.offsets.get(partition, 0) : end])
         expected = {key: value for key, value in values.items() if value is not None}
+        # A refill that has found a partition empty cannot detect a single record.
+        goes_back = any(
+            end > (after.offsets.get(one) or 1) for one, end in change.before.offsets.items()
+        )
         return (
-            after.exists and after.options == change.before.options and after.values() == expected
+            after.exists
+            and after.options == change.before.options
+            and after.values() == expected
+            and not goes_back
         )
 
     return effect

@@ -49,8 +49,10 @@ async def drop(place):
             await client.tables.delete(place.table)
 
 
-@table_operation(f"{TABLES}/Undelete")
-async def undelete(place):
+@table_operation(f"{TABLES}/Undelete", drop_first=YES_OR_NO)
+async def undelete(place, drop_first):
+    if drop_first and place.head().state.exists:
+        await drop(place)
     shown = place.world.ledger.shown[place.cluster.name, place.table]
 
     def effect(change):

@@ -194,7 +194,8 @@ async def produce(place, keys, tombstones):
 @operation(Actor.OPERATOR, "regatta.v1.Tables/Refill", needs="kafka", at=("leader",))
 async def refill(place):
     world = place.world
-    counts = [len(records) for records in world.topic]
+    may_join = any(one.name == "refill" for one in world.ledger.pending)  # one that began earlier
+    counts = [] if may_join else [len(records) for records in world.topic]
     async with world.client(world.cluster(world.setup.kafka), place.node) as client:
         with world.attempt(
             "refill", TOPIC, model.consuming(world.topic, is_refill=True), repeats=True
