@@ -249,7 +249,7 @@ def _compile(directory: Path, files: Sequence[str]) -> None:
             ".".join(Path(file).with_suffix("").parts[1:]),
             [str(directory / file)],
             include_dirs=[str(ROOT / "third_party/lmdb/lib")],
-            extra_compile_args=["-O0", "-g0"],  # optimizing takes longer than it saves
+            extra_compile_args=["-O0", "-g0", "-w"],  # optimizing takes longer than it saves
         )
         for file in files
     ]

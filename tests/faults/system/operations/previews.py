@@ -38,11 +38,11 @@ def check_summary(past, done):
 
 
 def check_no_conflict(past, previewed, done):
-    """A transaction compares only the keys that it writes, after it has checked all others."""
-    written = {one.key for one in done.differences}
+    """The comparisons of a transaction cannot notice a key that was created and deleted again."""
+    present = past.states(done.header.revision - 1)[-1].records.keys()
     for version in past.between(previewed, done.header.revision - 1):
         keys = past.changes(version.before, version.state).keys()
-        is_guarded = done.is_staged or version.state.revision <= done.revision or keys & written
+        is_guarded = done.is_staged or version.state.revision <= done.revision or keys & present
         is_put = all(one.name.startswith("put ") for one in version.causes)
         past.check(not (is_guarded and is_put), "a rollback ignores a conflict", version, done)
 
@@ -63,13 +63,9 @@ async def preview_rollback(place, prefix, back, writer, after):
     if past.has_one_line:
         check_summary(past, preview)
 
-    def was_written(key):  # check_no_conflict decides whether that was allowed
-        later = past.between(preview.revision, float("inf"))
-        return any(key in past.changes(one.before, one.state) for one in later)
-
     def effect(change):
         return any(
-            model.rolling_back(one, past.prefix, was_written)(change)
+            model.rolling_back(one, past.prefix, lambda _: False)(change)
             for one in past.states(revision)
         )
 
@@ -89,4 +85,5 @@ async def preview_rollback(place, prefix, back, writer, after):
         writing.cancel()
     if past.has_one_line:
         check_summary(past, done)
-        check_no_conflict(past, preview.revision, done)
+        if done.header.revision:
+            check_no_conflict(past, preview.revision, done)

@@ -16,8 +16,16 @@ STEPS = (
 )
 
 
-@operation(Actor.APPLICATION, weight=2, table=TABLE, key=KEY, steps=STEPS, ttl=TTL)
-async def rewrite(place, key, steps, ttl):
+@operation(
+    Actor.APPLICATION, weight=2, table=TABLE, key=KEY, steps=STEPS, ttl=TTL, times=(1, 1, 1, 12)
+)
+async def rewrite(place, key, steps, ttl, times):
+    """A node caches the last ten changes of a key. Only more make it follow the key's versions."""
+    for _ in range(times):
+        await rewrite_once(place, key, steps, ttl)
+
+
+async def rewrite_once(place, key, steps, ttl):
     """The step `keep` is a put that keeps the TTL."""
     key, requests, last = key.encode(), [], None
     for step in steps.split(","):
