@@ -11,10 +11,15 @@ from tests.faults.system.script import SETTLE, Script, Step
 from tests.faults.system.tree import CLUSTERS
 
 POSTPONED = {
+    "drop": "an interrupted one blocks all writes, and followers of a recreated table diverge",
+    "reset_all": "it misses the tables that the node does not know yet",
     "undelete": "it loses quotas, leases and revisions, and empties mirrors",
     "rollback": "it does not restore TTLs, and gives an etcd lock several holders",
+    "preview_rollback": "it rolls back",
+    "protect": "it rolls back",
     "backup": "it lacks the options, and an increment reads across a follower's new copy",
     "restore": "it needs a backup",
+    "restore_all": "it needs a backup",
     "migrate": "it drops keys with leases if it interrupts a sync",
     "refill": "at a follower cluster, it ends the replication",
     "promote": "it sends local tables to other clusters, and the old leader may not step down",
@@ -32,8 +37,9 @@ SWAP_THRESHOLDS = {"replacement_changes_max", "txn.max-operations"}
 def is_postponed(step: Step, script: Script, earlier: list[Step]) -> bool:
     if step.name in ("replace", "sync"):
         return not SWAP_THRESHOLDS.isdisjoint({*script.limits, *script.flags})
-    if step.name == "switchover":  # an interrupted one back to a former leader never completes
-        return any(one.name == "switchover" for one in earlier)
+    if step.name == "switchover":
+        # An interrupted one back to a former leader never ends, and an empty topic becomes local.
+        return "kafka" in script.setup or any(one.name == "switchover" for one in earlier)
     if step.name == "release":  # with --net, it shows a copy that began before the hold
         return "net" in step.arguments
     return step.name in POSTPONED
