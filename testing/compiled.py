@@ -11,10 +11,6 @@ from glob import glob
 from pathlib import Path
 from types import ModuleType
 
-from Cython.Build import cythonize
-from setuptools import Distribution, Extension
-from setuptools.command.build_ext import build_ext
-
 from testing.time_limit import time_limit
 
 ROOT = Path(__file__).parents[1]
@@ -83,6 +79,11 @@ def _build(
     libraries: tuple[str, ...],
     flags: list[str],
 ) -> None:
+    # These imports are slow, and most runs find every module built.
+    from Cython.Build import cythonize
+    from setuptools import Distribution, Extension
+    from setuptools.command.build_ext import build_ext
+
     extension = Extension(
         name,
         [str(source)],

@@ -88,6 +88,15 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> LoadGroupSch
 class RunsOnce(LoadGroupScheduling):
     """Never reruns a test that killed its worker. The base class would, killing every worker."""
 
+    def mark_test_complete(
+        self, node: WorkerController, item_index: int, duration: float = 0
+    ) -> None:
+        """Drop finished groups, which the base class would count again after every test."""
+        super().mark_test_complete(node, item_index, duration)
+        groups = self.assigned_work[node]
+        for name in [name for name, tests in groups.items() if all(tests.values())]:
+            del groups[name]
+
     def remove_node(self, node: WorkerController) -> str | None:
         """Reassign a dead worker's remaining tests, and return the test that it was running."""
         for unit in self.assigned_work[node].values():

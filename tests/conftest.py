@@ -3,11 +3,12 @@
 import gc
 import os
 import signal
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from pathlib import Path
 
 import pytest
 
+from regatta.base import limits
 from regatta.base.http2 import _session, _stream
 from testing import virtual_time, watchdog
 from testing.daemon import Daemon
@@ -44,13 +45,18 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker("long")
 
 
-def pytest_collection_finish() -> None:
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
     """Exclude imported modules and collected tests from garbage collection.
 
     Otherwise every test that checks for leaked objects would scan them again.
     """
-    gc.collect()
-    gc.freeze()
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def pytest_runtest_setup() -> None:
@@ -63,6 +69,12 @@ def frozen_time() -> Iterator[None]:
     """Stop the clock; the test moves it with virtual_time.advance()."""
     with virtual_time.frozen():
         yield
+
+
+@pytest.fixture
+def small_journal(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make the directories of a node in this process cheap to copy."""
+    monkeypatch.setattr(limits, "journal_bytes", limits.MIB)
 
 
 @pytest.fixture(autouse=True)

@@ -72,6 +72,12 @@ class Metrics:
         return changes
 
 
+def scrape_one(daemon: Daemon, name: str) -> float:
+    """Return a metric without labels. This is faster than parsing the metrics of all tables."""
+    lines = fetch(daemon, "/metrics").text.splitlines()
+    return Metrics("\n".join(line for line in lines if line.startswith(f"{name} ")))(name)
+
+
 def scrape(daemon: Daemon) -> Metrics:
     """Return the current metrics of a daemon."""
     return Metrics(fetch(daemon, "/metrics").text)

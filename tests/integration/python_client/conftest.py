@@ -10,6 +10,7 @@ from testing.daemon import Certificate, Daemon
 from tests.integration.python_client.shared_node import options
 
 certificate = fixtures.certificate
+stopped_daemon, daemon = fixtures.stopped_daemon, fixtures.daemon
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
@@ -35,8 +36,8 @@ def way(request: pytest.FixtureRequest) -> Iterator[None]:
 def node(
     tmp_path_factory: pytest.TempPathFactory, certificate: Certificate, way: None
 ) -> Iterator[Daemon]:
-    """A node that the tests of a module share."""
-    with Daemon(tmp_path_factory.mktemp("node"), certificate) as daemon:
+    """A node that the tests of a module share. An admin port would only slow down its start."""
+    with Daemon(tmp_path_factory.mktemp("node"), certificate, "--rest.address=") as daemon:
         yield daemon
 
 

@@ -102,16 +102,16 @@ def test_client_authenticates_with_certificate(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_connection_error_names_cause(node: Daemon, tmp_path: Path) -> None:
+def test_connection_error_names_cause(daemon: Daemon, tmp_path: Path) -> None:
     other = Certificate.make(tmp_path).certificate_path
-    ca = node.certificate.certificate_path
+    ca = daemon.certificate.certificate_path
     for address, trusted, reason in (
         (f"https://localhost:{free_port()}", ca, "connection refused. Is the node running"),
         (f"unix://{tmp_path}/none.sock", None, "the socket does not exist"),
         ("https://none.invalid:1", ca, "cannot resolve the host name"),
-        (f"https://localhost:{node.port}", other, "its certificate is not trusted. Set `ca`"),
-        (f"https://localhost:{node.rest_port}", ca, "the port does not use TLS"),
-        (f"http://localhost:{node.port}", None, "Try https://"),
+        (f"https://localhost:{daemon.port}", other, "its certificate is not trusted. Set `ca`"),
+        (f"https://localhost:{daemon.rest_port}", ca, "the port does not use TLS"),
+        (f"http://localhost:{daemon.port}", None, "Try https://"),
     ):
         with pytest.raises(NoConnection) as caught:
             reaches(address, ca=trusted)

@@ -13,7 +13,7 @@ from testing.daemon import Daemon
 from testing.h2peer import http_headers
 from testing.hostile_http2 import Endpoint
 from testing.waiting import wait_until
-from tests.integration.daemon.scrape import scrape
+from tests.integration.daemon.scrape import scrape_one
 
 
 class Response(NamedTuple):
@@ -153,4 +153,4 @@ def events_of(node: Daemon, url: str) -> Iterator[Iterator[Any]]:
 
 def wait_for_polls(node: Daemon, count: int) -> None:
     """Wait until exactly *count* long polls are waiting."""
-    wait_until(lambda: scrape(node)("regatta_watchers") == count, f"{count} long polls")
+    wait_until(lambda: scrape_one(node, "regatta_watchers") == count, f"{count} long polls")

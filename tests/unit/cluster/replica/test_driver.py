@@ -227,6 +227,7 @@ def test_older_data_is_recovered_from_log(tmp_path: Path) -> None:
     assert content(*dump(tmp_path / "data")) == newest
 
 
+@pytest.mark.usefixtures("small_journal")
 def test_log_older_than_data_is_rejected(tmp_path: Path) -> None:
     asyncio.run(write_numbered(tmp_path, 0, 100))
     shutil.copytree(tmp_path / "log", tmp_path / "older")
