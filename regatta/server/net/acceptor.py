@@ -72,6 +72,9 @@ class Acceptor:
 
     def _accept(self) -> None:
         for count in range(accepted_together_max):
+            is_full = self._slots.handshake_count >= limits.handshakes_max
+            if is_full and not self._handshakes.is_empty:
+                return  # a new connection could displace one that only waits for this node
             try:
                 check_descriptors(self.socket, self._descriptors_left)
                 accepted, peer = self.socket.accept()
@@ -115,8 +118,7 @@ class Acceptor:
             if self._tls is None:
                 await self._loop.connect_accepted_socket(make_connection, accepted)
                 return
-            async with asyncio.timeout(handshake_timeout_s):
-                await self._handshakes.wait(accepted)
+            await self._handshakes.wait(accepted, handshake_timeout_s)
             if await self._wrong_protocol.answer_http(accepted, peer):
                 self._drop(accepted, slot)
             else:

@@ -13,12 +13,22 @@ class HandshakeQueue:
         self._loop = asyncio.get_running_loop()
         self._waiting: deque[asyncio.Future[None]] = deque()
 
-    async def wait(self, accepted: socket.socket) -> None:
-        """Wait until the peer has sent something, and its handshake may begin."""
+    @property
+    def is_empty(self) -> bool:
+        """Whether no peer is waiting for its turn."""
+        return not self._waiting
+
+    async def wait(self, accepted: socket.socket, timeout_s: float | None = None) -> None:
+        """Wait until the peer has sent something, and its handshake may begin.
+
+        Raises TimeoutError if the peer is silent for *timeout_s*. Its time in the queue does not
+        count, since that depends only on the node's load.
+        """
         readable = self._loop.create_future()
         self._loop.add_reader(accepted, wake, readable)
         try:
-            await readable
+            async with asyncio.timeout(timeout_s):
+                await readable
         finally:
             self._loop.remove_reader(accepted)
         admitted = self._loop.create_future()

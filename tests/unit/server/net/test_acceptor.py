@@ -18,6 +18,7 @@ import uvloop
 from regatta.base import clock, limits
 from regatta.server.net import Bounds, acceptor, tls_context
 from regatta.server.net.listener import first_bytes_timeout_s
+from testing import virtual_time
 from testing.waiting import TIMEOUT_S, wait_until_async
 from tests.unit.server.net.nodes import Node, node, run_on_virtual_time
 
@@ -277,5 +278,53 @@ def test_slow_body_does_not_time_out() -> None:
                 writer.write(piece)
             assert b" 200 " in await reader.readline()
             writer.close()
+
+    run_on_virtual_time(scenario())
+
+
+@contextlib.contextmanager
+def burst(port: int, count: int) -> Iterator[list[socket.socket]]:
+    """Open connections that all send a request before the event loop runs again."""
+    with contextlib.ExitStack() as stack:
+        address = "127.0.0.1", port
+        peers = [stack.enter_context(socket.create_connection(address)) for _ in range(count)]
+        for peer in peers:
+            # Plain HTTP waits in the same queue as a handshake, and needs no second round trip.
+            peer.sendall(REQUEST)
+            peer.shutdown(socket.SHUT_WR)
+            peer.setblocking(False)
+        yield peers
+
+
+async def assert_answered(peers: list[socket.socket]) -> None:
+    for peer in peers:
+        assert b" 400 " in await asyncio.get_running_loop().sock_recv(peer, 1024)
+
+
+def test_burst_beyond_handshake_limit_waits_to_be_accepted(
+    monkeypatch: pytest.MonkeyPatch, certificate: tuple[Path, Path]
+) -> None:
+    monkeypatch.setattr(limits, "handshakes_max", 48)
+
+    async def scenario() -> None:
+        async with node(tls_context(*certificate)) as n:
+            with burst(n.port, 120) as peers:
+                await assert_answered(peers)
+            assert n.listener.slots.displaced_count == 0
+
+    run(scenario)
+
+
+def test_wait_for_busy_node_does_not_count_towards_handshake_timeout(
+    certificate: tuple[Path, Path],
+) -> None:
+    async def scenario() -> None:
+        async with node(tls_context(*certificate)) as n:
+            with burst(n.port, 40) as peers:
+                answers = asyncio.create_task(assert_answered(peers))
+                while not answers.done():
+                    virtual_time.advance(acceptor.handshake_timeout_s / 10)
+                    await asyncio.sleep(0)
+                await answers
 
     run_on_virtual_time(scenario())
