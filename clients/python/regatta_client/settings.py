@@ -48,6 +48,8 @@ class Settings(NamedTuple):
             # Also ping between calls: a proxy may drop an idle connection.
             ("grpc.keepalive_permit_without_calls", 1),
             ("grpc.http2.max_pings_without_data", 0),
+            # Decryption in the background would continue in a forked child, and could crash it.
+            ("grpc.secure_endpoint.decryption_offload_threshold", 2**31 - 1),
             ("grpc.enable_http_proxy", bool(proxy_variable(address))),
         ]
         if address.is_socket:  # it has no host name to match against the certificate

@@ -66,7 +66,10 @@ def test_child_can_scan_after_parent_has_scanned(node: Daemon) -> None:
 
 
 @pytest.mark.parametrize("call", ["scan()", "items(at=good)", "history()", "diff(empty)"])
-def test_child_continues_iterator_of_parent(node: Daemon, call: str) -> None:
+def test_child_continues_iterator_of_parent(node: Daemon, call: str, monkeypatch) -> None:
+    if call == "scan()":
+        # Otherwise a thread of the gRPC library polls during the fork, and the child may abort.
+        monkeypatch.setenv("GRPC_ENABLE_FORK_SUPPORT", "1")
     rest = f"""
 from regatta_client.blocking import table as table_module
 table_module.page_pairs = 2
