@@ -151,10 +151,10 @@ def group_of(case: Case) -> str:
 def main() -> int:
     """Run all cases, print the tables, and return the exit code."""
     if not find("h2spec"):
-        print("SKIPPED: h2spec is not installed. `make h2spec` builds it with Go.", file=sys.stderr)
+        print("!!! SKIPPED h2spec: `make h2spec` needs Go to build it", file=sys.stderr)
         return 0
     if not find("nghttpd"):
-        print("nghttpd is not installed: skipping the comparison.", file=sys.stderr)
+        print("!!! SKIPPED the comparison with nghttpd, which is not installed", file=sys.stderr)
     worse: list[Case] = []
     for tls in (True, False):
         print(f"\nh2spec, {'TLS' if tls else 'plain'}")

@@ -1,9 +1,10 @@
 # The optional test programs that Debian lacks, or has only in an old version.
-name: test-programs
 channels: [conda-forge]
 dependencies:
   - actionlint=1.7
+  - consul=1.7
   - docker-compose=5
+  - go-nocgo=1.26
   - grpcurl=1.9
   - kubernetes-client=1.34
   - kubernetes-helm=4
