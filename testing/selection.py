@@ -1,6 +1,8 @@
 """Divides the tests between `make test` and `make test-long`. It is also a pytest plugin."""
 
+import hashlib
 import re
+from collections import defaultdict
 from collections.abc import Iterable
 
 import pytest
@@ -58,3 +60,19 @@ def mostly_long(values: Iterable[object], quick_count: int = 1) -> list[object]:
         value if number < quick_count else pytest.param(value, marks=pytest.mark.long)
         for number, value in enumerate(values)
     ]
+
+
+def apply_quick_cases(items: Iterable[pytest.Item]) -> None:
+    """Mark the cases of each test with the mark `quick_cases(count)` as long, except for *count*.
+
+    A hash of their names chooses these, since the first cases differ in only one parameter.
+    """
+    tests: dict[tuple[str, int], list[pytest.Item]] = defaultdict(list)
+    for item in items:
+        mark = item.get_closest_marker("quick_cases")
+        if mark and not item.get_closest_marker("long"):
+            tests[item.nodeid.partition("[")[0], mark.args[0]].append(item)
+    for (_, count), cases in tests.items():
+        cases.sort(key=lambda case: hashlib.sha256(case.name.encode()).digest())
+        for case in cases[count:]:
+            case.add_marker("long")

@@ -14,7 +14,7 @@ from testing import virtual_time, watchdog
 from testing.daemon import Daemon
 from testing.fixtures import share_fixtures
 from testing.prerequisites import summary
-from testing.selection import register_profiles
+from testing.selection import apply_quick_cases, register_profiles
 
 register_profiles()
 
@@ -43,6 +43,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if {"broker", "browser"}.intersection(getattr(item, "fixturenames", ())):
             item.add_marker("long")
+    apply_quick_cases(items)
 
 
 @pytest.hookimpl(wrapper=True)

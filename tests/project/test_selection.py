@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from testing.selection import mostly_long
+from testing.selection import apply_quick_cases, mostly_long
 from testing.waiting import TIMEOUT_S
 
 ROOT = Path(__file__).parents[2]
@@ -63,3 +63,29 @@ def test_last_failed_reruns_long_test(tmp_path: Path) -> None:
     assert run_quick(tmp_path, "--lf") == set()
     assert run_quick(tmp_path, "-m long") == {"test_long"}
     assert run_quick(tmp_path, "--lf") == {"test_long"}
+
+
+class Case:
+    """The parts of a collected test that apply_quick_cases() uses."""
+
+    def __init__(self, name: str, *marks: pytest.MarkDecorator) -> None:
+        self.name = self.nodeid = name
+        self.marks = {mark.name: mark for mark in marks}
+        self.get_closest_marker = self.marks.get
+
+    def add_marker(self, name: str) -> None:
+        self.marks[name] = getattr(pytest.mark, name)
+
+
+def test_each_test_keeps_the_same_quick_cases_in_any_order() -> None:
+    def quick_names(numbers: range) -> list[str]:
+        two = pytest.mark.quick_cases(2)
+        cases = [Case(f"{test}[{number}]", two) for test in "ab" for number in numbers]
+        cases += [Case(f"a[long {number}]", two, pytest.mark.long) for number in range(100)]
+        cases += [Case(f"c[{number}]") for number in numbers]
+        apply_quick_cases(cases)
+        return sorted(case.name for case in cases if "long" not in case.marks)
+
+    names = quick_names(range(5))
+    assert [name[0] for name in names] == list("aabbccccc")
+    assert quick_names(range(5)[::-1]) == names

@@ -109,6 +109,7 @@ def test_login_needs_registry_host(image: str) -> None:
 
 
 @needs("helm")
+@pytest.mark.long
 def test_packaged_chart_has_version_and_image_of_release(tmp_path: Path) -> None:
     done = run(SCRIPTS / "package-chart", "deploy/helm/regatta", "1.2.3", tmp_path, IMAGE=IMAGE)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -105,6 +105,7 @@ def test_transaction_counts_only_readable_ranges(pair: Pair, node: Daemon) -> No
 
 
 @pytest.mark.parametrize(("route", "field"), [("touch", "touched"), ("deleterange", "deleted")])
+@pytest.mark.quick_cases(1)
 def test_rest_counts_only_readable_ranges(node: Daemon, route: str, field: str) -> None:
     for region, expected in ("us", 0), ("eu", 2):
         fields = {"table_text": "orders", "key_text": f"{region}/", "range_end_text": f"{region}0"}
@@ -116,6 +117,7 @@ def test_rest_counts_only_readable_ranges(node: Daemon, route: str, field: str) 
 
 
 @pytest.mark.parametrize("words", [("touch", "--ttl=1h"), ("del", "--yes")])
+@pytest.mark.quick_cases(1)
 def test_commands_succeed_without_printing_a_wrong_count(pair: Pair, words: tuple[str]) -> None:
     done = subprocess.run(
         pair.leader.asking(*words, "orders", "--prefix=us/"),

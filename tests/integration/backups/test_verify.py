@@ -9,7 +9,7 @@ import pytest
 
 from regatta_client import FailedPrecondition
 from regatta_client.backup_files import md5
-from tests.integration.backups.sites import BackupSite
+from tests.integration.backups.sites import BackupSite, needs_weed
 from tests.integration.cli.user import failure
 from tests.integration.daemon.backup_commands import LAST_BACKUP
 from tests.integration.daemon.node_calls import metrics
@@ -30,7 +30,11 @@ def edit_manifest(site: BackupSite, **fields: object) -> None:
     site.put(name, json.dumps(manifest).encode())
 
 
-@pytest.mark.smoke
+@pytest.mark.parametrize(
+    "site",
+    [pytest.param("directory", marks=pytest.mark.smoke), pytest.param("s3", marks=needs_weed)],
+    indirect=True,
+)
 def test_replay_has_the_keys_and_the_hash_of_the_table(site: BackupSite) -> None:
     table, draw = site.db.table("t"), random.Random(1)
     table.put_many({f"many {number:04}": "value" for number in range(3000)})

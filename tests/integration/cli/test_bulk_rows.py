@@ -176,6 +176,7 @@ def test_line_endings_are_counted_as_in_saved_text():
             assert count_line_ends(text, end) == saved_text.count_line_ends(text, end)
 
 
+@pytest.mark.long
 def test_dumped_lines_equal_those_of_the_json_module():
     chance = Random(1)
     points = "".join(map(chr, range(sys.maxunicode + 1))).encode("utf-8", "ignore")

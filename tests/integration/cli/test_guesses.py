@@ -11,7 +11,6 @@ import pytest
 
 from regatta.cli.formats.json_lines import field, to_json
 from regatta.cli.importers.validation import Refused
-from testing.selection import mostly_long
 from tests.integration.cli.reading import with_flags
 
 Pairs = list[tuple[str, str]]
@@ -197,6 +196,7 @@ def test_unambiguous_file_is_loaded(text: str, flags: str, pairs: Pairs, said: s
     ],
     ids=short,
 )
+@pytest.mark.quick_cases(5)
 def test_ambiguous_file_requires_flag(
     text: str, flags: str, line: int, readings: dict[str, Pairs]
 ) -> None:
@@ -263,7 +263,8 @@ def assert_exact(text: str, pairs: Pairs, given: list[str], truth: list[str], st
     return len(flags) - len(given)
 
 
-@pytest.mark.parametrize("seed", mostly_long(range(4)))
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.long
 def test_csv_loads_exactly_or_error_names_required_flag(seed: int) -> None:
     chance, refused, count = Random(seed), 0, 1000
     for _ in range(count):
@@ -298,6 +299,7 @@ def test_csv_loads_exactly_or_error_names_required_flag(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(2))
+@pytest.mark.quick_cases(1)
 def test_json_loads_exactly_or_error_names_required_flag(seed: int) -> None:
     chance = Random(seed)
     others: list[dict[str, object]] = [

@@ -81,6 +81,7 @@ def slips(flag: str) -> tuple[str, ...]:
 
 
 @pytest.mark.parametrize("name", COMMANDS)
+@pytest.mark.quick_cases(7)
 def test_misspelt_flag_is_never_treated_as_operand(name: str) -> None:
     for found in parsers(module_of(name).parser()):
         for flag in (flag for flag in found.flags if len(flag) > 4 and flag != "--help"):

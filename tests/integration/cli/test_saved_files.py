@@ -135,6 +135,7 @@ def differences(read: Callable[[str], Any], expected: Any) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("kind", SAMPLES)
+@pytest.mark.quick_cases(2)
 def test_content_is_independent_of_encoding_and_line_endings(tmp_path: Path, kind: str) -> None:
     text, read, expected = SAMPLES[kind]
     if "\\\n" in text:  # in Java properties, a continuation backslash must end the line
@@ -143,6 +144,7 @@ def test_content_is_independent_of_encoding_and_line_endings(tmp_path: Path, kin
     assert differences(lambda way: read(saved(path, text, way)), expected) == {}
 
 
+@pytest.mark.long
 def test_pem_files_are_independent_of_encoding_and_line_endings(tmp_path: Path) -> None:
     certificate, key = write_certificate(tmp_path)
     expected = context_of(certificate, key)

@@ -54,6 +54,7 @@ def test_repository_files_are_left_out(tmp_path: Path) -> None:
         *("[ab]", "[!a]", "b/", "*", "/*.md", "a/*.md", "**/a/b", "x y"),
     ],
 )
+@pytest.mark.quick_cases(4)
 def test_pattern_excludes_the_same_files_and_keys_as_git(tmp_path: Path, text: str) -> None:
     names = ["a/b/c.md", "a/b/d", "a/c.md", "b", "c.md", "e/a/b", "e/b/a", "ab/c", "n\nl/b", "x y"]
     fill(tmp_path, dict.fromkeys(names, ""))

@@ -108,6 +108,7 @@ def test_file_with_invalid_ttl_stores_nothing(user: User, table: str) -> None:
     assert user.run("scan", table, "--count").out == b"3\n"
 
 
+@pytest.mark.long
 def test_dump_of_the_past_has_the_ttl_that_an_expired_key_had(user: User, users: Table) -> None:
     users.put("long", "1", ttl_s=600)
     users.put("short", "1", ttl_s=0.5)

@@ -137,6 +137,7 @@ def test_dashboard_shows_one_cluster() -> None:
 
 
 @needs_promtool
+@pytest.mark.long
 def test_alerts_fire_when_they_should() -> None:
     promtool("test", "rules", CASES.name, directory=CASES.parent)
 

@@ -305,6 +305,7 @@ def read_all(connection: ssl.SSLSocket) -> bytes:
 
 
 @pytest.mark.parametrize("rest_of_request", AMBIGUOUS.values(), ids=AMBIGUOUS)
+@pytest.mark.quick_cases(5)
 def test_ambiguous_request_gets_400_and_closes_connection(
     shared_daemon: Daemon, rest_of_request: bytes
 ) -> None:

@@ -152,17 +152,17 @@ def test_verifier_detects_corrupt_page(tmp_path: Path) -> None:
 
 
 @pytest.mark.timeout(300 + 20 * ROUND_COUNT)
-@pytest.mark.smoke
-def test_acknowledged_writes_survive_kill_9(stopped_daemon: Daemon) -> None:
+@pytest.mark.parametrize("round_count", [pytest.param(1, marks=pytest.mark.smoke), ROUND_COUNT])
+def test_acknowledged_writes_survive_kill_9(stopped_daemon: Daemon, round_count: int) -> None:
     daemon = stopped_daemon
     chance = random.Random(SEED)
     histories = [History(b"client-%02d/" % number) for number in range(CLIENT_COUNT)]
     workloads = [Workload(history, f"{SEED}/{history.prefix!r}") for history in histories]
     totals: Counter[str] = Counter()
     daemon.start()
-    for round_number in range(1, ROUND_COUNT + 1):
+    for round_number in range(1, round_count + 1):
         load_s = chance.uniform(0.02, LOAD_S_MAX)
-        kinds = KINDS if round_number == ROUND_COUNT else ()
+        kinds = KINDS if round_number == round_count else ()
         written = asyncio.run(load_and_kill(daemon, histories, workloads, load_s, kinds))
         totals += written
         totals["kills under load"] += 1

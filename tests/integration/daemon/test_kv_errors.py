@@ -78,6 +78,7 @@ def call_read(read: Callable[..., Any], calls: KV, name: bytes, options: dict[st
 
 @pytest.mark.parametrize("range_end", [b"", b"z"])
 @pytest.mark.parametrize(("options", "error"), READ_FAULTS, ids=str)
+@pytest.mark.quick_cases(6)
 def test_invalid_read_is_rejected(
     read: Callable[..., Any],
     calls: KV,
@@ -91,6 +92,7 @@ def test_invalid_read_is_rejected(
 
 
 @pytest.mark.parametrize(("first", "second"), FAULT_PAIRS, ids=str)
+@pytest.mark.quick_cases(8)
 def test_read_with_two_errors_reports_first(
     read: Callable[..., Any],
     calls: KV,

@@ -54,6 +54,7 @@ def test_first_page_equals_range_response(large: Table) -> None:
 
 
 @pytest.mark.parametrize("limit", [1, 2, 3, 4, 6, 7, PAIR_COUNT - 1, PAIR_COUNT, PAIR_COUNT + 1])
+@pytest.mark.quick_cases(2)
 def test_limit_applies_to_whole_stream(large: Table, limit: int) -> None:
     pages = large.pages(ZERO, ZERO, limit=limit)
     check_order(pages, KEYS[:limit])
@@ -109,6 +110,7 @@ def pages_of(calls: KV, table: Table) -> Iterator[RangeResponse]:
     return pages
 
 
+@pytest.mark.long
 def test_all_pages_come_from_one_read_snapshot(calls: KV, table: Table) -> None:
     for key in KEYS:
         table.put(key, bytes(VALUE_BYTES))
@@ -125,6 +127,7 @@ def test_all_pages_come_from_one_read_snapshot(calls: KV, table: Table) -> None:
     assert {len(pair.value) for pair in seen} == {VALUE_BYTES}
 
 
+@pytest.mark.long
 def test_stream_survives_deletion_of_all_keys(calls: KV, table: Table) -> None:
     for key in KEYS:
         table.put(key, bytes(VALUE_BYTES))

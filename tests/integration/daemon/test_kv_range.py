@@ -126,6 +126,7 @@ def test_delete_range_deletes_selected_keys(
 
 
 @selections
+@pytest.mark.quick_cases(4)
 def test_delete_range_with_prev_kv_returns_selected_keys(
     table: Table, key: bytes, range_end: bytes, selected: Sequence[bytes]
 ) -> None:
@@ -136,6 +137,7 @@ def test_delete_range_with_prev_kv_returns_selected_keys(
 
 
 @selections
+@pytest.mark.quick_cases(4)
 def test_delete_in_transaction_deletes_selected_keys(
     table: Table, key: bytes, range_end: bytes, selected: Sequence[bytes]
 ) -> None:
@@ -325,6 +327,7 @@ def test_page_holds_only_one_maximum_size_value(table: Table) -> None:
 
 
 @pytest.mark.parametrize("read", ["range", "range in a transaction"])
+@pytest.mark.quick_cases(1)
 def test_keys_only_page_is_limited_by_key_sizes(table: Table, read: str) -> None:
     keys = [b"%05d" % number + bytes(1019) for number in range(4_200)]
     for start in range(0, len(keys), 1_000):

@@ -315,6 +315,7 @@ def unknown(field: str) -> Compare:
     ],
 )
 @pytest.mark.parametrize("branch", ["success", "failure"])
+@pytest.mark.quick_cases(5)
 def test_invalid_operation_in_either_branch_rejects_whole_transaction(
     table: Table, operation: RequestOp, code: str, text: str, branch: str
 ) -> None:

@@ -116,6 +116,7 @@ def test_prev_kvs_up_to_page_size_are_returned(table: Table) -> None:
 
 
 @pytest.mark.parametrize(("key", "range_end"), [(b"a", b"d"), (b"a", ZERO), (ZERO, ZERO)])
+@pytest.mark.quick_cases(1)
 def test_prev_kvs_over_page_size_are_rejected_and_nothing_is_deleted(
     table: Table, key: bytes, range_end: bytes
 ) -> None:

@@ -329,6 +329,7 @@ def test_unknown_path_returns_404(client: Client) -> None:
 
 @pytest.mark.parametrize("path", [RANGE, PUT, DELETE, HASH, RESET])
 @pytest.mark.parametrize("method", ["GET", "PUT", "DELETE", "OPTIONS"])
+@pytest.mark.quick_cases(4)
 def test_methods_other_than_post_return_405(client: Client, method: str, path: str) -> None:
     answer = client.send(method, path)
     assert (answer.status, answer.headers["allow"]) == (405, "POST")

@@ -25,7 +25,6 @@ def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
         yield nodes
 
 
-@pytest.mark.smoke
 def test_any_node_accepts_writes_and_reads_writes_of_others(nodes: list[Daemon]) -> None:
     written = []
     for number in range(9):

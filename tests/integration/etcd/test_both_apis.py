@@ -49,6 +49,7 @@ def table(site: EtcdSite, shared_daemon: Daemon, etcd: Client) -> Table:
 
 
 @pytest.mark.parametrize("update", UPDATES.values(), ids=UPDATES)
+@pytest.mark.quick_cases(1)
 def test_own_update_raises_version(
     etcd: Client, table: Table, prefix: bytes, update: Write
 ) -> None:

@@ -295,6 +295,7 @@ def test_avro_reads_what_fastavro_writes(node: dict[str, Any]) -> None:
     assert reader_of(schema)(output.getvalue(), False) == node
 
 
+@pytest.mark.long
 def test_damaged_avro_is_rejected_or_read_as_by_fastavro() -> None:
     schema, output, chance = fastavro.parse_schema(NESTED), BytesIO(), Random(1)
     node = {"number": "text", "flag": True, "code": b"ab", "codes": [b"cd"], "color": "RED"}

@@ -285,6 +285,7 @@ def merged(times: list[list[int]], step: int = 1_000) -> list[Message]:
 @pytest.mark.parametrize(
     "wrong", [[0], [1], [200], [398], [399], range(3, 30), range(100, 160), range(0, 400, 5)]
 )
+@pytest.mark.quick_cases(26)
 def test_wrong_clocks_do_not_misplace_other_records(
     wrong: Sequence[int], partition: int, error_ms: int, step: int
 ) -> None:

@@ -26,13 +26,9 @@ from tests.integration.replication.clusters import Site
 pytestmark = pytest.mark.long
 certificate = fixtures.certificate
 
-SMOKE = "restore-at_leader"
 PRODUCT = [
     pytest.param(
-        case,
-        reader,
-        id=f"{case.name}-{reader.name}",
-        marks=[pytest.mark.xdist_group(case.name), *[pytest.mark.smoke] * (case.name == SMOKE)],
+        case, reader, id=f"{case.name}-{reader.name}", marks=pytest.mark.xdist_group(case.name)
     )
     for case in CASES
     for reader in case.readers

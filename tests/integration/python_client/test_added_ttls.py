@@ -12,6 +12,7 @@ from testing.waiting import wait_until
 HOUR_S = 3600
 
 
+@pytest.mark.long
 def test_concurrent_increments_share_one_window(table: Table) -> None:
     with table.watch("hits") as changes, ThreadPoolExecutor(8) as pool:
         counts = pool.map(lambda number: table.increment("hits", ttl_s=HOUR_S + number), range(100))

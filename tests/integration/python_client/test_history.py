@@ -54,6 +54,7 @@ def values(one: Any) -> tuple[bytes, bytes | None, bytes | None]:
 
 
 @pytest.mark.parametrize("read", READS.values(), ids=READS)
+@pytest.mark.quick_cases(2)
 def test_read_sees_earlier_revision(table: Table, read: Read) -> None:
     snapshot = Snapshot()
     before = read(table, snapshot)
@@ -64,6 +65,7 @@ def test_read_sees_earlier_revision(table: Table, read: Read) -> None:
 
 
 @pytest.mark.parametrize("read", READS.values(), ids=READS)
+@pytest.mark.quick_cases(2)
 def test_read_of_compacted_or_future_revision_fails(table: Table, read: Read) -> None:
     good = spoil(table)
     oldest = table.compact()

@@ -56,6 +56,7 @@ def port_of(old: OldNode) -> int:
 
 
 @pytest.mark.parametrize("read", READS.values(), ids=READS)
+@pytest.mark.quick_cases(2)
 def test_old_node_does_not_serve_read_at_revision(
     old: OldNode, node: Daemon, table: Table, read: Read
 ) -> None:

@@ -70,6 +70,7 @@ def check_arrival_order(
 
 
 @pytest.mark.parametrize("name", [b"job", b"\xff" * 1024, b"\0", b"~waiters"], ids=range(4))
+@pytest.mark.quick_cases(1)
 def test_waiters_acquire_in_arrival_order(
     node: Daemon, db: Client, table: Table, pool: ThreadPoolExecutor, name: bytes
 ) -> None:

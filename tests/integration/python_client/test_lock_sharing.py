@@ -69,6 +69,7 @@ assert list(table) == [b"parent", b"tried"]
 """
 
 
+@pytest.mark.long
 def test_threads_sharing_lock_take_turns(db: Client) -> None:
     lock, inside = db.lock("threads", ttl_s=HOUR_S), threading.Lock()
 

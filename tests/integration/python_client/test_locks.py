@@ -56,6 +56,7 @@ def test_revisions_can_be_compared_in_conditions(table: Table) -> None:
         Key("b").mod_revision == "1"  # noqa: B015
 
 
+@pytest.mark.long
 def test_concurrent_increments_are_not_lost(table: Table) -> None:
     def count() -> None:
         for _ in range(STEPS):

@@ -146,6 +146,7 @@ def test_mirror_fails_if_table_cannot_be_read(db: Client, node: Daemon) -> None:
         db.table("table").mirror(timeout_s=0)
 
 
+@pytest.mark.long
 def test_restored_state_appears_atomically(table: Table, tmp_path: Path, db: Client) -> None:
     keys = [f"{number:05}" for number in range(5000)]
     table.delete_range(everything=True)

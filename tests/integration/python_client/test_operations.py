@@ -61,6 +61,7 @@ def test_single_condition_or_operation_needs_no_list(table: Table) -> None:
         ({"otherwise": {"a": "1"}}, "`otherwise` .* not str"),
     ],
 )
+@pytest.mark.quick_cases(1)
 def test_txn_type_error_names_argument(table: Table, wrong: dict[str, Any], said: str) -> None:
     with pytest.raises(TypeError, match=said):
         table.txn(**wrong)

@@ -84,6 +84,7 @@ def silence(_: int) -> bytes:
 
 
 @pytest.mark.parametrize("failure", LOST)
+@pytest.mark.quick_cases(9)
 def test_lost_response_is_retried_except_for_writes(call: Call, failure: str) -> None:
     with ScriptedServer(LOST[failure]) as server:
         with pytest.raises(Unavailable, match=IN_DOUBT):
@@ -118,6 +119,7 @@ def test_read_gets_more_retries_behind_proxy_and_error_mentions_no_write(call: C
         (431, ResourceExhausted, "headers are too large"),
     ],
 )
+@pytest.mark.quick_cases(4)
 def test_proxy_rejection_has_remedy(call: Call, status: int, kind: type, words: str) -> None:
     with ScriptedServer(page(status)) as server, pytest.raises(kind, match=words) as caught:
         call(server.address, "put", "key", "value")

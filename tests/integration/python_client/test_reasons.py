@@ -22,6 +22,7 @@ from tests.integration.python_client.shared_node import options
 from tests.integration.replication.clusters import standing_still
 
 
+@pytest.mark.long
 def test_rejections_need_no_texts(db: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(released_texts, "details_of")
     fill(db)

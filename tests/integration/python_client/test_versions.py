@@ -55,6 +55,7 @@ def client(certificate: Certificate, *nodes: OldNode | Daemon, token: str | None
 
 @pytest.mark.parametrize("passes_probes", [False, True])
 @pytest.mark.parametrize(("write", "field"), WRITES)
+@pytest.mark.quick_cases(2)
 def test_old_node_does_not_apply_write_with_new_field(
     certificate: Certificate, old: OldNode, write: Write, field: str, passes_probes: bool
 ) -> None:
@@ -88,6 +89,7 @@ def test_ordinary_calls_are_not_probed(certificate: Certificate, old: OldNode) -
     assert [path.rpartition("/")[2] for path in old.paths] == ["Put", "Range", "Txn"]
 
 
+@pytest.mark.long
 def test_calls_skip_old_node(certificate: Certificate, old: OldNode, node: Daemon) -> None:
     def table() -> Table:  # from a new client, which tries the old node first
         clients.append(client(certificate, old, node))

@@ -81,6 +81,7 @@ def test_watch_starts_when_block_is_entered(table: Table) -> None:
         ({}, [b"a", b"ab", b"b"]),
     ],
 )
+@pytest.mark.quick_cases(1)
 def test_watch_selects_keys_like_scan(table: Table, which: dict[str, str], keys: list) -> None:
     with table.watch(**which) as watch:
         for key in ("a", "ab", "b"):
@@ -352,6 +353,7 @@ def test_exception_from_signal_handler_loses_nothing(table: Table) -> None:
 
 
 @pytest.mark.parametrize("iterate", [iter, Watch.updates])
+@pytest.mark.long
 def test_frequent_exceptions_from_signal_handler_lose_nothing(table: Table, iterate) -> None:
     class Interrupted(BaseException):
         pass

@@ -48,6 +48,7 @@ async def store(engine: Engine, pairs: Pairs) -> None:
 
 
 @pytest.mark.parametrize("keys", [STORABLE, ODD_KEYS], ids=["storable keys", "any keys"])
+@pytest.mark.quick_cases(1)
 def test_transaction_has_same_effect_or_triggers_full_copy(
     tmp_path: Path, keys: list[bytes]
 ) -> None:

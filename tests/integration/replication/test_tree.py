@@ -139,6 +139,7 @@ def test_emptied_or_restored_table_is_replicated(tree: Tree, name: str, tmp_path
     tree.nodes[1].wait_for_line(f"copying table {name} again")
 
 
+@pytest.mark.long
 def test_deleted_table_is_kept_until_recreated(tree: Tree, name: str) -> None:
     tree.core.tables.delete(name)
     for follower in tree.region, tree.edge:
@@ -169,6 +170,7 @@ def test_local_table_is_not_replicated_in_either_direction(tree: Tree) -> None:
     assert content(tree.edge, "own") is None
 
 
+@pytest.mark.long
 def test_follower_does_not_continue_backup_of_core(tree: Tree, name: str, tmp_path):
     (tmp_path / "edge").mkdir()
     for client, directory in (tree.core, tmp_path), (tree.edge, tmp_path / "edge"):

@@ -56,6 +56,7 @@ def test_allowed_origin_gets_preflight_responses_and_errors(http: Connection, ke
         {"Sec-Fetch-Site": "cross-site"},
     ],
 )
+@pytest.mark.quick_cases(2)
 def test_other_origin_is_refused_with_name_of_setting(
     http: Connection, keys: str, headers: dict[str, str]
 ) -> None:

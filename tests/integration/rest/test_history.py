@@ -133,6 +133,7 @@ def test_held_pages_read_one_revision(
     assert found == expected
 
 
+@pytest.mark.quick_cases(1)
 def test_held_stream_is_resumed_without_history(http: Connection, table: str, keys: str) -> None:
     call(http, "tables/setretention", name=table, off=True)
     for key in "abc":

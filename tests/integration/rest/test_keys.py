@@ -32,6 +32,7 @@ OTHER_TAG = f'"{"0" * 32}-2"'
     ],
     ids=range(9),
 )
+@pytest.mark.quick_cases(4)
 def test_path_is_decoded_once_and_never_normalized(
     node: Daemon, http: Connection, table: str, keys: str, written: str, key: bytes
 ) -> None:
@@ -55,6 +56,7 @@ def test_value_is_never_served_as_a_page(http: Connection, keys: str) -> None:
 
 
 @pytest.mark.parametrize("size", [0, 5, value_bytes_max])
+@pytest.mark.quick_cases(1)
 def test_head_has_headers_of_get_and_no_body(http: Connection, keys: str, size: int) -> None:
     written = http.put(f"{keys}/a", b"x" * size)
     got, head = http.get(f"{keys}/a"), http.ask("HEAD", f"{keys}/a")
@@ -69,6 +71,7 @@ def test_head_has_headers_of_get_and_no_body(http: Connection, keys: str, size: 
 
 @pytest.mark.parametrize("table_bytes", [0, 100, 400])
 @pytest.mark.parametrize("window_bytes", [3, 65_535])
+@pytest.mark.quick_cases(1)
 def test_http2_settings_of_client_do_not_change_responses(
     node: Daemon, table_bytes: int, window_bytes: int
 ) -> None:
@@ -121,6 +124,7 @@ def test_ttl_is_set_kept_and_removed(http: Connection, keys: str) -> None:
     ],
     ids=range(21),
 )
+@pytest.mark.quick_cases(8)
 def test_invalid_request_names_cause_and_changes_nothing(
     http: Connection,
     keys: str,
@@ -175,6 +179,7 @@ def test_conditional_get_returns_304_until_key_changes(http: Connection, keys: s
         ({"If-Match": "*", "If-None-Match": "{new}"}, 412, 412),
     ],
 )
+@pytest.mark.quick_cases(10)
 def test_conditional_write_runs_only_if_conditions_hold(
     http: Connection,
     keys: str,
@@ -226,6 +231,7 @@ def test_tag_changes_with_incarnation_of_table(http: Connection, table: str, key
     assert len(set(incarnations)) == 3
 
 
+@pytest.mark.quick_cases(1)
 def test_concurrent_conditional_writes_lose_no_update(
     node: Daemon, http: Connection, keys: str
 ) -> None:
@@ -289,6 +295,7 @@ def test_name_of_new_table_must_be_utf_8(http: Connection) -> None:
 
 
 @pytest.mark.parametrize("url", ["/v1/maintenance/reset", "/v1/tables/delete"])
+@pytest.mark.quick_cases(1)
 def test_long_poll_notices_that_table_is_emptied(
     node: Daemon, http: Connection, table: str, keys: str, url: str
 ) -> None:
@@ -299,6 +306,7 @@ def test_long_poll_notices_that_table_is_emptied(
     assert http.receive().status == 404
 
 
+@pytest.mark.quick_cases(1)
 def test_long_poll_ends_when_client_disconnects(node: Daemon, http: Connection, keys: str) -> None:
     with connected(node, type(http)) as leaving:
         leaving.send("GET", f"{keys}/a?wait=10m", b"", {})

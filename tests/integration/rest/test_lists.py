@@ -105,6 +105,7 @@ def test_options_choose_form_of_keys(http: Connection, keys: str) -> None:
         ("text/html,*/*;q=0.8", "application/json"),
     ],
 )
+@pytest.mark.quick_cases(2)
 def test_accept_header_chooses_format(http: Connection, keys: str, accept: str, kind: str) -> None:
     assert http.get(keys, {"Accept": accept}).headers["content-type"] == kind
 
@@ -117,6 +118,7 @@ def test_no_line_contains_a_unicode_line_break(http: Connection, keys: str) -> N
         assert json.loads(line)["value_text"] == text
 
 
+@pytest.mark.long
 def test_large_values_span_pages_and_stream_is_one_revision(
     node: Daemon, http: Connection, keys: str
 ) -> None:
@@ -217,6 +219,7 @@ def test_transaction_runs_one_branch(http: Connection, table: str, keys: str) ->
         ({"table": "test", "success": [{"request_put": {"key": "YQ"}}]}, "must be UTF-8"),
     ],
 )
+@pytest.mark.quick_cases(3)
 def test_invalid_transaction_names_cause(
     http: Connection, fields: dict[str, Any], words: str
 ) -> None:

@@ -24,7 +24,6 @@ from regatta.server.api.timeouts import TimerWheel
 from regatta.server.auth.acl_file import AccessFile
 from regatta.server.auth.authorizer import Authorizer
 from regatta.server.net import Hosts, listen
-from testing.selection import mostly_long
 from testing.waiting import TIMEOUT_S
 from tests.integration.auth import files
 from tests.integration.rest.connections import PROTOCOLS, Connection, Response
@@ -178,6 +177,7 @@ def test_usual_reads_are_native_and_the_same(tmp_path: Path, kind: type) -> None
     run(tmp_path, kind, test)
 
 
+@pytest.mark.quick_cases(1)
 def test_reads_of_the_past_are_the_same(tmp_path: Path, kind: type) -> None:
     def test(both: Both) -> None:
         old = both.python.http.get(f"{KEYS}/eu/a", OPERATOR)
@@ -236,6 +236,7 @@ def test_usual_writes_are_native_and_the_same(tmp_path: Path, kind: type) -> Non
     run(tmp_path, kind, test)
 
 
+@pytest.mark.quick_cases(1)
 def test_guards_and_limits_apply_to_both(tmp_path: Path, kind: type) -> None:
     reader, writer = {"Authorization": "Bearer reader"}, {"Authorization": "Bearer writer"}
     cases = [
@@ -271,7 +272,8 @@ def mutated(data: bytes, pieces: list[bytes], chance: random.Random, begin: int 
     return data[:at] + chance.choice([b"", *pieces]) + data[at + chance.choice((0, 0, 1, 2)) :]
 
 
-@pytest.mark.parametrize("seed", mostly_long(range(5)))
+@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.long
 def test_mutated_reads_are_the_same(tmp_path: Path, kind: type, seed: int) -> None:
     in_json = rb'" , : { } \ \u00 \ud83d 0 1 - . e = null true A "limit":1, "key":"YQ",'.split()
     in_json += [b" ", b"\n", b"\x0c", b"\0", b"\x7f", b"\xc3", "ä".encode()]

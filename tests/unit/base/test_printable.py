@@ -8,6 +8,7 @@ import pytest
 from regatta.base.printable import printable
 
 
+@pytest.mark.long
 def test_all_unicode_control_and_format_characters_are_escaped() -> None:
     for number in range(0x110000):
         char = chr(number)

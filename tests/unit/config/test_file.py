@@ -167,6 +167,7 @@ ONE_OF_EACH_KIND = {flag.kind.name: name for name, flag in known_flags(FLAGS).it
         for name, flag in known_flags(FLAGS).items()
     ],
 )
+@pytest.mark.quick_cases(3)
 def test_precedence_is_flag_environment_file_default(tmp_path: Path, flag: Flag) -> None:
     texts = dict(zip(SOURCES, [*SAMPLES[flag.kind.name], flag.default], strict=True))
     path = written(tmp_path, "yaml", f'{flag.name}: "{texts["file"]}"')
@@ -331,6 +332,7 @@ def test_unknown_key_warnings_are_capped(tmp_path: Path) -> None:
         ("hcl", 'raft { address = "a:1" }', "PATH: unsupported file format"),
     ],
 )
+@pytest.mark.quick_cases(8)
 def test_error_names_file_and_key(tmp_path: Path, form: str, text: str, problem: str) -> None:
     path = written(tmp_path, form, text)
     assert str(refusal(path)).startswith(problem.replace("PATH", str(path)))

@@ -188,6 +188,7 @@ def test_existing_data_in_directory_named_tilde_stays_in_use() -> None:
         ("kafka.timeout", "\u201e10s\u201c", "enclosing typographic quotes"),
     ],
 )
+@pytest.mark.quick_cases(4)
 def test_error_names_stray_characters_in_value(name: str, text: str, reason: str) -> None:
     variable = name.upper().replace(".", "_").replace("-", "_")
     for given in (lambda: settings(f"--{name}={text}"), lambda: settings(**{variable: text})):

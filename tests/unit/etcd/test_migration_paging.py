@@ -66,6 +66,7 @@ def pod_key(number: int, chance: random.Random) -> bytes:
         pytest.param(pod_key, id="clustered"),
     ],
 )
+@pytest.mark.quick_cases(1)
 def test_work_per_key_is_bounded(key_of: Any) -> None:
     chance = random.Random(1)
     etcd = CountingEtcd(key_of(number, chance) for number in range(COUNT))

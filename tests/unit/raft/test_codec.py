@@ -328,6 +328,7 @@ BOUNDS: list[tuple[Decoder, Callable[[int], bytes], int]] = [
 
 
 @pytest.mark.parametrize(("decode", "encoded", "count_max"), BOUNDS)
+@pytest.mark.quick_cases(1)
 def test_lists_over_limit_are_malformed(
     decode: Decoder, encoded: Callable[[int], bytes], count_max: int
 ) -> None:

@@ -243,6 +243,7 @@ def any_message(rng):
 @pytest.mark.parametrize("seed", range(25))
 @pytest.mark.parametrize("asynchronous", [False, True])
 @pytest.mark.parametrize("checks", [False, True])
+@pytest.mark.quick_cases(20)
 def test_random_messages_raise_only_expected_errors(seed, asynchronous, checks):
     rng = random.Random(seed)
     core, storage = single(

@@ -157,6 +157,7 @@ async def retention_after(leader: Leader, retention_ms: int, wait_s: int = 5) ->
 
 @pytest.mark.parametrize("shorter", [HISTORY_OFF, 1000, 0], ids=["off", "a second", "default"])
 @pytest.mark.parametrize("is_held", [True, False], ids=["held", "delayed"])
+@pytest.mark.quick_cases(1)
 def test_shorter_retention_waits(tmp_path: Path, shorter: int, *, is_held: bool) -> None:
     week_ms = 7 * 24 * 3_600_000
 

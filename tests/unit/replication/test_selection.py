@@ -3,9 +3,12 @@
 import random
 import re
 
+import pytest
+
 from regatta.replication.selection import TablePatterns
 
 
+@pytest.mark.long
 def test_patterns_match_like_regular_expressions() -> None:
     chance = random.Random(1)
     for _ in range(20_000):

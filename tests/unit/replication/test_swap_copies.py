@@ -139,6 +139,7 @@ def touch(key, kind=Command.TOUCH):
 
 
 @pytest.mark.parametrize("kind", [Rollback, Sync, Replacement])
+@pytest.mark.quick_cases(1)
 @on_engine
 async def test_copy_has_state_of_swap(engine, tmp_path_factory, kind):
     async with swapped(engine, tmp_path_factory, kind) as link:
@@ -152,6 +153,7 @@ async def test_copy_has_state_of_swap(engine, tmp_path_factory, kind):
 
 @pytest.mark.parametrize("chunk_count", range(1, 5))  # the last two have leases
 @pytest.mark.parametrize("event", ["resumed", "resumed by an older node", "history compacted"])
+@pytest.mark.quick_cases(2)
 @on_engine
 async def test_interrupted_copy(engine, tmp_path_factory, event, chunk_count):
     async def interrupt():
@@ -187,6 +189,7 @@ async def test_copy_that_starts_over_takes_newest_state(engine, tmp_path_factory
         assert state_of(link.follower) == state_of(engine)
 
 
+@pytest.mark.long
 @on_engine
 async def test_net_release_skips_delayed_copy(engine, tmp_path_factory, monkeypatch):
     async with swapped(engine, tmp_path_factory) as link:

@@ -55,6 +55,7 @@ def fault(path: Path) -> str:
 
 
 @pytest.mark.parametrize("value_size", [0, 100, 3000, 10_000])
+@pytest.mark.quick_cases(1)
 def test_every_page_of_intact_environment_is_used_or_free(tmp_path: Path, value_size: int) -> None:
     make(tmp_path, {b"%06d" % i * 10: bytes(value_size) for i in range(2000)}, rounds=20)
     assert check_pages(tmp_path) + 2 == last_page(tmp_path) + 1

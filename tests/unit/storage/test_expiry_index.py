@@ -231,6 +231,7 @@ def test_increment_rejects_non_number_and_overflow(tmp_path: Path, before: bytes
 
 
 @pytest.mark.parametrize("seed", range(6))
+@pytest.mark.quick_cases(1)
 def test_expiry_index_stays_consistent_under_random_commands(tmp_path: Path, seed: int) -> None:
     random = Random(seed)
     with running(StateMachine, tmp_path / "table") as machine:

@@ -121,6 +121,7 @@ def random_command(chance: random.Random, revision: int) -> Command:
 
 
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.quick_cases(1)
 def test_intact_history_has_no_faults(applier: Applier, seed: int) -> None:
     chance, machine = random.Random(seed), applier.machine
     for _ in range(8):
@@ -312,6 +313,7 @@ MEETINGS = {
 
 @pytest.mark.parametrize("scar", SCARS)
 @pytest.mark.parametrize("meeting", MEETINGS)
+@pytest.mark.quick_cases(3)
 def test_write_that_meets_damaged_history_gives_it_up(
     applier: Applier, meeting: str, scar: str
 ) -> None:

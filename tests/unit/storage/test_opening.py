@@ -197,6 +197,7 @@ def pages(path: Path) -> int:
 
 
 @pytest.mark.parametrize("kept_share", [0.99, 0.5, 0.1])
+@pytest.mark.quick_cases(1)
 def test_truncated_file_is_rejected(log_dir: Path, data_dir: Path, kept_share: float) -> None:
     write_something(log_dir, data_dir)
     os.truncate(data_dir / "data.mdb", int(pages(data_dir) * kept_share) * 4096)
@@ -209,6 +210,7 @@ def test_truncated_file_is_rejected(log_dir: Path, data_dir: Path, kept_share: f
 
 
 @pytest.mark.parametrize("size", [0, 1000, 4096, 5000])
+@pytest.mark.quick_cases(1)
 def test_file_without_meta_pages_is_rejected(log_dir: Path, data_dir: Path, size: int) -> None:
     write_something(log_dir, data_dir)
     os.truncate(data_dir / "data.mdb", size)
@@ -246,6 +248,7 @@ except StartError as error:
 
 
 @pytest.mark.parametrize("case", ["directory", "file", "parent"])
+@pytest.mark.quick_cases(1)
 def test_unwritable_directory_gives_one_line_error(tmp_path: Path, case: str) -> None:
     if os.getuid() != 0:
         pytest.skip("needs root, to start a process as another user")

@@ -9,7 +9,6 @@ from regatta.base.errors import Code
 from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue
 from regatta.storage import StateMachine
 from regatta.storage._check import check_pages
-from testing.selection import mostly_long
 from tests.unit.storage.storage import Applier, delete, put, running
 
 Model = dict[bytes, bytes]
@@ -41,10 +40,8 @@ def within(key: bytes, start: bytes, end: bytes) -> bool:
     return start <= key and (end == b"\0" or key < end)
 
 
-@pytest.mark.parametrize(
-    ("seed", "rounds"),
-    [(0, 4), *(pytest.param(seed, 12, marks=pytest.mark.long) for seed in range(8))],
-)
+@pytest.mark.parametrize(("seed", "rounds"), [(0, 4), *((seed, 12) for seed in range(8))])
+@pytest.mark.long
 def test_range_deletes_match_model(tmp_path: Path, seed: int, rounds: int) -> None:
     chance = random.Random(seed)
     model: Model = {}
@@ -87,7 +84,8 @@ def test_range_delete_keeps_pages_of_other_tables(tmp_path: Path) -> None:
     check_pages(tmp_path / "data")
 
 
-@pytest.mark.parametrize("seed", mostly_long(range(4)))
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.long
 def test_delete_step_ends_at_same_key_regardless_of_page_layout(tmp_path: Path, seed: int) -> None:
     chance = random.Random(seed)
     model: Model = {}

@@ -153,6 +153,7 @@ def test_empty_flush_does_not_release_later_items(path: Path) -> None:
     os.close(descriptor)
 
 
+@pytest.mark.long
 def test_batch_size_is_limited(path: Path) -> None:
     with running(RaftLog, path) as log:
         append(log, 5, *[bytes(1 << 20)] * 70)

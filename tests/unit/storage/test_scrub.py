@@ -209,6 +209,7 @@ with lmdb.open(sys.argv[1], max_dbs=2, map_size=1 << 40) as environment:
 
 
 @pytest.mark.parametrize("extent", [(), ("all",)])
+@pytest.mark.quick_cases(1)
 def test_missing_keys_are_found_by_table_counters(tmp_path: Path, extent: tuple[str, ...]) -> None:
     path = tmp_path / "data"
     with running(StateMachine, path) as machine:

@@ -170,6 +170,7 @@ def everything_of(applier: Applier) -> tuple[object, ...]:
 
 @pytest.mark.usefixtures("frozen_time")  # the history has the times of the commands
 @pytest.mark.parametrize("seed", range(8))
+@pytest.mark.quick_cases(2)
 def test_format6_commands_have_the_same_effects(tmp_path: Path, seed: int) -> None:
     draw = random.Random(seed)
     creation = followed_creation() if seed % 2 else table_creation(b"table", INCARNATION)

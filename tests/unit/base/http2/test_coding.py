@@ -233,6 +233,7 @@ def test_stream_may_mix_compressed_and_uncompressed_messages(both: Peer, coding:
 
 
 @pytest.mark.parametrize("path", PATHS)
+@pytest.mark.quick_cases(1)
 def test_decompression_is_limited_per_iteration(both: Peer, path: bytes) -> None:
     message = bytes(request_bytes_max)
     body = frame(pack("zstd", message), flags=1)
@@ -338,6 +339,7 @@ def test_decompression_error_reaches_python_handler_with_code(
 
 @pytest.mark.parametrize("coding", CODINGS)
 @pytest.mark.parametrize("size", [0, 1, 100_000, request_bytes_max])
+@pytest.mark.quick_cases(2)
 def test_decompress_works_without_session(coding: str, size: int) -> None:
     message = bytes(range(251)) * (size // 251) + bytes(size % 251)
     assert decompress(coding, pack(coding, message)) == message

@@ -179,6 +179,7 @@ def test_output_is_returned_in_chunks_of_requested_size(echo: ModuleType) -> Non
         assert p.answers[stream].messages == [b"r" * (2 * MIB)]
 
 
+@pytest.mark.long
 def test_native_calls_wait_while_too_much_is_unsent(echo: ModuleType) -> None:
     handler = echo.Echo()
     with peer(handler) as p:

@@ -74,6 +74,7 @@ class Nodes:
 
 
 @pytest.mark.parametrize(("count", "spread_max"), [(3, 2), (30, 4), (1000, 60)])
+@pytest.mark.quick_cases(1)
 def test_leaders_spread_and_stabilize(count: int, spread_max: int) -> None:
     cluster = Cluster([1] * count)
     nodes = Nodes(cluster)

@@ -121,6 +121,7 @@ def test_catalogue_replaces_leader_that_was_removed(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("is_older_version", [False, True])
+@pytest.mark.quick_cases(1)
 def test_idle_table_replaces_leader_that_was_removed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_older_version: bool
 ) -> None:

@@ -382,6 +382,7 @@ def test_stall_requests_only_one_immediate_checkpoint(
     assert asked == [True, False, False]
 
 
+@pytest.mark.long
 def test_short_log_is_not_compacted(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path, log_bounds=few) as engine:
@@ -393,6 +394,7 @@ def test_short_log_is_not_compacted(tmp_path: Path) -> None:
     assert len([key for key in data if int.from_bytes(key[:8], "big") == GROUP]) == 9999
 
 
+@pytest.mark.long
 def test_data_older_than_compacted_log_is_rejected(tmp_path: Path) -> None:
     asyncio.run(write_numbered(tmp_path, 0, 100))
     shutil.copytree(tmp_path / "data", tmp_path / "older")
@@ -643,6 +645,7 @@ def test_format_1_directory_is_upgraded(tmp_path: Path) -> None:
 # Fairness between tables.
 
 
+@pytest.mark.long
 def test_busy_table_does_not_block_another(tmp_path: Path) -> None:
     compare = Compare(key=b"k", range_end=b"l", value=b"x", result=Compare.NOT_EQUAL)
     one_put = RequestOp(request_put=RequestOp.Put(key=b"one", value=b"v"))

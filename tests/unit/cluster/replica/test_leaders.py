@@ -111,6 +111,7 @@ def test_confirmed_time_survives_leader_changes() -> None:
     assert current_since(51) == [False, False]
 
 
+@pytest.mark.long
 def test_reads_from_another_process_are_never_torn(tmp_path: Path) -> None:
     file = tmp_path / "leaders"
     file.write_bytes(bytes(4096))

@@ -183,6 +183,7 @@ def deleted_replicas() -> set[Replica]:
     return {one for one in gc.get_objects() if isinstance(one, Replica) and one.is_deleted}
 
 
+@pytest.mark.long
 def test_deleted_tables_leave_nothing_in_memory(tmp_path: Path) -> None:
     earlier = deleted_replicas()  # of other tests in this process
 
@@ -215,6 +216,7 @@ def test_tables_that_come_and_go_are_not_exempt_from_garbage_collection(tmp_path
     virtual_time.run(run())
 
 
+@pytest.mark.long
 def test_distant_nodes_serve_linearizable_reads_of_sleeping_table(
     tmp_path: Path,
 ) -> None:

@@ -14,6 +14,7 @@ NEVER_S = 3600
 
 
 @pytest.mark.parametrize(("first_delay_s", "later_delay_s"), [(2, 2), (NEVER_S, 0), (NEVER_S, 2)])
+@pytest.mark.quick_cases(1)
 def test_read_accepts_response_to_any_attempt(
     tmp_path: Path, first_delay_s: float, later_delay_s: float
 ) -> None:

@@ -15,6 +15,7 @@ from tests.unit.cluster.replica.wire import Ask, Wire
 
 
 @pytest.mark.parametrize("seed", range(8))
+@pytest.mark.quick_cases(2)
 def test_snapshot_transfer_preserves_expiry_times(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
 ) -> None:

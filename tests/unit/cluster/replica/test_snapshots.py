@@ -72,6 +72,7 @@ def test_invalid_chunks_are_retried_with_backoff(tmp_path: Path) -> None:
     virtual_time.run(run())
 
 
+@pytest.mark.long
 def test_all_nodes_see_snapshot_progress(tmp_path: Path) -> None:
     value, count = bytes(100_000), 120  # three chunks
 
@@ -131,6 +132,7 @@ def test_unavailable_tables_do_not_block_other_transfers(tmp_path: Path) -> None
     virtual_time.run(run())
 
 
+@pytest.mark.long
 def test_new_member_is_probed_once_per_heartbeat_during_its_transfer(tmp_path: Path) -> None:
     async def run() -> None:
         nodes, resumed = Wire(tmp_path), asyncio.Event()

@@ -14,6 +14,7 @@ def test_all_scenarios_are_present():
 
 
 @pytest.mark.parametrize("path", SCENARIOS, ids=lambda path: path.stem)
+@pytest.mark.quick_cases(4)
 def test_output_matches_recording(path):
     outcome = run_file(path)
     assert not outcome.report, f"{outcome.failed_count} directives differ\n{outcome.report}"

@@ -9,6 +9,7 @@ from tests.unit.replication.roles.exploration import Exploration
 from tests.unit.replication.roles.model import MESH, STAR, Bounds
 
 
+@pytest.mark.long
 def test_three_switchovers_end_with_one_writer_despite_restarts_and_late_messages():
     exploration = Exploration(Bounds(changes=3, late=1))
     exploration.run()
@@ -20,11 +21,12 @@ def test_three_switchovers_end_with_one_writer_despite_restarts_and_late_message
 @pytest.mark.parametrize(
     "bounds",
     [
-        Bounds(changes=2, promotions=1, late=0),
+        Bounds(changes=1, promotions=1, late=0),
         Bounds(changes=2, older="B", late=0),
         *(
             pytest.param(bounds, marks=pytest.mark.long)
             for bounds in (
+                Bounds(changes=2, promotions=1, late=0),
                 Bounds(flags=STAR),
                 Bounds(flags=MESH),
                 Bounds(older="B"),
@@ -71,6 +73,7 @@ def test_successor_of_an_earlier_hand_over_blocks_the_switch_back(monkeypatch):
     ],
     ids=["a grant is used twice", "any stream ends a hand-over", "only leaders announce"],
 )
+@pytest.mark.long
 def test_other_faults_are_found(monkeypatch, function, fault, bounds, violation):
     monkeypatch.setattr(machine, function, fault)
     with pytest.raises(AssertionError, match=f"^{violation}"):

@@ -212,6 +212,7 @@ SERVED = {path: route for path, route in ROUTES.items() if "/history/" not in pa
         ),
     ],
 )
+@pytest.mark.quick_cases(2)
 async def test_curl_gets_same_response_over_http1_and_http2(version, arguments, status, answer):
     async with running() as node:
         *options, path = arguments

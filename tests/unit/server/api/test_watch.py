@@ -52,6 +52,7 @@ async def sleeping(engine: Engine, **fields: Any) -> AsyncIterator[asyncio.Task[
 
 
 @for_each_selection
+@pytest.mark.quick_cases(1)
 def test_changes_of_other_keys_neither_wake_nor_invalidate_watch(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, fields: dict[str, bytes]
 ) -> None:
@@ -76,6 +77,7 @@ def test_changes_of_other_keys_neither_wake_nor_invalidate_watch(
 
 @for_each_selection
 @pytest.mark.parametrize("range_end", [None, b"l"], ids=["one key", "a large range"])
+@pytest.mark.quick_cases(1)
 def test_delete_wakes_watch(
     tmp_path: Path, fields: dict[str, bytes], range_end: bytes | None
 ) -> None:

@@ -68,6 +68,7 @@ def shown(path: Path, certificate: str, key: str = KEY) -> bytes | None:
 
 
 @pytest.mark.parametrize("way", WAYS)
+@pytest.mark.quick_cases(3)
 def test_clients_see_the_nodes_own_certificate(tmp_path: Path, way: str) -> None:
     assert shown(tmp_path, WAYS[way](OWN, CA)) == ssl.PEM_cert_to_DER_cert(OWN)
     hosts = Hosts([], tmp_path / "node.crt")

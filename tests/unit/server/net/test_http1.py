@@ -122,6 +122,7 @@ def test_expect_header_gets_response_before_body(expected: bytes, told: bytes) -
     uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
+@pytest.mark.long
 def test_pipelined_requests_are_served_in_order_after_half_close() -> None:
     bodies = [b"%d" % number for number in range(5000)]
 
@@ -163,6 +164,7 @@ def test_client_that_does_not_read_is_not_read_from() -> None:
     run_on_virtual_time(scenario())
 
 
+@pytest.mark.long
 def test_slow_client_gets_last_response_before_close(certificate: tuple[Path, Path]) -> None:
     def respond(call: Call) -> None:
         call.respond(200, [], bytes(int(call.path[1:])))
@@ -242,6 +244,7 @@ def test_disconnect_cancels_request() -> None:
     ],
     ids=["413", "413 chunked", "431", "417", "400"],
 )
+@pytest.mark.quick_cases(2)
 def test_client_that_reads_only_after_sending_gets_the_error(
     certificate: tuple[Path, Path],
     encrypted: bool,

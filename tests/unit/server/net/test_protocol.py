@@ -59,6 +59,7 @@ def test_curl_speaks_http2_and_http1_on_one_port(
 @pytest.mark.parametrize(
     ("size", "status"), [(8 * MIB, b"200"), (8 * MIB + 1, b"413"), (20 * MIB, b"413")]
 )
+@pytest.mark.quick_cases(1)
 def test_body_is_limited_to_8_mib(
     certificate: tuple[Path, Path], tmp_path: Path, version: str, size: int, status: bytes
 ) -> None:
@@ -159,6 +160,7 @@ def test_cancelled_grpc_calls_leak_nothing(certificate: tuple[Path, Path]) -> No
     run(scenario)
 
 
+@pytest.mark.long
 def test_stalled_stream_reader_costs_limited_memory(
     certificate: tuple[Path, Path],
 ) -> None:

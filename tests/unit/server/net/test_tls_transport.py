@@ -123,6 +123,7 @@ class Link:
 @pytest.mark.parametrize("kind", [Buffered, Unbuffered])
 @pytest.mark.parametrize("version", ["TLSv1_2", "TLSv1_3"])
 @pytest.mark.parametrize("sizes", [(1, 2, 3, 4, 5, 6, 1009), (1, 16_000, 1 << 20), (1 << 20,)])
+@pytest.mark.quick_cases(2)
 def test_all_data_arrives_however_it_is_split(
     certificate: Files, kind: type, version: str, sizes: tuple[int, ...]
 ) -> None:

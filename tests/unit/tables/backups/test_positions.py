@@ -69,6 +69,7 @@ def test_backup_continues_across_restarts(tmp_path: Path) -> None:
 )
 @pytest.mark.parametrize("bounds", [None, NO_LOG], ids=["log", "no log"])
 @pytest.mark.usefixtures("small_journal")
+@pytest.mark.quick_cases(2)
 def test_backup_does_not_continue_on_a_copy_of_the_directories(
     tmp_path: Path, lost: list[bytes], later: list[bytes], bounds: LogBounds | None
 ) -> None:

@@ -43,6 +43,7 @@ def write(path: Path, commands: list[Command]) -> File:
 
 
 @pytest.mark.parametrize("seed", range(10))
+@pytest.mark.quick_cases(2)
 def test_replay_equals_applying_each_record(tmp_path: Path, seed: int) -> None:
     draw = random.Random(seed)
     for _ in range(30):

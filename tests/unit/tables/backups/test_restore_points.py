@@ -149,6 +149,7 @@ def test_lead_of_later_files_is_kept(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("value_bytes", [30_000, 65_486, 200_000])
+@pytest.mark.quick_cases(1)
 def test_cut_stream_resumes_at_every_position(tmp_path: Path, value_bytes: int) -> None:
     chain = Chain(tmp_path, value_bytes)
     chain.add([(revision, 110) for revision in range(11, 24)], 23, 200)

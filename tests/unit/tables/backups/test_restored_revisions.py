@@ -36,6 +36,7 @@ def revision_of(engine: Engine) -> int:
 
 @pytest.mark.parametrize("begin", [1, 3 * REVISION_BLOCK, AHEAD], ids=["new", "promoted", "ahead"])
 @pytest.mark.parametrize("target", ["missing", "lower", "deleted"])
+@pytest.mark.quick_cases(2)
 def test_each_restore_continues_above_all_earlier_clusters(
     tmp_path: Path, begin: int, target: str
 ) -> None:

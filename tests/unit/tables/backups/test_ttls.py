@@ -47,6 +47,7 @@ def pieces_of_one_pair(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("seed", range(8))
+@pytest.mark.quick_cases(2)
 def test_restored_table_keeps_expiry_times(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
 ) -> None:
@@ -116,6 +117,7 @@ def test_restore_with_ttls_is_rejected_if_members_lack_support(
 
 
 @pytest.mark.parametrize("seed", range(4))
+@pytest.mark.quick_cases(1)
 def test_backup_for_go_regatta_drops_expiry_times(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
 ) -> None:

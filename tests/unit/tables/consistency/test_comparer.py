@@ -81,6 +81,7 @@ def test_difference_in_any_part_is_detected_and_cleared_after_repair(
     assert "node 3 differs from that of nodes 1, 2: replace it with `regatta members" in lines[0]
 
 
+@pytest.mark.long
 def test_older_nodes_are_left_out_of_comparison(tmp_path: Path) -> None:
     async def work(nodes: Neighbours, engines: list[Engine]) -> None:
         table = await engines[0].tables.for_write(TABLE)
@@ -100,6 +101,7 @@ def test_older_nodes_are_left_out_of_comparison(tmp_path: Path) -> None:
     run(tmp_path, work, 3)
 
 
+@pytest.mark.long
 def test_sleeping_table_sleeps_again_after_comparison(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -88,6 +88,7 @@ def test_invalid_table_name_is_rejected_and_creates_nothing(tmp_path: Path, name
 
 
 @pytest.mark.parametrize("name", [b"n", b"n" * 255, "größe".encode(), b"\xff\xfe", b" "])
+@pytest.mark.quick_cases(1)
 def test_unusual_table_names_survive_restart(tmp_path: Path, name: bytes) -> None:
     async def run(value: bytes) -> None:
         async with engine_in(tmp_path) as engine:
@@ -155,6 +156,7 @@ def failed_start(path: Path) -> str:
 
 
 @pytest.mark.parametrize("which", ["log", "data"])
+@pytest.mark.quick_cases(1)
 def test_damaged_free_list_fails_only_one_start(tmp_path: Path, which: str) -> None:
     asyncio.run(refill(tmp_path, 50))
     spoil_free_list(tmp_path / which / "data.mdb")
@@ -162,6 +164,7 @@ def test_damaged_free_list_fails_only_one_start(tmp_path: Path, which: str) -> N
     asyncio.run(refill(tmp_path, 50))
 
 
+@pytest.mark.long
 def test_start_reports_damaged_catalogue(tmp_path: Path) -> None:
     asyncio.run(refill(tmp_path, 50))
     damage(tmp_path / "data", TABLE)

@@ -1,5 +1,7 @@
 """All nodes agree on the cluster time for weeks, whatever their system clocks do."""
 
+import pytest
+
 from regatta.cluster.replica.cluster_time import (
     ClusterTime,
     differs_ms_max,
@@ -40,6 +42,7 @@ def followed() -> tuple[Clock, ClusterTime]:
     return clock, time
 
 
+@pytest.mark.long
 def test_drifting_clocks_stay_synchronized_and_correct() -> None:
     clocks = [Clock(200e-6), Clock(-200e-6), Clock()]
     times = [ClusterTime(clock) for clock in clocks]

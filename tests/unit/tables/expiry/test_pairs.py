@@ -24,6 +24,7 @@ def random_command(random: Random) -> Command:
 
 
 @pytest.mark.parametrize("seed", range(4))
+@pytest.mark.quick_cases(1)
 def test_model_and_state_machine_have_same_expiry_times(tmp_path: Path, seed: int) -> None:
     random, pairs = Random(seed), Pairs()
     with running(StateMachine, tmp_path / "table") as machine:

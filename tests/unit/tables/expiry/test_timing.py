@@ -32,6 +32,7 @@ async def time_until_gone(engine: Engine, key: bytes) -> float:
 
 
 @pytest.mark.parametrize("ttl_s", [0.1, TTL_S, 30])
+@pytest.mark.quick_cases(1)
 def test_key_expires_right_after_its_ttl(tmp_path: Path, ttl_s: float) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
@@ -58,6 +59,7 @@ def test_key_does_not_expire_while_renewed(tmp_path: Path) -> None:
     virtual_time.run(run())
 
 
+@pytest.mark.long
 def test_keys_due_together_expire_together(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:

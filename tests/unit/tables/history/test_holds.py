@@ -34,6 +34,7 @@ async def wait_until_no_history(engine: Engine) -> None:
 
 @pytest.mark.parametrize("write", WRITES)
 @pytest.mark.parametrize("bounds", BOUNDS)
+@pytest.mark.quick_cases(1)
 def test_stream_outlasts_writes_to_its_table(tmp_path: Path, bounds: str, write: str) -> None:
     async def run() -> None:
         async with engine_in(tmp_path, history=BOUNDS[bounds]) as engine:
@@ -86,6 +87,7 @@ def test_abandoned_stream_stops_recording(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("is_stream", [False, True])
 @pytest.mark.parametrize("bounds", BOUNDS)
+@pytest.mark.quick_cases(1)
 def test_held_revision_is_kept_while_pages_are_read(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, bounds: str, *, is_stream: bool
 ) -> None:

@@ -138,6 +138,7 @@ def test_change_whose_start_is_compacted_is_refused(play: Play) -> None:
 
 @pytest.mark.parametrize("keys", [ALL, KEY_A1])
 @pytest.mark.parametrize("has_lease", [False, True])
+@pytest.mark.quick_cases(1)
 def test_expiry_is_no_change(play: Play, keys: KeySelection, *, has_lease: bool) -> None:
     async def scene(engine: Engine) -> None:
         written = await put(engine, b"a1 a2 a3", ttl_ms=1000)

@@ -89,6 +89,7 @@ def test_preview_says_whether_rollback_drops_history(tmp_path: Path, key_count: 
     virtual_time.run(run())
 
 
+@pytest.mark.long
 def test_abandoned_rollback_is_cancelled(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:

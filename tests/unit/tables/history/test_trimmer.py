@@ -21,6 +21,7 @@ SMALL = HistoryBounds(bytes_max=2 * limits.MIB)
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])
+@pytest.mark.quick_cases(1)
 def test_revision_is_readable_for_retention_after_it_was_replaced(
     tmp_path: Path, *, is_deleted: bool
 ) -> None:

@@ -56,6 +56,7 @@ async def roll_back(engine: Engine, revision: int) -> RollbackResponse:
 
 
 @pytest.mark.parametrize("first", STEPS[:2])
+@pytest.mark.long
 def test_every_sequence_of_changes_is_read_and_listed(tmp_path: Path, first: str) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:

@@ -148,6 +148,7 @@ def test_remnant_of_a_deleted_table_ends_with_its_point(
 
 @pytest.mark.parametrize("reuse", ["create", "put", "empty", "delete"])
 @pytest.mark.parametrize("ending", ["time", "compaction", "switching off"])
+@pytest.mark.quick_cases(2)
 def test_deleted_table_stays_protected_if_history_is_off_by_default(
     tmp_path, monkeypatch, reuse, ending
 ):
@@ -268,6 +269,7 @@ def test_point_outlasts_retention_and_restart_until_it_expires(
 @pytest.mark.parametrize("measured_max", [5, limits.undo_measured_max])
 @pytest.mark.parametrize("has_ended", [False, True])
 @pytest.mark.parametrize(("before", "after"), [(0, 45), (20, 45), (55, 10)])
+@pytest.mark.quick_cases(2)
 def test_only_writes_after_a_point_count_against_the_next_one(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,

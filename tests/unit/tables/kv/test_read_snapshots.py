@@ -275,6 +275,7 @@ def test_snapshot_expires_when_it_pins_too_many_pages(
     asyncio.run(run())
 
 
+@pytest.mark.long
 def test_pinned_page_limit_scales_with_data_size(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -22,6 +22,7 @@ PUT = RequestOp(request_put=RequestOp.Put(key=b"k"))
 
 
 @pytest.mark.parametrize("first", range(0, 2000, 500))
+@pytest.mark.quick_cases(1)
 def test_bytes_are_decoded_as_protobuf_decodes_them(first: int) -> None:
     for number in range(first, first + 500):
         txns.check(Random(number))

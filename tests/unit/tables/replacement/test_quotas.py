@@ -70,6 +70,7 @@ async def test_concurrent_writes_to_two_tables_match_a_model(engine):
     ids=lambda command: Command.CommandType.Name(command.type),
 )
 @pytest.mark.parametrize("resource", ["bytes", "keys"])
+@pytest.mark.quick_cases(2)
 @on_engine
 async def test_each_kind_of_write_is_limited(engine, command, resource):
     await replace(engine, rows(3))

@@ -33,6 +33,7 @@ async def roll_back(engine, revision):
     return await HistoryService(engine).rollback(request, caller())
 
 
+@pytest.mark.quick_cases(1)
 @on_engine
 async def test_random_replacements_match_a_model_and_roll_back(engine, swaps):
     draw, old = random.Random(1), {}
@@ -97,6 +98,7 @@ async def test_new_ttl_is_a_change(engine, swaps):
         (0, {"dry_run": True}, True),
     ],
 )
+@pytest.mark.quick_cases(3)
 @on_engine
 async def test_guard_limits_the_deleted_share(engine, swaps, kept, fields, is_refused):
     await replace(engine, rows(10))
@@ -236,6 +238,7 @@ async def test_large_rollback_discards_an_unfinished_replacement(engine):
     assert pairs(engine) == rows(3)
 
 
+@pytest.mark.long
 @on_engine
 async def test_idle_staged_table_is_deleted(engine):
     await replace(engine, rows(3))
@@ -266,6 +269,7 @@ async def test_idle_staged_table_is_deleted(engine):
         ({"operations": [{"request_delete_range": {"key": b"a", "range_end": b"b"}}]}, "single"),
     ],
 )
+@pytest.mark.quick_cases(2)
 @on_engine
 async def test_invalid_write_creates_no_table(engine, fields, words):
     with pytest.raises(InvalidArgument, match=words):

@@ -14,6 +14,7 @@ from tests.unit.tables.staging.scene import observe
 
 @pytest.mark.parametrize("has_leader", [False, True])
 @pytest.mark.parametrize("purpose", [Purpose.RESTORE, Purpose.REFILL, Purpose.ROLLBACK])
+@pytest.mark.quick_cases(1)
 @on_engine
 async def test_only_restore_and_refill_end_following(engine, monkeypatch, purpose, has_leader):
     replica = await engine.tables.create_followed(TABLE, 0)

@@ -30,7 +30,6 @@ PRECEDENCE = [
 RANKS = {purpose: rank for rank, purposes in enumerate(PRECEDENCE) for purpose in purposes}
 # A rollback's dry run writes no entry, so nothing can interrupt it.
 PAIRS = [pair for pair in product(OPERATIONS, repeat=2) if "RollbackDryRun" not in pair[0]]
-QUICK = set(PAIRS[::16])
 
 
 def test_every_purpose_has_a_policy_and_an_operation():
@@ -124,11 +123,8 @@ async def interrupt(engine, names, entry):
     return True
 
 
-@pytest.mark.parametrize(
-    "names",
-    [pytest.param(pair, marks=[] if pair in QUICK else pytest.mark.long) for pair in PAIRS],
-    ids=" by ".join,
-)
+@pytest.mark.parametrize("names", PAIRS, ids=" by ".join)
+@pytest.mark.quick_cases(3)
 def test_interrupted_operation_has_its_whole_effect_or_none(tmp_path, names):
     async def run(entry):
         print("before entry", entry)

@@ -56,6 +56,7 @@ def is_swap(command):
 
 
 @pytest.mark.parametrize("seed", range(12))
+@pytest.mark.quick_cases(2)
 @on_engine
 async def test_swap_follows_other_writes(engine, seed, monkeypatch):
     monkeypatch.setattr(limits, "replacement_changes_max", 0)
@@ -95,6 +96,7 @@ async def test_keys_are_new_after_a_delete_that_one_entry_cannot_follow(engine, 
     assert min(one.create_revision for one in records) > deleted
 
 
+@pytest.mark.long
 @on_engine
 async def test_dry_runs_run_side_by_side(engine):
     await write(engine, put(b"key"))

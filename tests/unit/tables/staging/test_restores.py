@@ -30,6 +30,7 @@ LATER = {
 
 @pytest.mark.parametrize("when", ["before", "without history", "during the swap"])
 @pytest.mark.parametrize("later", LATER)
+@pytest.mark.quick_cases(4)
 @on_engine
 async def test_holder_loses_its_lease_with_its_lock(engine, later, when):
     commands, remaining = LATER[later]

@@ -65,6 +65,7 @@ async def interrupted(engine, revision, pauses, *commands, **fields):
     return await paused.finish()
 
 
+@pytest.mark.quick_cases(1)
 @on_engine
 async def test_expiry_is_no_conflict(engine, pauses):
     soon_ms, later_ms = now_ms() + 10_000, now_ms() + 2 * HOUR_MS
@@ -91,6 +92,7 @@ async def test_expiry_is_no_conflict(engine, pauses):
 
 
 @pytest.mark.parametrize("force", [False, True])
+@pytest.mark.quick_cases(2)
 @on_engine
 async def test_write_is_a_conflict_unless_forced(engine, pauses, force):
     _, good = await write(engine, put(b"k/busy", b"good"), put(b"k/quiet", b"good"))
@@ -166,6 +168,7 @@ async def test_lock_keeps_its_present_holder(engine, both_sizes):
     assert observe(engine).keys[b"k/job/3"] == holder
 
 
+@pytest.mark.quick_cases(1)
 @on_engine
 async def test_locks_are_neither_the_last_change_nor_a_conflict(engine, pauses):
     await fill(engine)
@@ -186,6 +189,7 @@ async def test_no_lock_key_is_left_without_its_lease(engine, both_sizes):
     assert LOCKS[1] not in keys
 
 
+@pytest.mark.quick_cases(1)
 @on_engine
 async def test_keys_get_a_later_revision_if_writes_reach_the_reserved_one(engine, pauses):
     later_ms = now_ms() + HOUR_MS
@@ -224,6 +228,7 @@ async def test_deletion_is_known_behind_a_swap_of_the_next_table(engine):
 
 @pytest.mark.parametrize("dry_run", [False, True])
 @pytest.mark.parametrize("quotas", [(0, 3), (200, 0)])
+@pytest.mark.quick_cases(2)
 @on_engine
 async def test_dry_run_checks_the_quota_too(engine, both_sizes, dry_run, quotas):
     good = await fill(engine)
