@@ -25,7 +25,6 @@ FINGERPRINT = (
 @pytest.mark.parametrize(
     "first", [*mostly_long(range(1_000_000, 1_000_040, 10)), *mostly_long((-1_000_020, -1_000_010))]
 )
-@pytest.mark.quick_cases(1)
 def test_invariants_hold(first):
     for seed in range(first, first + 10):
         totals = Simulation(seed).run(2_000)
