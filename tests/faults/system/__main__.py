@@ -12,6 +12,7 @@ from pathlib import Path
 
 from tests.faults.system.generator import generate
 from tests.faults.system.operations import OPERATIONS
+from tests.faults.system.player import check_script
 from tests.faults.system.reports import Coverage, Report
 from tests.faults.system.running import Runner
 from tests.faults.system.script import Script
@@ -49,7 +50,10 @@ def parser() -> argparse.ArgumentParser:
 
 def scripts_for(options: argparse.Namespace) -> Iterator[Script]:
     for path in options.scripts:
-        script = Script.parse(path.read_text("utf-8-sig"))
+        try:
+            check_script(script := Script.parse(path.read_text("utf-8-sig")))
+        except (OSError, ValueError) as error:
+            sys.exit(f"{path}: {error}")
         first = script.setup.get("seed", 0)
         yield from map(script.with_seed, range(first, first + (options.seeds or 1)))
     if not options.scripts:

@@ -6,7 +6,7 @@ from random import Random
 from tests.faults.system.daemons.upgrades import with_upgrades
 from tests.faults.system.machines import TOPIC
 from tests.faults.system.operations import OPERATIONS
-from tests.faults.system.operations.registry import TABLE, Actor
+from tests.faults.system.operations.registry import ANYWHERE, FOLLOWER, TABLE, Actor
 from tests.faults.system.script import SETTLE, Script, Step
 from tests.faults.system.tree import CLUSTERS, ETCD_TABLE, LOCAL_TABLE
 
@@ -57,6 +57,10 @@ COMPANIONS = {
     "refill": "produce",
     "promote_member": "add_member",
 }
+SHARES = {Actor.APPLICATION: 1, Actor.OPERATOR: 3, Actor.FAULT: 3}  # in a seed's operations
+# Each seed picks how often a step overlaps the next one, is abandoned, is followed by a pause, and
+# acts on the same cluster as the previous one.
+CHANCES = (0.1, 0.4, 0.8), (0, 0.1, 0.25), (0, 0.03, 0.15), (0, 0.5, 0.9)
 DELAYS_S = 0, 0.001, 0.002, 0.004, 0.007, 0.01, 0.02, 0.03, 0.05, 0.1, 0.5
 
 
@@ -65,7 +69,7 @@ def generate(
 ) -> Script:
     draw = Random(seed)
     names = [name for name, one in OPERATIONS.items() if one.needs != "release"]
-    weights = [2 if OPERATIONS[name].actor is Actor.OPERATOR else 1 for name in names]
+    weights = [SHARES[OPERATIONS[name].actor] * max(OPERATIONS[name].weight, 1) for name in names]
     chosen = ["put", *required, *draw.choices(names, weights, k=draw.choice((4, 6, 9, 14, 30)))]
     chosen += [COMPANIONS[name] for name in chosen if name in COMPANIONS] + ["upgrade"] * bool(
         release
@@ -104,32 +108,27 @@ def choose_setup(draw: Random, needs: set[str]) -> dict:
 
 def choose_steps(draw: Random, names: list[str], setup: dict) -> tuple[Step, ...]:
     main = ETCD_TABLE if setup["etcd"] else "t"
-    tables = [
-        *[main] * 4,
-        *["u"] * draw.randrange(2),
-        *[LOCAL_TABLE] * bool(setup["local"]),
-        *[TOPIC] * bool(setup["kafka"]),
-    ]
+    others = {"u": draw.randrange(2), LOCAL_TABLE: setup["local"], TOPIC: setup["kafka"]}
+    tables = [main] * 4 + [name for name, is_used in others.items() if is_used]
     weights = [OPERATIONS[name].weight * draw.choice((1, 1, 3)) for name in names]
-    overlap, abandon, pause = (
-        draw.choice(shares) for shares in ((0.1, 0.4, 0.8), (0, 0.1, 0.25), (0, 0.05, 0.2))
-    )
-    steps = [Step("put_many", {"table": main, "keys": "a0-b9"}), SETTLE][
-        : draw.choice((0, 1, 2, 2))
-    ]
-    for name in draw.choices(names, weights, k=draw.choice((20, 50, 100))):
-        operation = OPERATIONS[name]
-        drawn = {
-            key: draw.choice(tables if values is TABLE else values)
-            for key, values in operation.choices.items()
-        }
-        arguments = {
-            key: value for key, value in drawn.items() if value != operation.choices[key][0]
-        }
+    overlap, abandon, pause, focus = map(draw.choice, CHANCES)
+    steps = [Step("put_many", {"table": main, "keys": "a0-b9"}), SETTLE]
+    del steps[draw.choice((0, 1, 2, 2)) :]
+    at = "leader"
+    for name in draw.choices(names, weights, k=draw.choice((25, 60, 100, 150))):
+        choices = OPERATIONS[name].choices
+        drawn = {key: draw.choice(tables if one is TABLE else one) for key, one in choices.items()}
+        if (
+            choices["at"] in (ANYWHERE, FOLLOWER)
+            and OPERATIONS[name].actor is not Actor.APPLICATION
+        ):
+            stays = draw.random() < focus and not (at == "leader" and choices["at"] is FOLLOWER)
+            at = drawn["at"] = at if stays else drawn["at"]
+        arguments = {key: value for key, value in drawn.items() if value != choices[key][0]}
         if draw.random() < (0.7 if "s" in drawn and name != "wait" else overlap):
             arguments["next"] = draw.choice(DELAYS_S)
-        if operation.can_be_abandoned and draw.random() < abandon:
+        if OPERATIONS[name].can_be_abandoned and draw.random() < abandon:
             arguments["abandon"] = draw.choice(DELAYS_S[2:])
         steps.append(Step(name, arguments))
-        steps += [Step("wait")] * (draw.random() < pause) + [SETTLE] * (draw.random() < 0.04)
+        steps += [Step("wait")] * (draw.random() < pause) + [SETTLE] * (draw.random() < 0.03)
     return tuple(steps)

@@ -4,6 +4,7 @@ import asyncio
 import traceback
 from itertools import pairwise
 
+from regatta.base import limits
 from regatta_client import RegattaError
 from tests.faults.system import runbook
 from tests.faults.system.invariants import Invariant, Violation
@@ -15,10 +16,28 @@ from tests.faults.system.operations.writes import produce
 from tests.faults.system.reports import Report
 from tests.faults.system.script import SETTLE, Script, Step
 from tests.faults.system.settling import settle, unread_records
+from tests.faults.system.tree import Setup
 from tests.faults.system.world import Refused, World
 
 STEP_S_MAX = 20  # then the next step begins anyway
 END_S_MAX = 200  # for all operations to end, once faults have stopped
+
+
+def check_script(script: Script) -> None:
+    """Raise ValueError for a name that does not exist, or an operation that cannot run."""
+    known = {name: {*one.choices, "next", "abandon"} for name, one in OPERATIONS.items()}
+    known |= {"setup": vars(Setup()), "limits": vars(limits), SETTLE.name: ()}
+    for name, arguments in (
+        Step("setup", script.setup),
+        Step("limits", script.limits),
+        *script.steps,
+    ):
+        if name not in known:
+            raise ValueError(f"unknown operation {name}")
+        if unknown := [one for one in arguments if one not in known[name]]:
+            raise ValueError(f"{name} has no argument {unknown[0]}")
+        if name in OPERATIONS and (needs := OPERATIONS[name].needs) and not script.setup.get(needs):
+            raise ValueError(f"{name} needs {needs} in the setup")
 
 
 class Player:

@@ -41,5 +41,4 @@ class Report:
     summary: str = ""  # of the violation, if any
     details: str = ""
     step_count: int = 0  # that have begun
-    digest: str = ""  # of the trace
     coverage: Coverage = field(default_factory=Coverage)

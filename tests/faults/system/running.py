@@ -6,7 +6,6 @@ library. So a parent loads only what does not depend on either, and forks for ea
 
 import asyncio
 import faulthandler
-import hashlib
 import importlib
 import os
 import pickle
@@ -80,19 +79,16 @@ class Runner:
     def _play(self, script: Script, directory: Path) -> Report:
         from tests.faults.system.player import Player
 
-        player, digest, output = Player(script), hashlib.sha256(), sys.stdout
+        player, output = Player(script), sys.stdout
 
         def trace(text: str) -> None:
-            line = f"{time.time() % 100_000:9.4f} {text.replace(str(directory), '.')}"
-            digest.update(line.encode())
             if self.is_traced:
+                line = f"{time.time() % 100_000:10.4f} {text.replace(str(directory), '.')}"
                 print(line, file=output, flush=True)
 
         parts = directory, BASE_LIMITS | script.limits, player.on_sighting, player.on_crash, trace
         random.seed(script.setup.get("seed", 0))
-        report = (play_on_daemons if self.uses_daemons else play_virtually)(player, parts)
-        report.digest = digest.hexdigest()
-        return report
+        return (play_on_daemons if self.uses_daemons else play_virtually)(player, parts)
 
 
 def play_virtually(player: Any, parts: tuple) -> Report:

@@ -3,6 +3,7 @@
 import time
 from dataclasses import replace
 
+from tests.faults.system.player import check_script
 from tests.faults.system.reports import Report
 from tests.faults.system.running import Runner
 from tests.faults.system.script import Step
@@ -29,6 +30,10 @@ class Shrinker:
         self._best = report
 
     def _fails(self, **changes: object) -> bool:
+        try:
+            check_script(replace(self._script, **changes))
+        except ValueError:
+            return False
         first = self._script.setup.get("seed", 0)
         for seed in range(first, first + self._seeds):
             script = replace(self._script, **changes).with_seed(seed)

@@ -7,8 +7,8 @@ library's codes and texts.
 import asyncio
 import base64
 from collections import deque
-from collections.abc import AsyncIterator, Iterator
-from functools import partialmethod
+from collections.abc import AsyncIterator, Callable, Iterator
+from functools import cache, partialmethod
 from typing import Any, Self
 from urllib.parse import unquote
 
@@ -204,6 +204,8 @@ async def encoded(requests: Any, encode: Any) -> AsyncIterator[bytes]:
 class Channel:
     """A grpc.aio.Channel."""
 
+    note_call: Callable[[str], None]
+
     def __init__(self, target: str, *_: object, **__: object) -> None:
         self.loop = asyncio._get_running_loop() or threads.current().process
         self.calls: dict[Call, None] = {}
@@ -224,6 +226,7 @@ class Channel:
         self, uploads: bool, downloads: bool, path: str, encode: Any = None, decode: Any = None
     ) -> Any:
         def begin(request: Any, timeout: float | None = None, metadata: Any = None) -> Any:
+            Channel.note_call(path)
             fields = [*(metadata or ()), ("user-agent", "grpc-python")]
             if timeout is not None:
                 fields.append(("grpc-timeout", f"{max(int(min(timeout, 99_999) * 1000), 1)}m"))
@@ -267,5 +270,6 @@ class BlockingChannel(Channel):
         return threads.result_of(call.response())
 
 
-def install() -> None:
+def install(trace: Callable[[str], None]) -> None:
+    Channel.note_call = cache(lambda path: trace(f"  first call of {path[1:]}"))
     grpc.aio.insecure_channel, grpc.insecure_channel = Channel, BlockingChannel

@@ -69,7 +69,7 @@ class VirtualMachines(Machines):
         self._nodes: dict[str, Process] = {}
         self._processes: list[Process] = []  # also the dead ones
         self._broker = kafka.install(scheduler)
-        channels.install()
+        channels.install(self.trace)
         ordered_sets.install()
         disks.install(scheduler, self._report)
         observe_recoveries(self._report)

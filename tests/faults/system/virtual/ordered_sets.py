@@ -4,10 +4,11 @@ import importlib
 from collections.abc import Iterable, Iterator, MutableSet
 from typing import Any, Self
 
+from regatta.replication.followed_table import FollowedTable
+
 MODULES = (
     "regatta.etcd.watch",
     "regatta.etcd.watch_hub",
-    "regatta.replication.follower_node",
     "regatta.server.api.router",
     "regatta.server.api.timeouts",
 )
@@ -40,5 +41,6 @@ class OrderedSet(MutableSet):
 
 
 def install() -> None:
+    FollowedTable.__hash__ = lambda table: hash(table.name)
     for name in MODULES:
         importlib.import_module(name).set = OrderedSet
