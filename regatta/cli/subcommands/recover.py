@@ -159,7 +159,7 @@ def print_survivor(survivor: NodeData, node: int) -> None:
 def check_lost(survivor: NodeData, settings: RaftSettings, options: argparse.Namespace) -> None:
     """Raise StartError if the old cluster may still work, or this node lacks data."""
     node, voters = settings.node_id, survivor.voters
-    if not voters:
+    if not voters or any(one.is_missing for one in survivor.tables if not one.name):
         raise StartError(f"node {node} has no cluster data yet", "Recover from another node.")
     if set(voters) == {node}:
         raise StartError(f"node {node} is already the only voter: start it normally", usage=True)
