@@ -24,7 +24,13 @@ from regatta.base.errors import (
 from regatta.cluster.members import member_changes
 from regatta.cluster.members.balance import Balance
 from regatta.cluster.members.members_record import Record, find, read, replace_command
-from regatta.cluster.members.steps import DesiredMembers, Step, desired_members, next_step
+from regatta.cluster.members.steps import (
+    DesiredMembers,
+    Step,
+    desired_members,
+    next_step,
+    next_step_down,
+)
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.opening import nodes_in
 from regatta.cluster.replica.replica import Replica
@@ -320,9 +326,13 @@ class Reconciler:
         if core.applied < self._proposed.get(replica, 0):
             return ""
         can_vote = partial(self._can_vote, replica)
-        step = next_step(self.own.id, core.conf_state, desired, can_vote, self.is_reachable)
+        choose = next_step
+        if replica is self._catalogue and self.is_leaving:
+            # A table that removes this node need not tell it, so it cannot know who has left.
+            choose, desired = next_step_down, desired_members(self.record.members)
+        step = choose(self.own.id, core.conf_state, desired, can_vote, self.is_reachable)
         if step.hands_over:
-            self._driver.transfer(replica, avoid=self._leaving() - desired.voters)
+            self._driver.transfer(replica, avoid=self._leaving())
         elif serving := [node for node in step.dropped if self._driver.conditions.serves(node)]:
             if serving[0] in core.conf_state.voters and not self._has_remaining_service():
                 return "a remaining node to serve clients"

@@ -123,6 +123,21 @@ def next_step(
     return Step(waits_for=reason)
 
 
+def next_step_down(
+    own: int,
+    members: ConfState,
+    desired: DesiredMembers,
+    can_vote: Callable[[int], bool],
+    is_reachable: Callable[[int], bool],
+) -> Step:
+    """Return the next step that lets a remaining node lead instead of *own*. It removes no node."""
+    if any(map(is_reachable, desired.voters.intersection(members.voters))):
+        return Step(hands_over=True)
+    voters = desired.voters.union(members.voters)
+    grown = DesiredMembers(voters, desired.learners.union(members.learners) - voters)
+    return next_step(own, members, grown, can_vote, is_reachable)
+
+
 def _change_voters(
     own: int,
     voters: set[int],
