@@ -20,7 +20,7 @@ from regatta.cluster.peer.identity import Identity, RefusedError, read_handshake
 from regatta.cluster.peer.known import KnownPeers
 from regatta.cluster.peer.link import Link, MessageReceiver
 from regatta.cluster.peer.requests import PeerRequests
-from regatta.pb.peer_pb2 import NO_MEMBER, Handshake, ReplicaSetResponse
+from regatta.pb.peer_pb2 import HAS_FORGOTTEN, NO_MEMBER, Handshake, ReplicaSetResponse
 from regatta.raft import MalformedMessage, Message, MessageType, decode_message
 
 logger = logging.getLogger("regatta.peer")
@@ -162,6 +162,8 @@ class Transport:
         try:
             self._known.check(self.own, handshake)
         except RefusedError as error:
+            if error.kind == HAS_FORGOTTEN:
+                self._note_waiting(handshake)
             if error.kind == NO_MEMBER and handshake.members_as_of > self.own.members_as_of:
                 self._known.newer_caller = (
                     f"node {handshake.node_id} at {printable(handshake.address)}"
@@ -180,6 +182,21 @@ class Transport:
             raise RefusedError(
                 f"another process is running as node {handshake.node_id}: stop one of the two"
             )
+        if handshake.asks_permission:
+            self._note_waiting(handshake)
+
+    def _note_waiting(self, handshake: Handshake) -> None:
+        """Report the version of a member that has not joined, until the members are recorded.
+
+        The first record needs the version of every member, and without it a member that has lost
+        its directories could never be replaced.
+        """
+        if self._known.has_begun or handshake.node_id in self._inbound:
+            return
+        announced = Handshake()
+        announced.CopyFrom(handshake)
+        announced.directory_id = self._known.directories[handshake.node_id]
+        self._replicas.on_handshake(announced)
 
     async def _fetch_members(self, index: int) -> None:
         """Ask all peers for their member lists, because some node has a list as of *index*."""

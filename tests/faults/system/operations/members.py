@@ -29,6 +29,7 @@ from tests.faults.system.world import Refused
 MEMBERS = "regatta.v1.Members"
 MEMBER = 1, 2, 3, 4
 IN_DOUBT_S = 2  # until a request that its client has given up has had its effect
+JOINING_S = 2
 HEALING_S_MAX = 200  # each snapshot can wait a minute for an abandoned restore
 
 
@@ -150,6 +151,10 @@ async def repair_members(world, cluster):
 
 
 async def check_rejected(world, cluster, node):
+    """Restart a broken node while all others are up, and check that it serves nobody."""
+    cluster.kill(node)
+    cluster.start(node)
+    await asyncio.sleep(JOINING_S)
     if node.is_known:
         async with world.client(cluster, 1 + cluster.nodes.index(node)) as client:
             with suppress(RegattaError):
