@@ -6,6 +6,7 @@ from regatta.base import clock
 from regatta.pb.mvcc_pb2 import Command, StoredKeyValue
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.storage._read_snapshot import ReadSnapshot
+from tests.faults.system.machines import PARTITIONS
 from tests.faults.system.states import GONE, Options, Record, Sighting, State
 
 ALL_KEYS = RangeRequest(key=b"\0", range_end=b"\0")
@@ -51,7 +52,11 @@ def state_of(snapshot: ReadSnapshot, table) -> State:
         options=Options(*table.meta.options),
         revision=upstream.revision if upstream and not upstream.was_own else table.local_revision,
         incarnation=table.incarnation,
-        offsets={one.partition: one.next for one in snapshot.positions(table.group)},
+        offsets={
+            one.partition: one.next
+            for one in snapshot.positions(table.group)
+            if one.partition < PARTITIONS  # librdkafka's mock broker has further, empty ones
+        },
         is_closed=bool(table.closed_index),
         is_followed=bool(upstream),
         is_held=bool(upstream and upstream.is_held),

@@ -8,6 +8,7 @@ import signal
 import socket
 import subprocess
 import sys
+import traceback
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -88,10 +89,10 @@ class Process:
                 return
             except ConnectionResetError:  # it has left a request unread; its messages follow
                 continue
-            if message:
-                self._handle(*pickle.loads(message))
-            else:
-                self._end()
+            try:
+                self._handle(*pickle.loads(message)) if message else self._end()
+            except Exception:  # the event loop would only log it
+                self._machines.on_crash(traceback.format_exc())
 
     def _handle(self, kind: str, content: Any) -> None:
         match kind:

@@ -56,5 +56,6 @@ def with_upgrades(script: Script) -> Script:
     for cluster in CLUSTERS:
         for node in range(1, script.setup.get(cluster, 0) + 1):  # added nodes are never older
             upgrade = Step("upgrade", {"at": cluster, "node": node})
-            mixed.insert(draw.randint(len(mixed) // 2, len(mixed)), upgrade)
+            index = draw.randint(len(mixed) // 2, len(mixed))
+            mixed[index:index] = upgrade, Step("wait")  # or else the next steps are only refused
     return replace(script, steps=(*mixed, SETTLE, *postponed, *script.steps[half:]))
