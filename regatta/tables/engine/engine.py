@@ -381,6 +381,13 @@ class Engine:
         await self.tables.look_up_all()  # a node that lags may not know all tables
         encoded = reset_command()
         tables = self.tables.intact | self.tables.damaged
+        if any(map(self.tables.is_changing_role, tables)):
+            raise Unavailable(
+                "a switchover or a promotion is under way, and no table was reset: retry at the "
+                "leader cluster",
+                reason=Reason.ROLE_CHANGED,
+                outcome=Outcome.NOT_APPLIED,
+            )
         groups = [group for name, group in tables.items() if not self.tables.is_followed(name)]
         self.tables.emptied_log.info(
             "%s requested a reset, tables to empty: %d", client_name(client), len(groups)

@@ -147,6 +147,12 @@ class Tables:
         """Return whether a table is still followed, although this cluster has no leader cluster."""
         return self.is_followed(name) and self._policy.accepts_writes(name)
 
+    def is_changing_role(self, name: bytes) -> bool:
+        """Return whether a table is about to follow a leader cluster, or to accept writes."""
+        return self.is_followed(name) and (
+            name in self.surrendered or self._policy.is_starting_writes
+        )
+
     def stored_states(self) -> list[TableState]:
         """Return the state of every table. Raises DataLoss and ResourceExhausted."""
         with ReadSnapshot(self._stores.data) as snapshot:
