@@ -181,15 +181,25 @@ class BackupReader:
 
     def _at_revision(self, name: str, revision: int) -> RestorePoint:
         """Return the point in the newest chain that covers a revision."""
-        nearest = None  # the newest chain that begins at or before the revision
+        nearest, last = None, 0  # of the chains before the revision, the one that ends last
+        later = []  # where the chains after it begin
         for choice in self._chains(name):
             ends = [end.revision for end in choice[1].ends if end.revision]
-            if ends and ends[0] <= revision:
-                if revision <= ends[-1]:
-                    return self._point(choice, revision)
-                nearest = nearest or choice
-        # This fails, and tells what the chain covers.
-        return self._point(nearest or self._oldest(name), revision)
+            if not ends or revision < ends[0]:
+                later += ends[:1]
+            elif revision <= ends[-1]:
+                return self._point(choice, revision)
+            elif ends[-1] > last:
+                nearest, last = choice, ends[-1]
+        try:  # this fails, and tells what the chain covers
+            return self._point(nearest or self._oldest(name), revision)
+        except ValueError as error:
+            if not (last and later):
+                raise
+            raise ValueError(
+                f"{error}, and the next full backup has revision {min(later)}: restore to "
+                f"revision {last} for the last saved state before it"
+            ) from None
 
     def _point(self, choice: Choice, to: int | datetime | None) -> RestorePoint:
         backup, table = choice

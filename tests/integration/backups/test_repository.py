@@ -161,6 +161,7 @@ def test_time_or_revision_selects_the_backup(site: BackupSite) -> None:
             times[value] = now_flag()
             site.succeed("get", "t", "key")
         site.back_up("--incremental")
+        table.put("key", "never saved")
         table.put("key", "never saved on its own")
         times[f"after {value}"] = now_flag()
     for value in "abcd":
@@ -173,6 +174,7 @@ def test_time_or_revision_selects_the_backup(site: BackupSite) -> None:
         (times["after d"], "covers only"),
         (too_early, "is as old as"),
         ("--to=999999", "covers only"),
+        (f"--to={revisions['b'] + 1}", f"restore to revision {revisions['b']} for the last saved"),
         ("--table=x", "has no table x"),
     ):
         assert problem in failure(site.run("restore", site.url, flag))[1]
