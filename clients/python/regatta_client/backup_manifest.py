@@ -7,7 +7,6 @@ last and replaced atomically, so the files that it lists are always complete.
 import json
 import re
 import secrets
-import time
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
@@ -105,7 +104,7 @@ def decode(manifest: bytes, folder: str, location: object) -> StoredBackup:
 
 def now() -> str:
     """Return the current time in the manifest's format."""
-    return datetime.fromtimestamp(time.time(), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return datetime.fromtimestamp(now_ms() / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def in_folder(folder: str, name: str) -> str:
