@@ -3,6 +3,7 @@
 import asyncio
 import logging
 
+from regatta.base import clock, limits
 from regatta.base.errors import OutOfRange
 from regatta.base.printable import table_name
 from regatta.replication.follower_node import Follower
@@ -49,12 +50,25 @@ class Copier:
                 self._restarted.add(name)
                 raise
             self._restarted.discard(name)
+        await self._check_not_behind(name, last.position.revision)
         await asyncio.sleep(follower.delay_of(name) - last.unchanged_ms / 1000)
         await copy.finish(last)
         log.info(
             "copied table %s from %s, which sent %d bytes",
             *(table_name(name), follower.link.address, copy.byte_count),
         )
+
+    async def _check_not_behind(self, name: bytes, copied: int) -> None:
+        """Raise HistoryMismatch if a copy is older than the table, and its sender does not lag."""
+        follower = self._follower
+        table, asked_s = follower.tables[name], clock.monotonic()
+        upstream = table.origin()[0]
+        if upstream is None or upstream.has_diverged or copied >= upstream.revision:
+            return
+        await asyncio.sleep(limits.leader_wait_s)
+        is_current = min(follower.heard_s, table.above.as_of_s) > asked_s
+        if is_current and 0 < table.lag.leader_revision < upstream.revision:
+            raise HistoryMismatch(f"the leader has only revision {table.lag.leader_revision}")
 
     async def _rewind(self, replica: Replica, name: bytes) -> bool:
         """Return True if a table has diverged, and could be rewound without a copy."""

@@ -172,6 +172,8 @@ class FollowedTable:
             table = snapshot.find(self.name)
             staged = snapshot.restoring(table.group) if table else None
         self.upstream = upstream = table.meta.upstream if table else None
+        if table and table.meta.options != self.leader_options:
+            self._options_set_in = None  # an earlier proposal may have come late
         self.revision = newest_revision(table) if table and upstream else 0
         self.applied_index = table.applied_index if table else 0
         is_sound = upstream is not None and not upstream.has_diverged
@@ -237,10 +239,12 @@ class FollowedTable:
         """Return why the table is not being followed, or an empty string."""
         if self._is_local:
             return IS_LOCAL
+        if is_rewinding(upstream):
+            is_gone = self.gone_s is not None
+            obstacle = f"{GONE}: delete it here" if is_gone else self.above.problem or self._problem
+            return f"it {REWINDING}" + f": {obstacle}" * bool(obstacle)
         if reason := stop_reason(upstream):
-            return f"it {reason}" + f": {self._problem}" * bool(
-                is_rewinding(upstream) and self._problem
-            )
+            return f"it {reason}"
         if self.difference:
             return f"it {DIFFERS.format(self.difference)}"
         if not is_connected:

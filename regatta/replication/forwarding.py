@@ -152,8 +152,7 @@ class UpstreamWriter:
             )
         self._follower.poller.hurry(name)
         try:
-            async with asyncio.timeout_at(end_s):
-                await self.wait(name, revision)
+            await self._wait_while_followed(name, revision, end_s)
         except TimeoutError:
             raise DeadlineExceeded(
                 f"the write has taken effect at the leader as revision {revision}, but was not "
@@ -192,6 +191,20 @@ class UpstreamWriter:
                         await self.check(name)
                 except (TimeoutError, RegattaError):
                     raise error from None
+
+    async def _wait_while_followed(self, name: bytes, revision: int, end_s: float) -> None:
+        """Like `wait`, but raise TimeoutError at *end_s*, or soon after the table has stopped."""
+        follower, loop = self._follower, asyncio.get_running_loop()
+        while True:
+            until_s = min(end_s, loop.time() + limits.write_timeout_s)
+            try:
+                async with asyncio.timeout_at(until_s):
+                    return await self.wait(name, revision)
+            except TimeoutError:
+                shortfall = follower.shortfall(name)
+                is_coming = name in follower.lagging_names and not shortfall.problem
+                if until_s == end_s or not is_coming:
+                    raise
 
     async def wait(self, name: bytes, revision: int) -> None:
         """Wait until this node has a revision of a table, unless it will never receive it."""

@@ -181,13 +181,15 @@ def wait_until_rewound(client: "Client", tables: Sequence[str]) -> None:
         waiting = [one for one in status.tables if one.name in names and one.has_diverged]
         if not waiting:
             return
-        if not status.problem:
+        is_offered = any(one.leader_revision for one in waiting)
+        if is_offered and not status.problem:
             connected_s = now_s
             if now_s > checked_s + recheck_s:
                 check_not_diverged_again(client, names)
                 checked_s = clock.monotonic()
         elif now_s > connected_s + stuck_s_max:
-            problem = f"the rewind waits for the leader cluster: {status.problem}"
+            cause = status.problem or f"table {printable(waiting[0].name)}: {waiting[0].waits_for}"
+            problem = f"the rewind waits for the leader cluster: {cause}"
             raise StartError(problem, "It continues by itself: see `regatta replication status`.")
         news = {f"{one.name}: {with_connection(one.waits_for)}" for one in waiting} - told
         if now_s > begun_s + 2 and len(told) < 2 * len(names):

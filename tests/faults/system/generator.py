@@ -1,6 +1,6 @@
 """Turns a seed into a script, with tiny thresholds and a random subset of the operations."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from random import Random
 
 from tests.faults.system.daemons.upgrades import with_upgrades
@@ -31,7 +31,7 @@ LIMITS = {
     "searched_entries_max": (8,),
     "watch_entries_bytes_max": (100,),
     "copy_entries_bytes_max": (200,),
-    "copy_bytes_per_second": (2_000, 20_000),
+    "copy_bytes_per_second": (1_000, 20_000),
     "compared_part_bytes": (200,),
     "backup_piece_bytes": (50, 200),
     "backup_pieces_together": (1, 2),
@@ -46,17 +46,27 @@ FLAGS = (
     {"history.retention": "2s"},
     {"raft.compare-interval": "5s"},
 )
-# The first operation of each pair is of little use without the second.
-COMPANIONS = {
-    "undelete": "drop",
-    "release": "hold",
-    "hold": "release",
-    "verify": "backup",
-    "rewind": "promote",
-    "adopt": "lose_volume",
-    "refill": "produce",
-    "promote_member": "add_member",
+# Half of the time, these steps precede an operation that would otherwise have nothing to do.
+PREPARATIONS = {
+    "undelete": ["drop"],
+    "release": ["hold", "put at=leader node=0"],
+    "verify": ["backup"],
+    "refill": ["produce"],
+    "promote_member": ["add_member learner=1"],
 }
+# The first operation of each pair is of little use without the second.
+COMPANIONS = {"hold": "release", "rewind": "promote", "adopt": "lose_volume"}
+# Some seeds begin one of these long operations wherever the operator is about to act.
+BACKGROUNDS = (
+    *["recopy"] * 4,
+    "backup",
+    "backup",
+    "replace",
+    "sync",
+    "restore",
+    "rollback",
+    "mirror",
+)
 SHARES = {Actor.APPLICATION: 1, Actor.OPERATOR: 3, Actor.FAULT: 3}  # in a seed's operations
 # Each seed picks how often a step overlaps the next one, is abandoned, is followed by a pause, and
 # acts on the same cluster as the previous one.
@@ -71,26 +81,22 @@ def generate(
     names = [name for name, one in OPERATIONS.items() if one.needs != "release"]
     weights = [SHARES[OPERATIONS[name].actor] * max(OPERATIONS[name].weight, 1) for name in names]
     chosen = ["put", *required, *draw.choices(names, weights, k=draw.choice((4, 6, 9, 14, 30)))]
-    chosen += [COMPANIONS[name] for name in chosen if name in COMPANIONS] + ["upgrade"] * bool(
-        release
-    )
-    chosen = [name for name in chosen if name not in omitted]
+    chosen += [COMPANIONS[name] for name in chosen if name in COMPANIONS]
+    chosen = list(dict.fromkeys(chosen + ["upgrade"] * bool(release)))
     setup = choose_setup(draw, {OPERATIONS[name].needs for name in chosen})
-    script = Script(
-        setup={
-            name: value
-            for name, value in {"seed": seed, **setup, "release": release}.items()
-            if value
-        },
-        limits={
-            name: draw.choice(values) for name, values in LIMITS.items() if draw.random() < 0.5
-        },
-        flags={
-            name: value for group in FLAGS if draw.random() < 0.4 for name, value in group.items()
-        },
-        steps=choose_steps(draw, list(dict.fromkeys(chosen)), setup),
+    limits = {name: draw.choice(values) for name, values in LIMITS.items() if draw.random() < 0.5}
+    flags = {name: value for one in FLAGS if draw.random() < 0.4 for name, value in one.items()}
+    background = draw.choice(BACKGROUNDS) * (draw.random() < 0.45)
+    if background == "recopy":  # a snapshot transfer needs several nodes, chunks and moments
+        setup["region" if "region" in setup else "hub"] = 3
+        limits |= {name: LIMITS[name][0] for name in ("page_bytes_max", "copy_bytes_per_second")}
+    steps = StepChooser(draw, chosen, setup, background).steps()
+    setup = {
+        name: value for name, value in {"seed": seed, **setup, "release": release}.items() if value
+    }
+    return with_upgrades(
+        Script(setup, limits, flags, tuple(one for one in steps if one.name not in omitted))
     )
-    return with_upgrades(script)
 
 
 def choose_setup(draw: Random, needs: set[str]) -> dict:
@@ -106,29 +112,55 @@ def choose_setup(draw: Random, needs: set[str]) -> dict:
     }
 
 
-def choose_steps(draw: Random, names: list[str], setup: dict) -> tuple[Step, ...]:
-    main = ETCD_TABLE if setup["etcd"] else "t"
-    others = {"u": draw.randrange(2), LOCAL_TABLE: setup["local"], TOPIC: setup["kafka"]}
-    tables = [main] * 4 + [name for name, is_used in others.items() if is_used]
-    weights = [OPERATIONS[name].weight * draw.choice((1, 1, 3)) for name in names]
-    overlap, abandon, pause, focus = map(draw.choice, CHANCES)
-    steps = [Step("put_many", {"table": main, "keys": "a0-b9"}), SETTLE]
-    del steps[draw.choice((0, 1, 2, 2)) :]
-    at = "leader"
-    for name in draw.choices(names, weights, k=draw.choice((25, 60, 100, 150))):
-        choices = OPERATIONS[name].choices
-        drawn = {key: draw.choice(tables if one is TABLE else one) for key, one in choices.items()}
-        if (
-            choices["at"] in (ANYWHERE, FOLLOWER)
-            and OPERATIONS[name].actor is not Actor.APPLICATION
-        ):
-            stays = draw.random() < focus and not (at == "leader" and choices["at"] is FOLLOWER)
-            at = drawn["at"] = at if stays else drawn["at"]
-        arguments = {key: value for key, value in drawn.items() if value != choices[key][0]}
-        if draw.random() < (0.7 if "s" in drawn and name != "wait" else overlap):
-            arguments["next"] = draw.choice(DELAYS_S)
-        if OPERATIONS[name].can_be_abandoned and draw.random() < abandon:
-            arguments["abandon"] = draw.choice(DELAYS_S[2:])
-        steps.append(Step(name, arguments))
-        steps += [Step("wait")] * (draw.random() < pause) + [SETTLE] * (draw.random() < 0.03)
-    return tuple(steps)
+class StepChooser:
+    def __init__(self, draw: Random, names: list[str], setup: dict, background: str) -> None:
+        self._draw, self._names, self._background = draw, names, background
+        others = {"u": draw.randrange(2), LOCAL_TABLE: setup["local"], TOPIC: setup["kafka"]}
+        self._tables = [ETCD_TABLE if setup["etcd"] else "t"] * 4 + list(filter(others.get, others))
+        self._overlap, self._abandon, self._pause, self._focus = map(draw.choice, CHANCES)
+        self._at = "leader"
+
+    def steps(self) -> Iterator[Step]:
+        draw = self._draw
+        filling = Step("put_many", {"table": self._tables[0], "keys": "a0-b9"})
+        yield from (filling, SETTLE)[: draw.choice((0, 1, 2, 2, 2, 2))]
+        weights = [OPERATIONS[name].weight * draw.choice((1, 1, 3)) for name in self._names]
+        for name in draw.choices(self._names, weights, k=draw.choice((25, 50, 80, 120))):
+            arguments = self._arguments(name, self._place(name))
+            place = {key: arguments[key] for key in ("at", "table") if key in arguments}
+            for first in map(Step.parse, PREPARATIONS.get(name, []) * self._chance(0.5)):
+                yield step_of(first.name, self._arguments(first.name, place | first.arguments))
+            if self._background and OPERATIONS[name].actor is Actor.OPERATOR and self._chance(0.6):
+                yield self._timed(self._background, self._arguments(self._background, place), 1)
+            lasts = "s" in arguments and name != "wait"
+            yield self._timed(name, arguments, 0.7 if lasts else self._overlap)
+            yield from [Step("wait")] * self._chance(self._pause) + [SETTLE] * self._chance(0.03)
+
+    def _chance(self, share: float) -> bool:
+        return self._draw.random() < share
+
+    def _place(self, name: str) -> dict:
+        places = OPERATIONS[name].choices["at"]
+        if places not in (ANYWHERE, FOLLOWER) or OPERATIONS[name].actor is Actor.APPLICATION:
+            return {}
+        if not self._chance(self._focus) or (self._at == "leader" and places is FOLLOWER):
+            self._at = self._draw.choice(places)
+        return {"at": self._at}
+
+    def _arguments(self, name: str, given: dict) -> dict:
+        return {
+            key: given.get(key, self._draw.choice(self._tables if values is TABLE else values))
+            for key, values in OPERATIONS[name].choices.items()
+        }
+
+    def _timed(self, name: str, arguments: dict, overlap: float) -> Step:
+        if self._chance(overlap):
+            arguments["next"] = self._draw.choice(DELAYS_S)
+        if OPERATIONS[name].can_be_abandoned and self._chance(self._abandon):
+            arguments["abandon"] = self._draw.choice(DELAYS_S[2:])
+        return step_of(name, arguments)
+
+
+def step_of(name: str, arguments: dict) -> Step:
+    defaults = {key: values[0] for key, values in OPERATIONS[name].choices.items()}
+    return Step(name, {key: one for key, one in arguments.items() if one != defaults.get(key)})

@@ -13,6 +13,7 @@ from tests.faults.system.operations import backups, writes
 from tests.faults.system.operations.members import repair_members
 from tests.faults.system.operations.readers import Readers
 from tests.faults.system.operations.registry import Place
+from tests.faults.system.saved_files import check_saved_files
 from tests.faults.system.tree import PROBE_TABLE
 from tests.faults.system.world import World
 
@@ -42,6 +43,7 @@ async def settle(world: World) -> None:
         Invariant.HEALTH, "a reader does not catch up", partial(lagging_readers, world)
     )
     check_nothing_lost(world)
+    check_saved_files(world)
     for point in world.part(backups.Backups).points:
         if point.was_restored_after != point.location.ended_count:
             await backups.check_restorable(world, point)

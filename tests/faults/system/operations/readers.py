@@ -248,7 +248,9 @@ async def etcd_watch(place, prefix):
         nonlocal revision, lost_disks
         if not revision or lost_disks != place.world.ledger.lost_disk_count:
             lost_disks, revision = place.world.ledger.lost_disk_count, 0
-            listed = await rpc.call(etcd.address(place), f"{etcd.KV}/Range", **keys)
+            listed = await rpc.call(
+                etcd.address(place), f"{etcd.KV}/Range", serializable=True, **keys
+            )
             reader.start_over({one.key: one.value for one in listed.kvs})
             reader.reach(revision := listed.header.revision)
         request = {"start_revision": revision + 1, **keys}
