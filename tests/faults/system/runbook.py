@@ -91,10 +91,10 @@ class Survey:
         return found
 
     def has_stray_consumer(self, cluster: Cluster) -> bool:
-        """Return whether a former leader still consumes its topic, whose table could become local."""
+        """Return whether a cluster has consumed its topic after it was replaced, or still does."""
         return (
             cluster.consumes
-            and cluster is not self.leader
+            and (cluster is not self.leader or TOPIC in self.statuses[cluster][0].local_tables)
             and not self.world.is_local(cluster.name, TOPIC)
         )
 

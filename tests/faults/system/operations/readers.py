@@ -2,7 +2,7 @@
 
 import asyncio
 from contextlib import suppress
-from itertools import groupby
+from itertools import groupby, product, starmap
 
 from regatta_client import AsyncClient, NotFound, RegattaError, Snapshot
 from tests.faults.system.invariants import Invariant
@@ -137,7 +137,7 @@ class Reader:
             versions_with(self.place, self.kind, revision, self.prefix, self.values),
         )
         Invariant.AGREEMENT.check(
-            not earlier or any(self._follows(earlier, one) for one in self._versions),
+            not earlier or any(starmap(self._follows, product(earlier, self._versions))),
             f"{self.kind} has skipped a change",
             *(
                 f"table {self.place.table} in {self.place.cluster.name}",
@@ -146,7 +146,7 @@ class Reader:
         )
 
     def _follows(self, earlier, version):
-        old, revision = earlier[0].state.values(self.prefix), earlier[0].state.revision
+        old, revision = earlier.state.values(self.prefix), earlier.state.revision
         skipped = [one for one in list(version.lineage())[1:] if one.state.revision > revision]
         return all(one.state.values(self.prefix) == old for one in skipped)
 
