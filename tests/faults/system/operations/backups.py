@@ -27,6 +27,7 @@ from tests.faults.system.world import Refused
 MAINTENANCE = "maintenance.v1.Maintenance"
 LOCATION = "own", "own", "own", "shared"
 WAYS = "end", "inside", "time"  # of naming a restore point
+RECHECKED = 0.1  # the share of known states that each settling restores again
 
 
 class Backups:
@@ -168,6 +169,11 @@ async def check_restorable(world, point, way=""):
     """Restore a point in the spare cluster: at first its end, and later in any way."""
     spare, name, location = await world.spare(), f"copy-{world.number()}", point.location
     if point not in world.part(Backups).points:
+        return
+    is_repeated = (
+        point is not [one for one in point.chain.points if one.revision == point.revision][-1]
+    )
+    if not way and (is_repeated or point.was_restored_after >= 0) and random.random() > RECHECKED:
         return
     way = way or ("end" if point.was_restored_after < 0 else random.choice(WAYS))
     selection, runs, begun_ms = Selection(point, way), location.ended_count, now_ms()
