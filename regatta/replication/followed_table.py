@@ -278,7 +278,7 @@ class FollowedTable:
         replica = tables.intact.get(self.name)
         leads = replica is not None and replica.leads and self.name in tables.followed
         if replica is not self._replica or (replica is not None and not leads):
-            self._replica, self.difference = replica, ""
+            self._replica, self.difference, self._problem = replica, "", ""
             self.stop()
         if replica is not None and leads and self._options_set_in is not replica:
             self._copy_options(replica)

@@ -252,8 +252,11 @@ class Ledger:
             self.shown[cluster, table].append(self.head(cluster, table))
 
     def forfeit_table(self, cluster: str, table: str) -> None:
+        """Give up the versions that no other cluster has."""
+        others = [self.head(one, table).version for one in list(self.logs) if one != cluster]
+        kept = {version for head in others for version in head.lineage()}
         for version in self.head(cluster, table).version.lineage():
-            version.is_forfeited = True
+            version.is_forfeited |= version not in kept
 
 
 class Window:

@@ -102,12 +102,14 @@ class Survey:
         """Return the copies of tables that the leader may have lost together with its disks."""
         ledger = self.world.ledger
         heads = {
-            table: ledger.head(cluster.name, table) for table in self.world.tables if ledger.forks
+            table: ledger.head(cluster.name, table)
+            for table in self.world.tables
+            if ledger.replaying
         }
         return [
             table
             for table, head in heads.items()
-            if head.state.is_followed and head.version.is_forfeited and not self._exists(table)
+            if head.state.is_followed and not self._exists(table)
         ]
 
     @property

@@ -109,7 +109,10 @@ def check_nothing_lost(world: World) -> None:
     }
     for table, versions in world.ledger.versions.items():
         head = world.ledger.head(world.cluster("leader", table).name, table).version
-        kept, parents = set(head.lineage()), {one.parent for one in versions}
+        kept, parents = (
+            set(head.lineage()),
+            {one.parent for one in versions if not one.is_forfeited},
+        )
         survivors = {pair for one in kept for pair in one.state.values().items()}
         for tip in (one for one in versions if one not in kept and one not in parents):
             for version in tip.lineage():
