@@ -20,6 +20,8 @@ from regatta_client import (
     RegattaError,
     ResourceExhausted,
     Unavailable,
+    dialer,
+    settings,
 )
 from testing.daemon import Daemon
 from testing.nodes import cluster
@@ -220,7 +222,7 @@ def test_write_refused_by_haproxy_after_forwarding_is_not_resent(
 
 @needs(Nginx)
 def test_write_burst_survives_request_limit_per_connection(
-    node: Daemon, db: Client, tmp_path: Path
+    node: Daemon, db: Client, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def count() -> list[int]:
         async with AsyncClient(**proxy.client_options(), timeout_s=TIMEOUT_S) as db:
@@ -229,6 +231,9 @@ def test_write_burst_survives_request_limit_per_connection(
     proxy = Nginx(tmp_path, [node])
     # A busy machine needs longer for the handshakes of 128 concurrent calls.
     proxy.configuration = proxy.configuration.replace("grpc_connect_timeout 3s;", "")
+    # The client's next connection waits in nginx behind these handshakes.
+    for module in (dialer, settings):
+        monkeypatch.setattr(module, "connect_timeout_s", TIMEOUT_S)
     # Far below the default of 1,000, so that calls meet several GOAWAYs in a row.
     proxy.configuration += "keepalive_requests 140;"
     with proxy:
