@@ -17,6 +17,7 @@ from testing.nodes import set_members
 from testing.prerequisites import can_trace
 from testing.waiting import wait_until
 from tests.integration.daemon.maintenance import Maintenance
+from tests.integration.daemon.scrape import scrape
 from tests.integration.kafka.faults import (
     ForeignMember,
     Outcome,
@@ -183,25 +184,29 @@ def test_daemon_paused_past_session_timeout_applies_each_record_once(
     broker.create_topic(topic, 12)
     scene = Scene(broker, daemon_of([topic]), account)
     scene.daemon.start()
-    lose_partitions(scene, topic)
+    for _ in range(LOSS_COUNT):
+        lose_partitions(scene, topic)
     note = f"{LOSS_COUNT} times, until the group had given all 12 partitions to another member"
     report(scene.judge("daemon paused for longer than its session timeout", topic, note))
 
 
 @long_form
+@pytest.mark.timeout(900)
 def test_losing_partitions_with_batches_in_flight_applies_each_record_once(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 12)
     scene = Scene(broker, slow(daemon_of([topic])), account)
     scene.daemon.start()
-    lose_partitions(scene, topic)
+    lose_batches_in_flight(scene, topic)
     refused_count = scene.daemon.stderr.count("another batch came first")
+    assert refused_count
     note = f"every sync took a second longer; stale batches were rejected {refused_count} times"
     report(scene.judge("partitions lost with batches in flight", topic, note))
 
 
 @long_form
+@pytest.mark.timeout(900)
 def test_records_are_duplicated_without_position_check(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account
 ) -> None:
@@ -212,7 +217,7 @@ def test_records_are_duplicated_without_position_check(
         *running_from(without_position_check()),
     )
     scene.daemon.start()
-    lose_partitions(scene, topic)
+    lose_batches_in_flight(scene, topic)
     with pytest.raises(AssertionError, match=r"keys differ|[1-9]\d* (lost|duplicated)") as caught:
         scene.judge("control", topic, "")
     print(caught.value)
@@ -228,19 +233,32 @@ def slow(daemon: TopicDaemon) -> TopicDaemon:
     return daemon
 
 
+def read_count(scene: Scene) -> float:
+    """Return how many records the daemon has put into batches."""
+    metrics, name = scrape(scene.daemon), "kafka_reader_message_count"
+    return sum(metrics(name, **labels) for labels in metrics.labels(name))
+
+
 def lose_partitions(scene: Scene, topic: str) -> None:
     """Pause the daemon under load until another member has taken over its partitions."""
-    daemon = scene.daemon
+    daemon, before = scene.daemon, read_count(scene)
     with Stream(Writer(scene.broker.address, scene.account), topic, 12, 20_000):
-        for _ in range(LOSS_COUNT):
-            daemon.wait_until_assigned()
+        wait_until(lambda: read_count(scene) >= before + 10_000, "records to flow")
+        os.kill(daemon.process_id, signal.SIGSTOP)
+        with ForeignMember(scene.broker.address, daemon.group_id, topic) as foreigner:
+            wait_until(lambda: foreigner.partition_count_max == 12, "a full takeover")
+            os.kill(daemon.process_id, signal.SIGCONT)
             time.sleep(0.5)
-            with ForeignMember(scene.broker.address, daemon.group_id, topic) as foreigner:
-                os.kill(daemon.process_id, signal.SIGSTOP)
-                wait_until(lambda f=foreigner: f.partition_count_max == 12, "a full takeover")  # type: ignore[misc]
-                os.kill(daemon.process_id, signal.SIGCONT)
-                time.sleep(0.5)
     scene.wait_until_consumed(topic)
+
+
+def lose_batches_in_flight(scene: Scene, topic: str) -> None:
+    """Lose the partitions until the daemon has read records again that were still in flight."""
+    for count in range(1, 4 * LOSS_COUNT):
+        lose_partitions(scene, topic)
+        if count >= LOSS_COUNT and read_count(scene) > len(scene.account.of(topic)):
+            return
+    pytest.fail("all batches were applied before the partitions came back")
 
 
 def test_compacted_topic_with_tombstones_is_consumed(
