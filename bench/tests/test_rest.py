@@ -1,5 +1,6 @@
 """Tests that bench/load/rest.py runs, detects wrong responses and judges its goals."""
 
+import os
 import subprocess
 import sys
 from dataclasses import replace
@@ -27,6 +28,7 @@ def results(requests: int, client_cpu_s: float = 0.5) -> list[Result]:
 
 
 @needs_h2load
+@pytest.mark.skipif(not os.sched_getaffinity(0) >= {0, 1}, reason="needs two cores")
 @pytest.mark.long
 def test_every_request_prints_row() -> None:
     command = [sys.executable, "-m", "bench.load.rest", "--rounds=1", "--seconds=0.3"]
