@@ -13,6 +13,7 @@ certificate = fixtures.certificate
 stopped_daemon, daemon = fixtures.stopped_daemon, fixtures.daemon
 
 
+@pytest.hookimpl(tryfirst=True)  # or the names of the cases would depend on pytest's arguments
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """Run each test with and without the compiled modules, unless its module defines ONE_WAY."""
     if not hasattr(metafunc.module, "ONE_WAY"):
