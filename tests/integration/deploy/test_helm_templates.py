@@ -103,6 +103,7 @@ def test_schema_has_every_value() -> None:
 
 @needs_helm
 @pytest.mark.parametrize("values", [{}, EVERYTHING, PLAINTEXT, {**NAMED, "maintenance": True}])
+@pytest.mark.quick_cases(1)
 def test_lint_passes(values: Object) -> None:
     done = helm(values, "lint", "--strict")
     assert done.returncode == 0, done.stdout + done.stderr
@@ -122,6 +123,7 @@ def test_node_accepts_all_features_together(tmp_path: Path) -> None:
 
 
 @needs_helm
+@pytest.mark.long
 def test_node_accepts_plaintext(tmp_path: Path) -> None:
     settings = settings_of(PLAINTEXT, tmp_path)
     assert (settings.warnings, settings.api.address.encrypted) == ((), False)
@@ -129,6 +131,7 @@ def test_node_accepts_plaintext(tmp_path: Path) -> None:
 
 
 @needs_helm
+@pytest.mark.long
 def test_commands_of_jobs_parse() -> None:
     jobs = [*rendered(EVERYTHING, "Job"), rendered(EVERYTHING, "CronJob")[0]["spec"]["jobTemplate"]]
     assert len(jobs) == 3
@@ -150,6 +153,7 @@ def test_pods_do_not_depend_on_replicas() -> None:
     ("values", "is_verified", "size"),
     [({}, False, "256Mi"), ({"verify": True, "tmpSize": "20Gi"}, True, "20Gi")],
 )
+@pytest.mark.long
 def test_scheduled_backup_is_verified_on_request(values, is_verified, size):
     backup = {"enabled": True, "url": "s3://b/p", **values}
     (job,) = rendered({**NAMED, "backup": backup}, "CronJob")
@@ -215,6 +219,7 @@ def test_alerts_are_valid_and_select_only_this_release(tmp_path: Path) -> None:
         ({"fullnameOverride": "x" * 44}, "at most 43"),
     ],
 )
+@pytest.mark.quick_cases(2)
 def test_invalid_values_are_rejected(values: Object, problem: str) -> None:
     done = helm({"certManager": {"enabled": True}, **values})
     assert done.returncode == 1
