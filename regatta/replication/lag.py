@@ -54,6 +54,8 @@ class Lag:
 
     def hear(self, revision: int, before_s: float) -> None:
         """Record a revision that the origin reached after *before_s*."""
+        if revision and not 0 < self.leader_revision <= revision:  # it may have lost revisions
+            self._missing = deque((min(mark, revision), at_s) for mark, at_s in self._missing)
         self.leader_revision = revision
         missing = self._missing
         missing.append((revision, before_s))

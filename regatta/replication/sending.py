@@ -302,6 +302,12 @@ class ChangeStream:
         except DifferentWrite:
             problem = f"the leader has a different write at revision {position.revision}, or before"
             raise Diverged(problem) from None
+        # Writes must not be added to a position that cannot be verified. A copy compares the values.
+        is_oldest = (
+            wanted.cursor.index == offer.replica.log.compacted_index >= offer.table.first_index
+        )
+        if is_oldest and offer.table.era.changed > position.revision:
+            raise OutOfRange(NEEDS_COPY)
         return True
 
     def _is_confirmed(self, wanted: Subscription) -> bool:

@@ -80,7 +80,8 @@ def generate(
     draw = Random(seed)
     names = [name for name, one in OPERATIONS.items() if one.needs != "release"]
     weights = [SHARES[OPERATIONS[name].actor] * max(OPERATIONS[name].weight, 1) for name in names]
-    chosen = ["put", *required, *draw.choices(names, weights, k=draw.choice((4, 6, 9, 14, 30)))]
+    chosen = ["put", *required, *draw.choices(names, weights, k=draw.choice((3, 5, 8, 14, 30)))]
+    chosen += ["backup"] * (draw.random() < 0.15)  # it checks the other operations
     chosen += [COMPANIONS[name] for name in chosen if name in COMPANIONS]
     chosen = list(dict.fromkeys(chosen + ["upgrade"] * bool(release)))
     setup = choose_setup(draw, {OPERATIONS[name].needs for name in chosen})

@@ -266,6 +266,7 @@ class Window:
         self._ledger, self._table, self._begun_ms = ledger, table, now_ms()
         self._heads = {cluster: ledger.head(cluster, table) for cluster in list(ledger.logs)}
         self._counts = {cluster: len(ledger.shown[cluster, table]) for cluster in self._heads}
+        self._last = ledger.versions[table][-1:]  # during a switchover, no table is writable
 
     def entries(self, cluster: str) -> list[Entry]:
         later = self._ledger.shown[cluster, self._table][self._counts.get(cluster, 0) :]
@@ -281,6 +282,8 @@ class Window:
             for before, after in [*itertools.pairwise(states), *zip(states, states, strict=True)]:
                 if not after.is_followed:
                     yield Change(before, after, self._begun_ms, now_ms())
+        for version in self._last:
+            yield Change(version.state, version.state, self._begun_ms, now_ms())
 
 
 def standing_requests() -> list[Request]:

@@ -17,7 +17,8 @@ from tests.faults.system.states import difference
 from tests.faults.system.tree import Cluster
 from tests.faults.system.world import Refused, World
 
-POLL_S = 0.25
+POLL_S, LAG_S_MAX = 0.25, 10
+LAGS = "a table lags"  # this alone does not make a status unhealthy
 QUIET_S = 16  # until nothing heals by itself any more: a follower waits 10 s for a silent leader
 ATTEMPTS_MAX = 3  # of each remedy
 
@@ -59,7 +60,9 @@ class Survey:
                 for one in status.tables
                 if one.waits_for and (one.has_diverged or one.is_held or self._exists(one.name))
             ]
+            lags = [one.lag_s for one in status.tables if self._exists(one.name)]
             texts += [
+                LAGS * (max(lags, default=0) > LAG_S_MAX),
                 status.problem,
                 *status.errors,
                 *(f"{one.name}: {one.waits_for}" for one in stopped),
@@ -171,7 +174,7 @@ def check_reported(survey: Survey) -> None:
             len(survey.leaders) == 1 and survey.outdated_tables(cluster)
         )
         Invariant.HEALTH.check(
-            survey.complaints(cluster) or not is_wrong,
+            survey.complaints(cluster) not in ("", LAGS) or not is_wrong,
             "a stopped cluster looks healthy",
             cluster.name,
             survey,

@@ -35,6 +35,16 @@ def test_stopped_table_lags_until_it_catches_up() -> None:
     assert lag.as_of_s is None
 
 
+def test_revision_that_leader_has_lost_is_not_awaited() -> None:
+    lag = Lag()
+    lag.hear(30, 1)
+    lag.hear(20, 2)
+    lag.have(19, 3, is_stopped=False)
+    assert lag.as_of_s == 1
+    lag.have(20, 3, is_stopped=False)
+    assert lag.as_of_s is None
+
+
 def test_merged_marks_never_make_a_table_look_newer() -> None:
     lag = Lag()
     for second in range(1, 1000):

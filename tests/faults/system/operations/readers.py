@@ -4,7 +4,7 @@ import asyncio
 from contextlib import suppress
 from itertools import groupby, product, starmap
 
-from regatta_client import AsyncClient, NotFound, RegattaError, Snapshot
+from regatta_client import AsyncClient, NoConnection, NotFound, RegattaError, Snapshot
 from tests.faults.system.invariants import Invariant
 from tests.faults.system.ledger import Window
 from tests.faults.system.operations import etcd, rpc
@@ -199,6 +199,10 @@ async def watch(place, prefix, roams):
             )
             async for update in changes.updates():
                 reader.error = update.error
+                if update.kind != "progress" and not isinstance(update.error, NoConnection):
+                    place.world.machines.trace(
+                        f"  watch: {update.kind} {update.position.revision} {update.error or ''}"
+                    )
                 if update.kind == "state-begin":
                     reader.start_over({})
                 for revision, some in groupby(update.changes, lambda one: one.revision):
