@@ -100,6 +100,14 @@ class Cluster:
         self.membership.assume(self.last_node_id)
         return Node(host, self.last_node_id, members)
 
+    def point_to(self, node: Node, addresses: Mapping[int, str]) -> None:
+        """Restart a node with these members in its flags, unless the flags name one of them."""
+        members = [f"{member}={address}" for member, address in addresses.items()]
+        if set(members).isdisjoint(node.initial_members.split(",")):
+            node.initial_members = ",".join(members)
+            self.kill(node)
+            self.start(node)
+
     def flags(self, node: Node) -> list[str]:
         host, setup = node.host, self._setup
         flags = {

@@ -169,6 +169,9 @@ async def continue_repair(place, broken):
     cluster = place.cluster
     cluster.start(*cluster.nodes)
     members = await members_at(place)
+    if 2 * sum(one.is_there for one in members.values()) <= len(members):  # it may be outdated
+        with suppress(RegattaError):
+            members = await members_at(Place(place.world, cluster, len(cluster.nodes), ""))
     for member in members.values():
         if member.role != LEAVING and all(one.id != member.id for one in cluster.nodes):
             old = next((one for one in broken if one.id == member.id), None)
@@ -177,6 +180,7 @@ async def continue_repair(place, broken):
             else:
                 await remove_node(place, member.id, member.replaces)
             raise Refused(f"node {member.id} is leaving {cluster.name}")
+    reconnect_strays(cluster, members)
     check_finished(cluster.name, members)
     for number, node in enumerate(cluster.nodes, 1):
         if node.id in members:
@@ -191,6 +195,14 @@ async def continue_repair(place, broken):
     if len(members) < cluster.size:
         await add_member(place, learner=0)
         raise Refused(f"{cluster.name} is growing")
+
+
+def reconnect_strays(cluster, members):
+    """Follow the manual for the nodes that may know none of the present members."""
+    reached = {one.id: one.address for one in members.values() if one.is_there}
+    for node in cluster.nodes:
+        if node.id in members and node.id not in reached:
+            cluster.point_to(node, reached)
 
 
 async def members_at(place):
