@@ -33,3 +33,17 @@ jobs:
       - run: make test-long
         if: ${{ !cancelled() && steps.build.outcome == 'success' }}
         timeout-minutes: 180
+
+  system:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    container:
+      image: buildpack-deps:bookworm
+      options: --init --shm-size=4g
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      # The seeds are fresh. A failure prints its shrunk script.
+      - run: make system-test PYTHON=/usr/bin/python3 SECONDS=5400 ARGS=--pairs
+      - run: make system-test SECONDS=1200 ARGS=--daemons

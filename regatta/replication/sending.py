@@ -302,7 +302,7 @@ class ChangeStream:
         except DifferentWrite:
             problem = f"the leader has a different write at revision {position.revision}, or before"
             raise Diverged(problem) from None
-        # Writes must not be added to a position that cannot be verified. A copy compares the values.
+        # The log cannot verify its oldest position. Unlike a stream, a copy compares the values.
         is_oldest = (
             wanted.cursor.index == offer.replica.log.compacted_index >= offer.table.first_index
         )

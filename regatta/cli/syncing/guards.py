@@ -55,10 +55,11 @@ def guards_of(plan: SyncPlan) -> Iterator[TxnGuard]:
         if len(others) < (ranges_max if plan.scope.deletes else 1):
             gaps = ranges_without(plan.start, plan.end, others)
             ranges = [no_newer_key(start, end, plan.revision) for start, end in gaps]
-            still_exist = [Key(key).exists() for key, one in revisions.items() if one is not None]
-            if plan.scope.deletes and 2 * len(still_exist) <= limits.txn_compare_pairs_max:
-                yield TxnGuard([*ranges, *still_exist], is_complete=True)
-            yield TxnGuard(ranges, is_complete=not still_exist)
+            # Not only their existence: a restore can give keys older revisions.
+            unchanged = [Key(key).mod_revision == one for key, one in revisions.items() if one]
+            if plan.scope.deletes and 2 * len(unchanged) <= limits.txn_compare_pairs_max:
+                yield TxnGuard([*ranges, *unchanged], is_complete=True)
+            yield TxnGuard(ranges, is_complete=not unchanged)
     conditions = [
         Key(one.key).mod_revision == (one.before.mod_revision if one.before else 0)
         for one in plan.differences()

@@ -251,6 +251,11 @@ class Ledger:
         for table in self.versions:
             self.shown[cluster, table].append(self.head(cluster, table))
 
+    def forfeit_writes(self, cluster: str) -> None:
+        """Note that the operator lets a cluster continue without some of its own writes."""
+        for version in itertools.chain(*self.versions.values()):
+            version.is_forfeited |= version.cluster == cluster
+
     def forfeit_table(self, cluster: str, table: str) -> None:
         """Give up the versions that no other cluster has."""
         others = [self.head(one, table).version for one in list(self.logs) if one != cluster]

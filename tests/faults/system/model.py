@@ -272,11 +272,13 @@ def rolling_back(target: State, prefix: bytes, may_keep: Callable[[bytes], bool]
 
 
 def undeleting(deleted: State) -> Effect:
+    """A table that was created again, but never written, still counts as deleted."""
+
     def effect(change: Change) -> bool:
         old, new = deleted.records, change.after.records
         due = [key for key, one in old.items() if key not in new and may_have_expired(change, one)]
         kept = {key: old[key] for key in old.keys() - with_leased_keys(old, due).keys()}
-        return not change.before.exists and change.after[:3] == (True, kept, deleted.options)
+        return not change.before.records and change.after[:3] == (True, kept, deleted.options)
 
     return effect
 

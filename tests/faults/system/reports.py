@@ -22,10 +22,11 @@ class Coverage:
 
     def lines(self, names: Collection[str], *, in_full: bool) -> Iterator[str]:
         """Describe the coverage of the operations *names*."""
-        yield f"{self.begun.total():,} steps, of which {self.operator_actions:,} were operator actions"
+        yield f"{self.begun.total():,} steps, with {self.operator_actions:,} operator actions"
+        count = len(names) ** 2
         for verb, pairs in ("followed", self.followed), ("overlapped", self.overlapped):
             missing = [pair for pair in product(names, names) if not pairs[pair]]
-            yield f"{len(names) ** 2 - len(missing):,} of {len(names) ** 2:,} ordered pairs of operations have {verb}"
+            yield f"{count - len(missing):,} of {count:,} ordered pairs of operations have {verb}"
             for name in names if in_full else ():
                 if others := [second for first, second in missing if first == name]:
                     yield f"  {name} was never {verb} by {', '.join(others)}"

@@ -127,7 +127,8 @@ class Survey:
 
     def __str__(self) -> str:
         return "\n".join(
-            f"{one.name} ({found[0].role} by {found[0].role_cause}, {found[0].leader}): {self.complaints(one)} {self.outdated_tables(one)}"
+            f"{one.name} ({found[0].role} by {found[0].role_cause}, {found[0].leader}): "
+            f"{self.complaints(one)} {self.outdated_tables(one)}"
             for one, found in self.statuses.items()
         )
 

@@ -34,6 +34,10 @@ class Refused(Exception):
     """A command has failed, or there was nothing to do."""
 
 
+def urls_of(cluster: Cluster, node: int) -> list[str]:
+    return [one.host.url for one in ([cluster.node(node)] if node else cluster.nodes)]
+
+
 class Attempt:
     """A request in progress."""
 
@@ -118,9 +122,8 @@ class World:
                     for name in ("is_followed", "is_held", "has_diverged")
                     if getattr(after, name)
                 ]
-                self.machines.trace(
-                    f"  {host} {sighting.table} {sighting[1:3]}: {difference(before, after)} {' '.join(marks)}"
-                )
+                change = " ".join([difference(before, after), *marks])
+                self.machines.trace(f"  {host} {sighting.table} {sighting[1:3]}: {change}")
         except Violation as violation:
             violation.details += f"\nseen at {host}"
             self.fail(violation)
@@ -166,17 +169,14 @@ class World:
     @asynccontextmanager
     async def client(self, cluster: Cluster, node: int = 0) -> AsyncIterator[AsyncClient]:
         """Connect to one node, or by default to all."""
-        urls = [one.host.url for one in ([cluster.node(node)] if node else cluster.nodes)]
-        async with AsyncClient(urls) as client:
+        async with AsyncClient(urls_of(cluster, node)) as client:
             yield client
 
     async def command(self, *arguments: object, at: Cluster | None = None, node: int = 0) -> Exit:
         """Run `regatta` against one node, or by default all. Raises Refused if it fails."""
         words = list(map(str, arguments))
         if at is not None:
-            words.append(
-                f"--address={','.join(one.host.url for one in ([at.node(node)] if node else at.nodes))}"
-            )
+            words.append(f"--address={','.join(urls_of(at, node))}")
         self.machines.trace(f"  $ regatta {' '.join(words)}")
         done = await self.machines.command(words)
         self.machines.collect_sightings()

@@ -24,7 +24,6 @@ from tests.faults.system.operations.registry import (
 from tests.faults.system.states import Options, State
 from tests.faults.system.world import Refused
 
-MAINTENANCE = "maintenance.v1.Maintenance"
 LOCATION = "own", "own", "own", "shared"
 WAYS = "end", "inside", "time"  # of naming a restore point
 RECHECKED = 0.1  # the share of known states that each settling restores again
@@ -125,8 +124,6 @@ def events_in(output: str, kind: str) -> dict[str, dict]:
 
 @operation(
     Actor.OPERATOR,
-    f"{MAINTENANCE}/PrepareBackup",
-    f"{MAINTENANCE}/RecordBackup",
     weight=3,
     table=TABLE,
     into=LOCATION,
@@ -248,7 +245,6 @@ def restoring(world, table, selection):
 
 @operation(
     Actor.OPERATOR,
-    f"{MAINTENANCE}/Restore",
     weight=2,
     at=LEADER,
     table=TABLE,

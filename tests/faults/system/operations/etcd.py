@@ -11,8 +11,8 @@ KV, LEASE = "etcdserverpb.KV", "etcdserverpb.Lease"
 LEASE_ID = 1, 1, 2
 
 
-def etcd_operation(*rpcs, actor=Actor.APPLICATION, **choices):
-    return operation(actor, *rpcs, needs="etcd", table=(ETCD_TABLE,), **choices)
+def etcd_operation(actor=Actor.APPLICATION, **choices):
+    return operation(actor, needs="etcd", table=(ETCD_TABLE,), **choices)
 
 
 def address(place):
@@ -23,7 +23,7 @@ def range_of(prefix):
     return {"key": prefix or b"\0", "range_end": prefix + b"~" if prefix else b"\0"}
 
 
-@etcd_operation(f"{KV}/Put", weight=2, key=KEY, lease=(0, *LEASE_ID))
+@etcd_operation(weight=2, key=KEY, lease=(0, *LEASE_ID))
 async def etcd_put(place, key, lease):
     key, write = key.encode(), Put(place.world.value(), lease=lease)
     if lease and lease_key(lease) not in place.head().state.records:
@@ -33,7 +33,7 @@ async def etcd_put(place, key, lease):
         attempt.confirm(done.header.revision)
 
 
-@etcd_operation(f"{KV}/DeleteRange", prefix=("a0", "a", "b", ""))
+@etcd_operation(prefix=("a0", "a", "b", ""))
 async def etcd_delete(place, prefix):
     prefix = prefix.encode()
     effect = model.writing(lambda records: dict.fromkeys(selected(records, prefix)))
@@ -46,7 +46,7 @@ async def etcd_delete(place, prefix):
         )
 
 
-@etcd_operation(f"{KV}/Txn", key=KEY)
+@etcd_operation(key=KEY)
 async def etcd_txn(place, key):
     key, value = key.encode(), place.world.value()
     revision = place.head().state.records.get(key, Record(b"")).modified
@@ -71,12 +71,12 @@ async def etcd_txn(place, key):
         )
 
 
-@etcd_operation(f"{KV}/Compact", actor=Actor.OPERATOR, back=(1, 3))
+@etcd_operation(actor=Actor.OPERATOR, back=(1, 3))
 async def etcd_compact(place, back):
     await rpc.call(address(place), f"{KV}/Compact", revision=place.earlier_revision(back))
 
 
-@etcd_operation(f"{LEASE}/LeaseGrant", lease=LEASE_ID, ttl=(600, 2, 5))
+@etcd_operation(lease=LEASE_ID, ttl=(600, 2, 5))
 async def grant(place, lease, ttl):
     effect = model.writing(lambda _: {lease_key(lease): Put(ttl.to_bytes(8), ttl)})
     with place.attempt(
@@ -86,13 +86,13 @@ async def grant(place, lease, ttl):
         await rpc.call(address(place), f"{LEASE}/LeaseGrant", ID=lease, TTL=ttl)
 
 
-@etcd_operation(f"{LEASE}/LeaseRevoke", lease=LEASE_ID)
+@etcd_operation(lease=LEASE_ID)
 async def revoke(place, lease):
     with place.attempt(f"revoke {lease}", model.revoking(lease)):
         await rpc.call(address(place), f"{LEASE}/LeaseRevoke", ID=lease)
 
 
-@etcd_operation(f"{LEASE}/LeaseKeepAlive", lease=LEASE_ID)
+@etcd_operation(lease=LEASE_ID)
 async def keep_alive(place, lease):
     def has_ttl(change):
         record = change.after.records.get(lease_key(lease))

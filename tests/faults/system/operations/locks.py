@@ -61,7 +61,7 @@ async def lock(place, s):
 
 
 def check_holder(world, table, window, owner):
-    """Check a client that believes to hold a lock. If its key was deleted, it has a TTL to notice."""
+    """Check a client whose lock is held. If its key was deleted, it has a TTL to notice that."""
 
     def has_key(state):
         return state.records.get(NAME, ())[:2] == owner
@@ -118,16 +118,14 @@ async def hold_in_etcd(place, method, seconds, **fields):
     return key, response
 
 
-@etcd.etcd_operation(f"{LOCK}/Lock", f"{LOCK}/Unlock", weight=2, s=DURATION)
+@etcd.etcd_operation(weight=2, s=DURATION)
 async def etcd_lock(place, s):
     key, _ = await hold_in_etcd(place, f"{LOCK}/Lock", s)
     with place.attempt(f"unlock {key}", model.writing(lambda _: {key: None})):
         await rpc.call(etcd.address(place), f"{LOCK}/Unlock", key=key)
 
 
-@etcd.etcd_operation(
-    f"{ELECTION}/Campaign", f"{ELECTION}/Proclaim", f"{ELECTION}/Resign", s=DURATION
-)
+@etcd.etcd_operation(s=DURATION)
 async def campaign(place, s):
     key, won = await hold_in_etcd(place, f"{ELECTION}/Campaign", s, value=place.world.value())
     write = Put(place.world.value(), lease=won.leader.lease)

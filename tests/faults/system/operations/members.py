@@ -26,7 +26,6 @@ from tests.faults.system.operations.registry import (
 )
 from tests.faults.system.world import Refused
 
-MEMBERS = "regatta.v1.Members"
 MEMBER = 1, 2, 3, 4
 IN_DOUBT_S = 2  # until a request that its client has given up has had its effect
 JOINING_S = 2
@@ -59,7 +58,7 @@ def leaving_node(cluster, member):
     return next((one for one in cluster.nodes if one.is_broken), cluster.node(member))
 
 
-@operation(Actor.OPERATOR, f"{MEMBERS}/Add", learner=YES_OR_NO)
+@operation(Actor.OPERATOR, learner=YES_OR_NO)
 async def add_member(place, learner):
     async with place.client() as client:
         node = place.cluster.new_node(free_host(place.cluster))
@@ -68,7 +67,7 @@ async def add_member(place, learner):
         await admit(place.cluster, node, request, effect)
 
 
-@operation(Actor.OPERATOR, f"{MEMBERS}/Replace", member=MEMBER)
+@operation(Actor.OPERATOR, member=MEMBER)
 async def replace_member(place, member):
     await replace_node(place, leaving_node(place.cluster, member), free_host(place.cluster))
 
@@ -83,7 +82,7 @@ async def replace_node(place, old, host):
         await admit(place.cluster, node, request, Assignment(old.id, ROLE, ABSENT), *effects)
 
 
-@operation(Actor.OPERATOR, f"{MEMBERS}/Remove", member=MEMBER)
+@operation(Actor.OPERATOR, member=MEMBER)
 async def remove_member(place, member):
     node = leaving_node(place.cluster, member)
     node.is_voter = False
@@ -99,7 +98,7 @@ async def remove_node(place, node, replaces=0):
             await client.membership.remove(node)
 
 
-@operation(Actor.OPERATOR, f"{MEMBERS}/Promote", member=(0, *MEMBER))
+@operation(Actor.OPERATOR, member=(0, *MEMBER))
 async def promote_member(place, member):
     node = place.cluster.node(member).id
     async with place.client() as client:
@@ -107,7 +106,7 @@ async def promote_member(place, member):
             await client.membership.promote(node)
 
 
-@operation(Actor.OPERATOR, f"{MEMBERS}/Drain", member=MEMBER, undo=YES_OR_NO)
+@operation(Actor.OPERATOR, member=MEMBER, undo=YES_OR_NO)
 async def drain(place, member, undo):
     node = place.cluster.node(member).id
     async with place.client() as client:
@@ -115,20 +114,13 @@ async def drain(place, member, undo):
             await client.membership.drain(node, undo=bool(undo))
 
 
-@operation(Actor.OPERATOR, f"{MEMBERS}/Transfer", member=MEMBER)
+@operation(Actor.OPERATOR, member=MEMBER)
 async def transfer(place, member):
     async with place.client() as client:
         await client.membership.transfer(place.cluster.node(member).id)
 
 
-@operation(
-    Actor.OPERATOR,
-    "maintenance.v1.Maintenance/Reset",
-    weight=2,
-    at=("leader", *FOLLOWER),
-    table=TABLE,
-    waits=(1, 0, 0, 0),
-)
+@operation(Actor.OPERATOR, weight=2, at=("leader", *FOLLOWER), table=TABLE, waits=(1, 0, 0, 0))
 async def recopy(place, waits):
     """Replace a node's replica with a snapshot from another node, often during the next steps."""
     address = place.cluster.node(place.node).host.api.public

@@ -156,7 +156,8 @@ class Reader:
         is_current = not state.exists or state.values(self.prefix) == self.values
         return (
             not is_current
-            and f"{self.kind} of {self.place.table} in {self.place.cluster.name} has {self.values}\ninstead of {state}\n{self.error}"
+            and f"{self.kind} of {self.place.table} in {self.place.cluster.name} has "
+            f"{self.values}\ninstead of {state}\n{self.error}"
         )
 
 

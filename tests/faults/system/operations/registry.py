@@ -62,7 +62,6 @@ class Place:
 class Operation:
     run: Callable[..., Awaitable[None]]
     actor: Actor
-    rpcs: Sequence[str]  # those that change something
     choices: Mapping[str, Sequence[Value]]
     needs: str  # a field of Setup
     weight: float
@@ -74,7 +73,7 @@ OPERATIONS: dict[str, Operation] = {}
 
 def operation(
     actor: Actor,
-    *rpcs: str,
+    *,
     needs: str = "",
     weight: float = 1,
     is_procedure: bool = False,
@@ -89,7 +88,7 @@ def operation(
         all_choices = {"at": ANYWHERE, "node": (0, 1, 2, 3), **choices}
         can_be_abandoned = actor is not Actor.FAULT and not is_procedure
         OPERATIONS[run.__name__] = Operation(
-            run, actor, rpcs, all_choices, needs, weight, can_be_abandoned
+            run, actor, all_choices, needs, weight, can_be_abandoned
         )
         return run
 

@@ -5,11 +5,9 @@ from tests.faults.system.invariants import Invariant
 from tests.faults.system.ledger import Window
 from tests.faults.system.operations.registry import FOLLOWER, TABLE, YES_OR_NO, Actor, operation
 
-MAINTENANCE = "regatta.v1.Maintenance"
 
-
-def role_operation(*rpcs, **choices):
-    return operation(Actor.OPERATOR, *rpcs, needs="region", at=FOLLOWER, **choices)
+def role_operation(**choices):
+    return operation(Actor.OPERATOR, needs="region", at=FOLLOWER, **choices)
 
 
 async def check_reached(place, call, is_reached, summary):
@@ -20,7 +18,7 @@ async def check_reached(place, call, is_reached, summary):
     Invariant.EFFECTS.check(any(map(is_reached, states)), summary, place.table, *states)
 
 
-@role_operation(f"{MAINTENANCE}/Hold", table=TABLE)
+@role_operation(table=TABLE)
 async def hold(place):
     async with place.client() as client:
         await check_reached(
@@ -28,7 +26,7 @@ async def hold(place):
         )
 
 
-@role_operation(f"{MAINTENANCE}/ReleaseNet", table=TABLE, net=YES_OR_NO)
+@role_operation(table=TABLE, net=YES_OR_NO)
 async def release(place, net):
     async with place.client() as client:
         await check_reached(
@@ -39,9 +37,7 @@ async def release(place, net):
         )
 
 
-@role_operation(
-    f"{MAINTENANCE}/Switchover", "regatta.following.v1.Leader/HandOver", weight=2, table=TABLE
-)
+@role_operation(weight=2, table=TABLE)
 async def switchover(place):
     async with place.client() as client:
         await check_reached(
@@ -53,7 +49,7 @@ async def switchover(place):
     place.world.leader = place.cluster
 
 
-@role_operation(f"{MAINTENANCE}/Promote", table=TABLE, force=(1, 1, 0))
+@role_operation(table=TABLE, force=(1, 1, 0))
 async def promote(place, force=1):
     forks = place.world.ledger.forks
     forks.append(reason := f"{place.cluster.name} was promoted")
@@ -76,11 +72,11 @@ def saved_file(world):
     return world.machines.directory / f"saved-{world.number()}.jsonl"
 
 
-@role_operation(f"{MAINTENANCE}/Rewind")
+@role_operation()
 async def rewind(place):
     await place.command("replication", "rewind", "--yes", f"--save={saved_file(place.world)}")
 
 
-@role_operation(f"{MAINTENANCE}/Adopt")
+@role_operation()
 async def adopt(place):
     await place.command("replication", "adopt", "--yes", f"--save={saved_file(place.world)}")

@@ -23,22 +23,21 @@ from tests.faults.system.operations.registry import (
 )
 from tests.faults.system.states import HISTORY_OFF
 
-TABLES, STAGING = "regatta.v1.Tables", "regatta.v1.Staging"
 RESET = "regatta.v1.Maintenance/Reset"
 
 
-def table_operation(*rpcs, at=LEADER, **choices):
-    return operation(Actor.OPERATOR, *rpcs, at=at, table=TABLE, **choices)
+def table_operation(at=LEADER, **choices):
+    return operation(Actor.OPERATOR, at=at, table=TABLE, **choices)
 
 
-@table_operation(f"{TABLES}/Create")
+@table_operation()
 async def create(place):
     async with place.client() as client:
         with place.attempt("create", model.creation):
             await client.tables.create(place.table)
 
 
-@table_operation(f"{TABLES}/Delete")
+@table_operation()
 async def drop(place):
     """Delete a table, a follower's copy of it, or a hidden table."""
     ledger = place.world.ledger
@@ -49,7 +48,7 @@ async def drop(place):
             await client.tables.delete(place.table)
 
 
-@table_operation(f"{TABLES}/Undelete", drop_first=YES_OR_NO)
+@table_operation(drop_first=YES_OR_NO)
 async def undelete(place, drop_first):
     if drop_first and place.head().state.exists:
         await drop(place)
@@ -74,7 +73,7 @@ async def undelete(place, drop_first):
             )
 
 
-@table_operation(RESET)
+@table_operation()
 async def reset(place):
     address = place.cluster.node(place.node).host.api.public
     with place.attempt("reset", model.emptying):
@@ -123,7 +122,6 @@ def new_contents(place, keys, keep, ttl=0):
 
 
 @table_operation(
-    *(f"{STAGING}/Write", f"{STAGING}/Commit", f"{STAGING}/Cancel"),
     at=ANYWHERE,
     weight=2,
     keys=KEY_SPAN,
@@ -194,14 +192,14 @@ async def sync(place, prefix, keys, keep, delete):
         attempt.confirm(0, lambda change: not writes_for(change.after.records))
 
 
-@table_operation(f"{TABLES}/SetQuota", keys=(100, 0, 5, 15), size=(0, 0, 300))
+@table_operation(keys=(100, 0, 5, 15), size=(0, 0, 300))
 async def set_quota(place, keys, size):
     async with place.client() as client:
         with place.attempt("set_quota", model.setting(quota_keys=keys, quota_bytes=size)):
             await client.tables.set_quota(place.table, max_keys=keys, max_bytes=size)
 
 
-@table_operation(f"{TABLES}/SetRetention", s=(3600, 1, "off", "default"))
+@table_operation(s=(3600, 1, "off", "default"))
 async def set_retention(place, s):
     seconds, stored = {"off": (0, HISTORY_OFF), "default": (None, 0)}.get(s) or (s, s * 1000)
     async with place.client() as client:
@@ -209,7 +207,7 @@ async def set_retention(place, s):
             await client.table(place.table).set_retention(seconds)
 
 
-@table_operation(f"{TABLES}/RaiseRevision", by=(1000, 3))
+@table_operation(by=(1000, 3))
 async def raise_revision(place, by):
     above = place.head().state.revision + by
     async with place.client() as client:

@@ -9,7 +9,7 @@ from tests.faults.system.invariants import Invariant
 from tests.faults.system.ledger import Window, now_ms
 from tests.faults.system.operations import writes
 from tests.faults.system.operations.registry import ANYWHERE, DURATION, PREFIX, RARELY
-from tests.faults.system.operations.tables import TABLES, is_disturbed, table_operation
+from tests.faults.system.operations.tables import is_disturbed, table_operation
 from tests.faults.system.states import HISTORY_OFF, contents, selected
 
 SPLIT_CHANGES = "delete_range", "touch", "sync"  # each is one change, however many steps it takes
@@ -21,14 +21,7 @@ def overlapping(ledger):
     return lambda: ledger.pending + ledger.ended[ended_count:]
 
 
-@table_operation(
-    "regatta.v1.History/Rollback",
-    at=ANYWHERE,
-    weight=2,
-    prefix=PREFIX,
-    back=(1, 0, 2, 5, 25),
-    force=RARELY,
-)
+@table_operation(at=ANYWHERE, weight=2, prefix=PREFIX, back=(1, 0, 2, 5, 25), force=RARELY)
 async def rollback(place, prefix, back, force):
     """Go *back* by some changes; with 0, let the node find the last change."""
     await roll_back(place, prefix.encode(), back and place.earlier_revision(back), force)
@@ -110,7 +103,7 @@ def is_one_change(world, tip, prefix, since):
     )
 
 
-@table_operation("regatta.v1.History/Protect", at=ANYWHERE, prefix=PREFIX, s=DURATION)
+@table_operation(at=ANYWHERE, prefix=PREFIX, s=DURATION)
 async def protect(place, prefix, s):
     """Protect some keys, delete them, and undo that after *s* seconds."""
     ledger, begun_ms = place.world.ledger, now_ms()
@@ -155,7 +148,7 @@ async def all_lack(place, cluster, revision):
     return True
 
 
-@table_operation(f"{TABLES}/Compact", node=(1, 2, 3), back=(0, 1, 5))
+@table_operation(node=(1, 2, 3), back=(0, 1, 5))
 async def compact(place, back):
     revision, dropped = place.earlier_revision(back), place.earlier_revision(back + 1)
     async with place.client() as client:

@@ -23,14 +23,7 @@ from tests.faults.system.states import Record, selected
 
 
 @operation(
-    Actor.APPLICATION,
-    "regatta.v1.KV/Put",
-    weight=3,
-    table=TABLE,
-    key=KEY,
-    ttl=TTL,
-    keep_ttl=RARELY,
-    previous=RARELY,
+    Actor.APPLICATION, weight=3, table=TABLE, key=KEY, ttl=TTL, keep_ttl=RARELY, previous=RARELY
 )
 async def put(place, key, ttl=0, keep_ttl=0, previous=0):
     key, write = key.encode(), Put(place.world.value(), ttl, keeps_ttl=bool(keep_ttl and not ttl))
@@ -77,7 +70,7 @@ async def put_many(place, keys):
             raise error
 
 
-@operation(Actor.APPLICATION, "regatta.v1.KV/DeleteRange", table=TABLE, key=KEY)
+@operation(Actor.APPLICATION, table=TABLE, key=KEY)
 async def delete(place, key):
     key = key.encode()
     async with place.client() as client:
@@ -98,7 +91,7 @@ async def delete_range(place, prefix):
             attempt.confirm(0, lambda change: not change.after.values(prefix))
 
 
-@operation(Actor.APPLICATION, "regatta.v1.KV/Txn", table=TABLE, key=KEY, ttl=TTL)
+@operation(Actor.APPLICATION, table=TABLE, key=KEY, ttl=TTL)
 async def txn(place, key, ttl):
     """Compare a key's revision, and write other keys in either branch."""
     key, value = key.encode(), place.world.value()
@@ -122,14 +115,7 @@ async def txn(place, key, ttl):
             )
 
 
-@operation(
-    Actor.APPLICATION,
-    "regatta.v1.KV/Increment",
-    "regatta.v1.KV/IncrementWithTtl",
-    table=TABLE,
-    key=KEY,
-    ttl=TTL,
-)
+@operation(Actor.APPLICATION, table=TABLE, key=KEY, ttl=TTL)
 async def increment(place, key, ttl):
     key = key.encode()
     async with place.client() as client:
@@ -140,14 +126,7 @@ async def increment(place, key, ttl):
             attempt.confirm(0, lambda change: int(change.after.records[key].value) == count)
 
 
-@operation(
-    Actor.APPLICATION,
-    "regatta.v1.KV/Touch",
-    table=TABLE,
-    prefix=("a0", "a", "b"),
-    ttl=(900, 2, 8),
-    add=YES_OR_NO,
-)
+@operation(Actor.APPLICATION, table=TABLE, prefix=("a0", "a", "b"), ttl=(900, 2, 8), add=YES_OR_NO)
 async def touch(place, prefix, ttl, add):
     prefix = prefix.encode()
     old = place.head().state.records
@@ -191,7 +170,7 @@ async def produce(place, keys, tombstones):
     await asyncio.sleep(0.01)
 
 
-@operation(Actor.OPERATOR, "regatta.v1.Tables/Refill", needs="kafka", at=("leader",))
+@operation(Actor.OPERATOR, needs="kafka", at=("leader",))
 async def refill(place):
     world = place.world
     may_join = any(one.name == "refill" for one in world.ledger.pending)  # one that began earlier
