@@ -186,7 +186,7 @@ def test_key_count_stays_correct_after_every_kind_of_write(table: Table) -> None
 # Restarts.
 
 
-@pytest.mark.smoke
+@pytest.mark.long
 def test_restart_changes_only_term_for_clients(stopped_daemon: Daemon) -> None:
     stopped_daemon.start()
     with stopped_daemon.channel() as channel:

@@ -14,6 +14,7 @@ from regatta_client import AsyncClient, Client, Key, KeyNotFound, Table
 from testing.daemon import Daemon
 from testing.waiting import TIMEOUT_S
 
+pytestmark = pytest.mark.long
 VALUES = [b"value of a", b"value of ab", b"value of b"]
 
 

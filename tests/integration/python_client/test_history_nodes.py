@@ -27,6 +27,7 @@ from tests.integration.python_client.old_node import OldNode, old_node
 from tests.integration.python_client.reads import READS, Read
 from tests.integration.python_client.shared_node import options, stopped
 
+pytestmark = pytest.mark.long
 LARGE = {b"%02d" % number: bytes([number]) * (1 << 20) for number in range(48)}
 
 
@@ -101,7 +102,6 @@ def test_compaction_is_reported_although_other_nodes_fail(
             assert caught.value.oldest_revision == oldest
 
 
-@pytest.mark.long
 def test_compacted_revision_is_read_at_another_node(nodes: list[Daemon]) -> None:
     def table() -> Table:  # from a new client, which tries the last node last
         clients.append(client(nodes[0], *(node.port for node in nodes)))
@@ -124,7 +124,6 @@ def test_compacted_revision_is_read_at_another_node(nodes: list[Daemon]) -> None
         db.close()
 
 
-@pytest.mark.long
 def test_history_is_complete_in_any_order_of_nodes(nodes: list[Daemon]) -> None:
     with client(nodes[2], nodes[2].port) as db:
         table = db.table("listed")
@@ -155,7 +154,6 @@ def test_history_is_complete_in_any_order_of_nodes(nodes: list[Daemon]) -> None:
             next(db.table("listed").history(since=first))
 
 
-@pytest.mark.long
 def test_history_returns_to_node_that_has_rest_of_revision(
     nodes: list[Daemon], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -173,7 +171,6 @@ def test_history_returns_to_node_that_has_rest_of_revision(
             assert b"".join(one.key for one in (first, *changes)) == b"abcde"
 
 
-@pytest.mark.long
 def test_history_includes_write_to_another_node(nodes: list[Daemon]) -> None:
     with client(nodes[0], nodes[0].port) as writer, client(nodes[2], nodes[2].port) as reader:
         for number in range(50):
@@ -181,7 +178,6 @@ def test_history_includes_write_to_another_node(nodes: list[Daemon]) -> None:
             assert next(reader.table("fresh").history(limit=1)).revision == revision
 
 
-@pytest.mark.long
 def test_scan_fails_if_its_revision_is_compacted(db: Client) -> None:
     table = db.table("compacted")
     table.update(LARGE)
@@ -195,7 +191,6 @@ def test_scan_fails_if_its_revision_is_compacted(db: Client) -> None:
         list(strict)
 
 
-@pytest.mark.long
 def test_pages_stay_at_node_that_holds_revision(
     nodes: list[Daemon], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -208,7 +203,6 @@ def test_pages_stay_at_node_that_holds_revision(
             table.put_many(dict.fromkeys("abcdef", "new"))
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("limit", [0, 40])
 @pytest.mark.parametrize("number", [0, 2], ids=["history off", "history on"])
 def test_broken_scan_resumes_at_same_revision(nodes: list[Daemon], number: int, limit: int) -> None:
@@ -226,7 +220,6 @@ def test_broken_scan_resumes_at_same_revision(nodes: list[Daemon], number: int, 
     assert len(found) == (limit or len(LARGE))
 
 
-@pytest.mark.long
 def test_scan_resumes_at_node_that_has_revision(nodes: list[Daemon]) -> None:
     with client(nodes[0], *(node.port for node in nodes)) as db:
         db.table("moved").update(LARGE)
@@ -241,7 +234,6 @@ def test_scan_resumes_at_node_that_has_revision(nodes: list[Daemon]) -> None:
             nodes[0].start()
 
 
-@pytest.mark.long
 def test_rollback_is_not_sent_again_after_lost_response(node: Daemon, table: Table) -> None:
     good = table.revision
     table.put("a", "changed")

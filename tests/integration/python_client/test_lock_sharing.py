@@ -13,6 +13,7 @@ from testing.daemon import Daemon
 from testing.waiting import TIMEOUT_S
 from tests.integration.python_client.shared_node import options
 
+pytestmark = pytest.mark.long
 HOUR_S = 3600
 
 # The C library's fork() runs none of Python's hooks, as under uWSGI.
@@ -69,7 +70,6 @@ assert list(table) == [b"parent", b"tried"]
 """
 
 
-@pytest.mark.long
 def test_threads_sharing_lock_take_turns(db: Client) -> None:
     lock, inside = db.lock("threads", ttl_s=HOUR_S), threading.Lock()
 
@@ -133,7 +133,6 @@ def test_lost_lock_excludes_other_threads_until_released(db: Client) -> None:
         assert not pool.submit(lock.acquire, 0.05).result()
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("fork", ["hooks", "no hooks"])
 def test_forked_child_has_its_own_locks_and_sessions(
     node: Daemon, fork: str, request: pytest.FixtureRequest
