@@ -116,6 +116,7 @@ def skip_lost_revisions(stores: Stores) -> None:
         earlier = table.meta.promotion
         if earlier is not None and earlier.is_recovery and earlier.floor == revision:
             shared = earlier.revision  # an interrupted recovery has already raised it
+        shared = max(shared, 1)  # of a missing table; 0 would hide the gap from follower clusters
         raised.append((table.group, shared, recovered_floor(revision)))
     raise_revisions(stores.data, raised, recovered_floor(deleted_revision))
 
