@@ -66,7 +66,7 @@ class Copier:
         if upstream is None or upstream.has_diverged or copied >= upstream.revision:
             return
         await asyncio.sleep(limits.leader_wait_s)
-        is_current = min(follower.heard_s, table.above.as_of_s) > asked_s
+        is_current = follower.leader_as_of(table) > asked_s
         if is_current and 0 < table.lag.leader_revision < upstream.revision:
             raise HistoryMismatch(f"the leader has only revision {table.lag.leader_revision}")
 

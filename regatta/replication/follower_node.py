@@ -160,10 +160,14 @@ class Follower:
         offset_s = self.origin_offset_s
         return 0 if offset_s is None else math.floor((clock.monotonic() + offset_s) * 1000)
 
+    def leader_as_of(self, table: FollowedTable) -> float:
+        """Return when the leader's revision of a table was last known to be current."""
+        return min(self.heard_s, table.above.as_of_s)
+
     def as_of(self, table: FollowedTable) -> float:
         """Return the last time at which a table was known to have all writes. Thread-safe."""
         own_s, offset_s = table.lag.as_of_s, self.origin_offset_s
-        as_of_s = min(self.heard_s, table.above.as_of_s, math.inf if own_s is None else own_s)
+        as_of_s = min(self.leader_as_of(table), math.inf if own_s is None else own_s)
         # The last change may be a lost write if it came from a cluster that has been replaced.
         is_from_origin = table.upstream is not None and table.upstream.cluster in self.path[:1]
         if as_of_s == UNKNOWN and table.changed_ms and offset_s is not None and is_from_origin:

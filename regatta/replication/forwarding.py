@@ -193,7 +193,10 @@ class UpstreamWriter:
                     raise error from None
 
     async def _wait_while_followed(self, name: bytes, revision: int, end_s: float) -> None:
-        """Like `wait`, but raise TimeoutError at *end_s*, or soon after the table has stopped."""
+        """Like `wait`, but raise TimeoutError at *end_s*.
+
+        Also raise it if the table has stopped, which is checked every `limits.write_timeout_s`.
+        """
         follower, loop = self._follower, asyncio.get_running_loop()
         while True:
             until_s = min(end_s, loop.time() + limits.write_timeout_s)

@@ -89,7 +89,7 @@ async def leader_revisions(follower: Follower, names: Sequence[bytes]) -> dict[b
     revisions = {}
     for name in names:
         while (table := follower.tables.get(name)) is None or (
-            min(follower.heard_s, table.above.as_of_s) < asked_s
+            follower.leader_as_of(table) < asked_s
         ):
             if clock.monotonic() > asked_s + limits.revision_wait_s_max:
                 cause = follower.problem or (table and table.above.problem) or "it lags there"

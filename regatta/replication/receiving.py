@@ -231,6 +231,6 @@ class Receiver:
 
         After a promotion, a relay may still send writes that only the replaced leader had.
         """
-        if table.upstream is None or min(self._follower.heard_s, table.above.as_of_s) > UNKNOWN:
+        if table.upstream is None or self._follower.leader_as_of(table) > UNKNOWN:
             return self._follower.path[0]
         return table.upstream.cluster

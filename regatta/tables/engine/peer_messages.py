@@ -240,7 +240,7 @@ class Peers:
 
     def _copy(self, replica: Replica) -> asyncio.Task[None]:
         assert self.fetcher is not None
-        task = self.fetcher.start_copy(replica, anew=True)
+        task = self.fetcher.start_copy(replica, force=True)
         task.add_done_callback(lambda _: self._tables.recheck(replica))
         return task
 

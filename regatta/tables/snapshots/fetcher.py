@@ -102,15 +102,15 @@ class Fetcher:
         found = self._progress.values()
         return sum(one.copied_bytes for one in found), sum(one.table_bytes for one in found)
 
-    def start_copy(self, replica: Replica, *, anew: bool = False) -> asyncio.Task[None]:
+    def start_copy(self, replica: Replica, *, force: bool = False) -> asyncio.Task[None]:
         """Start a snapshot transfer for *replica*, or return the task of the running transfer.
 
-        Without *anew*, the snapshot is discarded if the replica catches up from the log after all.
+        Without *force*, the snapshot is discarded if the replica catches up from the log first.
         """
         task = self._tasks.get(replica)
         if task is None:
             task = asyncio.create_task(
-                self._replace(replica) if anew and replica.has_members else self._fetch(replica)
+                self._replace(replica) if force and replica.has_members else self._fetch(replica)
             )
             self._tasks[replica] = task
             task.add_done_callback(lambda _: self._on_done(replica))

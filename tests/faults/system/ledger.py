@@ -49,7 +49,7 @@ class Version:
     parent: "Version | None" = None
     time_ms: int = 0
     causes: list[Request] = field(default_factory=list)  # any one of them accounts for it
-    last_revision: int = 0  # a replaced cluster's revisions go on without it
+    last_revision: int = 0  # the highest revision at which a stopped table had this state
     is_forfeited: bool = False  # its disks are lost, or the operator has discarded it
 
     @property
