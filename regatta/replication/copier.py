@@ -8,12 +8,7 @@ from regatta.base.errors import OutOfRange
 from regatta.base.printable import table_name
 from regatta.replication.follower_node import Follower
 from regatta.replication.initial_copy import HistoryMismatch, TableCopy
-from regatta.replication.rewinding import (
-    compare_last_writes,
-    rewind_from_history,
-    rewind_position,
-    shared_position,
-)
+from regatta.replication.rewinding import rewind_from_history, rewind_position, shared_position
 from regatta.replication.throttle import Throttle
 from regatta.tables.engine import Engine, Replica
 
@@ -77,8 +72,8 @@ class Copier:
         if upstream is None or not upstream.revision or not upstream.has_diverged:
             return False
         shared = await rewind_position(self._engine, follower.link, name)
-        return bool(compare_last_writes(self._engine, shared)) and await rewind_from_history(
-            self._engine, replica, follower.path[0], shared
+        return shared.is_proven and await rewind_from_history(
+            self._engine, replica, follower.path[0], shared.position
         )
 
     async def _verify(self, name: bytes) -> bool:
@@ -89,7 +84,7 @@ class Copier:
         upstream = self._follower.tables[name].origin()[0]
         if upstream is None or not upstream.revision or upstream.has_diverged:
             return False
-        shared = await shared_position(self._engine, self._follower.link, name)
+        shared = (await shared_position(self._engine, self._follower.link, name)).position
         if 0 < shared.revision < upstream.revision:
             raise HistoryMismatch(f"the leader has lost the writes after {shared.revision}")
         return bool(shared.revision)

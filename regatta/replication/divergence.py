@@ -64,7 +64,7 @@ async def describe(engine: Engine, follower: Follower, name: bytes) -> DivergedT
     found = DivergedTable(name=name, revision=engine.revision_of(name)[0])
     table = follower.tables.get(name)
     try:
-        shared = await rewind_position(engine, follower.link, name)
+        shared = (await rewind_position(engine, follower.link, name)).position
     except NotFound:
         found.is_missing = True
         found.lost_options.update(lost_options(engine, name, TableOptions()))
@@ -130,7 +130,10 @@ def may_rewind_by_itself(engine: Engine, table: FollowedTable) -> bool:
 
 
 async def rewind_lossless_tables(engine: Engine, follower: Follower) -> None:
-    """Rewind the tables that this node leads, if they have diverged without a lost write."""
+    """Rewind the tables that have diverged without a lost write.
+
+    Every node does so, since the log of a table's Raft leader may be too short for the proof.
+    """
     checked: dict[FollowedTable, object] = {}  # the state in which each had lost writes
     while True:
         await follower.connected.wait()
@@ -138,7 +141,7 @@ async def rewind_lossless_tables(engine: Engine, follower: Follower) -> None:
         for table in checked:
             replica, upstream = engine.tables.intact.get(table.name), table.upstream
             state = upstream, table.leader_options, follower.version
-            if checked[table] == state or not (upstream and replica and replica.leads):
+            if checked[table] == state or not (upstream and replica):
                 continue
             with suppress(RegattaError):  # retried in the next round
                 if may_rewind_by_itself(engine, table):

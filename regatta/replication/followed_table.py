@@ -26,6 +26,7 @@ from regatta.replication.proposals import Proposals, check_entries
 from regatta.replication.table_states import Availability, FollowState, can_change
 from regatta.storage.table_meta import TableOptions, Upstream
 from regatta.tables.engine import Applied, Engine, Replica, newest_revision
+from regatta.tables.history.entry_batches import last_change_message
 from regatta.tables.history.lineage import last_write
 
 log = logging.getLogger("regatta.following")
@@ -122,9 +123,10 @@ class FollowedTable:
             return None, b""
 
     def identify(self, position: TablePosition) -> TablePosition:
-        """Add the table's last write to the position of a new stream, and return the position."""
+        """Add the last write and change to the position of a new stream, and return it."""
         if self._replica is None or position.last_write.revision == position.revision:
             return position
+        position.ClearField("last_change")  # it has no revision up to which it holds
         with suppress(RegattaError), self._engine.snapshot() as snapshot:
             table = snapshot.find(self.name)
             if table is None or table.group != self._replica.id:
@@ -133,6 +135,8 @@ class FollowedTable:
             found = last_write(snapshot, self._replica, table, revision)
             if found.written_ms:
                 position.last_write.revision, position.last_write.written_ms = found
+            if revision == position.revision:
+                position.last_change.CopyFrom(last_change_message(snapshot, table, revision))
         return position
 
     def hear(self, revision: int, before_s: float) -> None:

@@ -7,6 +7,7 @@ that has them, and otherwise from the leader cluster.
 import asyncio
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import suppress
+from dataclasses import dataclass, field
 
 from regatta.base import limits
 from regatta.base.errors import (
@@ -21,7 +22,7 @@ from regatta.base.errors import (
 )
 from regatta.base.printable import table_name
 from regatta.cluster.replica.table_commands import upstream_command
-from regatta.pb.following_pb2 import CopyRequest, CopyResponse, LastChange, TablePosition
+from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
 from regatta.pb.members_pb2 import SWITCHOVERS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.initial_copy import HistoryMismatch, TableCopy
@@ -32,12 +33,20 @@ from regatta.storage import ReadSnapshot, TableState
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine, Moment, Replica, Timeline, newest_revision, readable
 from regatta.tables.history import chunk_after
-from regatta.tables.history.continuation import has_same_writes
-from regatta.tables.history.entry_batches import position_in, position_message
-from regatta.tables.history.lineage import last_change, last_revision_up_to, last_write
+from regatta.tables.history.continuation import WriteMatch, compare_writes
+from regatta.tables.history.entry_batches import last_change_message, position_in, position_message
+from regatta.tables.history.lineage import last_revision_up_to
 from regatta.tables.history.revisions import swaps_of
 
 rounds_max = 16  # each passes one promotion on either side
+
+
+@dataclass(frozen=True, slots=True)
+class SharedPosition:
+    """The last position that a table shares with the leader's; revision 0 if that is unknown."""
+
+    position: TablePosition = field(default_factory=TablePosition)
+    is_proven: bool = False  # a cluster that went back to older directories repeats revisions
 
 
 def line_for(
@@ -62,12 +71,12 @@ def position_up_to(
     revision = min(revision, newest_revision(table))
     revision = last_revision_up_to(snapshot, replica, table, revision, is_exact=True)
     position = position_message(snapshot, replica, table, revision)
-    position.last_change.CopyFrom(LastChange(**last_change(snapshot, table, revision)._asdict()))
+    position.last_change.CopyFrom(last_change_message(snapshot, table, revision))
     return position
 
 
-async def shared_position(engine: Engine, link: LeaderConnection, name: bytes) -> TablePosition:
-    """Return the last position that a table shares with the leader's, or revision 0 if unknown.
+async def shared_position(engine: Engine, link: LeaderConnection, name: bytes) -> SharedPosition:
+    """Return the last position that a table shares with the leader's.
 
     Raises NotFound if the leader cluster does not have the table, HistoryMismatch if it has other
     writes under the same revisions, and other RegattaErrors.
@@ -89,54 +98,31 @@ async def shared_position(engine: Engine, link: LeaderConnection, name: bytes) -
             raise HistoryMismatch("the leader has lost a swap of the table")
         with engine.snapshot() as snapshot:
             table = readable(snapshot.find(name))
-            try:
+            with suppress(OutOfRange):  # if the log lacks the revision, the history may have it
                 own = position_up_to(snapshot, replica, table, theirs.revision)
-                if own.revision == theirs.revision:
-                    if has_same_writes(snapshot, replica, table, position_in(theirs)):
-                        return theirs
-                    raise HistoryMismatch(
-                        f"the leader has different writes up to revision {own.revision}"
-                    )
-            except OutOfRange:  # the log no longer has the revision, so nothing contradicts it
-                return theirs
-    return TablePosition()
+                if own.revision != theirs.revision:
+                    continue
+            match = compare_writes(snapshot, replica, table, position_in(theirs))
+        if match is WriteMatch.DIFFERENT:
+            problem = f"the leader has different writes up to revision {theirs.revision}"
+            raise HistoryMismatch(problem)
+        return SharedPosition(theirs, is_proven=match is WriteMatch.SAME)
+    return SharedPosition()
 
 
-async def rewind_position(engine: Engine, link: LeaderConnection, name: bytes) -> TablePosition:
-    """Return the position to which a diverged table goes back, or revision 0 if it needs a copy."""
+async def rewind_position(engine: Engine, link: LeaderConnection, name: bytes) -> SharedPosition:
+    """Return the position to which a diverged table goes back; revision 0 if it needs a copy."""
     try:
         shared = await shared_position(engine, link, name)
     except HistoryMismatch:
-        return TablePosition()
+        return SharedPosition()
     with engine.snapshot() as snapshot:
         upstream = readable(snapshot.find(name)).meta.upstream
-    if upstream is None or not shared.revision:
-        return shared
     # Only a former leader can have diverged without a lost write, and needs no proof.
-    proof = compare_last_writes(engine, shared)
-    if upstream.was_own:
-        return TablePosition() if proof is False else shared
-    return shared if proof and shared.revision < upstream.revision else TablePosition()
-
-
-def compare_last_writes(engine: Engine, theirs: TablePosition) -> bool | None:
-    """Return whether a table has the leader's last write up to a position; None if unknown.
-
-    A cluster that has gone back to a copy of its directories uses the same revisions again.
-    """
-    if (replica := engine.tables.intact.get(theirs.table)) is None:
-        return None
-    with engine.snapshot() as snapshot:
-        table = readable(snapshot.find(theirs.table))
-        written_ms = last_write(snapshot, replica, table, theirs.revision).written_ms
-        own = last_change(snapshot, table, theirs.revision)
-    if written_ms and theirs.last_write.written_ms:
-        return written_ms == theirs.last_write.written_ms
-    other = position_in(theirs).last_change
-    if not (own.latest_ms and other.latest_ms):
-        return None
-    overlaps = own.allows(other.latest_ms) or other.allows(own.latest_ms)
-    return own.revision == other.revision and overlaps
+    if upstream is None or upstream.was_own:
+        return shared
+    is_earlier = shared.is_proven and shared.position.revision < upstream.revision
+    return shared if is_earlier else SharedPosition()
 
 
 async def diverged_names(engine: Engine, names: Sequence[bytes]) -> list[bytes]:

@@ -297,17 +297,14 @@ class ChangeStream:
                 raise Diverged(f"the leader has only revision {offer.revision}")
             return False
         start, clearance = position_in(position), self._clearance(position.table)
+        # A table lacks its last write if an older version has logged it. That must not cost a copy.
+        if start.last_write.written_ms and offer.table.last_write.revision > start.revision:
+            start = start._replace(needs_proof=True)
         try:
             wanted.cursor = BatchCursor(snapshot, offer.replica, offer.table, start, clearance)
         except DifferentWrite:
             problem = f"the leader has a different write at revision {position.revision}, or before"
             raise Diverged(problem) from None
-        # The log cannot verify its oldest position. Unlike a stream, a copy compares the values.
-        is_oldest = (
-            wanted.cursor.index == offer.replica.log.compacted_index >= offer.table.first_index
-        )
-        if is_oldest and offer.table.era.changed > position.revision:
-            raise OutOfRange(NEEDS_COPY)
         return True
 
     def _is_confirmed(self, wanted: Subscription) -> bool:

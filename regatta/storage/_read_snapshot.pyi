@@ -2,7 +2,7 @@ from typing import NamedTuple, Protocol, Self, final
 
 from regatta.storage._env import Environment
 from regatta.storage.eras import Era
-from regatta.storage.table_meta import TableMeta
+from regatta.storage.table_meta import LastWrite, TableMeta
 
 class TableState(NamedTuple):
     """The state of a table in one snapshot. The catalogue's own group has no name."""
@@ -25,6 +25,7 @@ class TableState(NamedTuple):
     is_staging: bool = False  # its writes also reach its staged table
     logical_bytes: int = 0  # the size without revisions, versions, expiry times and lease ids
     is_size_estimated: bool = False  # logical_bytes is not exact until the node starts again
+    last_write: LastWrite = ...  # it has had no write after that revision
 
     @property
     def charged_bytes(self) -> int:

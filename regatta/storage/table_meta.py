@@ -1,4 +1,4 @@
-"""The metadata of a table. The fields are those of mvcc.v1.TableMeta."""
+"""The metadata of a table, with the fields of mvcc.v1.TableMeta, and its last write."""
 
 from enum import IntEnum
 from typing import NamedTuple
@@ -35,6 +35,17 @@ class Promotion(NamedTuple):
     def is_recovery(self) -> bool:
         """Whether `regatta recover` has skipped the revisions between `revision` and `floor`."""
         return bool(self.floor) and not self.last_index
+
+
+class LastWrite(NamedTuple):
+    """The time of the last write up to a revision.
+
+    It is the same in all clusters that have the revision. A swap and a raised revision count as
+    writes.
+    """
+
+    revision: int = 0
+    written_ms: int = 0  # 0 if unknown
 
 
 class TableOptions(NamedTuple):

@@ -43,6 +43,10 @@ cdef struct LocalState:         # stored verbatim, little-endian; a snapshot doe
     uint64_t hold               # unless 0, history is recorded for running scans even if it is off
     uint64_t is_staging         # writes also change a staged table; see `storage._staging`
 
+cdef struct LastWrite:          # stored verbatim, little-endian; see `storage._last_write`
+    uint64_t revision           # the table has had no write after this revision
+    uint64_t written_ms         # 0 if unknown
+
 cdef struct Group:
     uint64_t id
     uint64_t applied_index      # last entry whose effects are in this transaction's data
@@ -59,6 +63,7 @@ cdef struct Group:
     uint8_t[INCARNATION_SIZE] incarnation
     TableMeta meta
     LocalState local
+    LastWrite last_write
 
 cdef struct Counters:
     uint64_t next_group

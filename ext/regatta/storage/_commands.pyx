@@ -45,6 +45,7 @@ from regatta.storage._increments cimport (
 )
 from regatta.storage._key_space_commands cimport key_space_run
 from regatta.storage._last_backup cimport LAST_BACKUP_KEY, last_backup_key
+from regatta.storage._last_write cimport entry_last_write, last_write_restart
 from regatta.storage._leases cimport lease_of, lease_release
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
 from regatta.storage._meta_commands cimport (
@@ -132,8 +133,13 @@ cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, 
         marks_set(&run.marks, MARK_NOTHING)
         return code
     if run.depth == 0 and has_quota(&group.meta) and is_limited(group, &command):
-        return run_within_quota(run, txn, group, message, &command, revision, status)
-    return dispatch(run, txn, group, message, &command, revision, status)
+        code = run_within_quota(run, txn, group, message, &command, revision, status)
+    else:
+        code = dispatch(run, txn, group, message, &command, revision, status)
+    if run.depth == 0:
+        entry_last_write(message, &command, Slice(run.marks.bytes.data, run.marks.stored_size), revision,
+                         <uint64_t>-1, &group.last_write)
+    return code
 
 
 cdef inline int dispatch(Execution *run, MDB_txn *txn, Group *group, Slice message, Command *command,
@@ -804,6 +810,7 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
     if code == 0:
         code = role_update(txn, run.tables.meta, group)
     end = group_revision(group)
+    last_write_restart(group, command.restore.last_write_ms if command.meta.upstream.revision else command.written_ms)
     if code == 0 and cause in (END_COPIED, END_UNRECORDED):
         return era_follow_copy(run.tables, txn, group, &old, cause, last, message)
     if code == 0:

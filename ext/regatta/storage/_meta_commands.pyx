@@ -10,6 +10,7 @@ from regatta.base.wire._table_meta cimport (
     CLUSTER_ID_SIZE, ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, Promotion, Upstream, is_awaited,
 )
 from regatta.storage._catalogue cimport REVISION_FLOOR_MAX
+from regatta.storage._last_write cimport last_write_restart
 from regatta.storage._outcomes cimport history_begin
 from regatta.storage._positions cimport has_positions, positions_drop
 
@@ -37,7 +38,7 @@ cdef int meta_change(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *co
         if _is_at(group.meta.promotion.revision, command, status):
             group.meta.promotion = command.meta.promotion
     elif command.type == COMMAND_RAISE_REVISION:
-        return revision_raise(txn, meta, group, command.revision_floor)
+        return _raise_as_write(txn, meta, group, command)
     elif command.type == COMMAND_SET_OPTIONS:
         group.meta.options.history_retention_ms = command.meta.options.history_retention_ms
     elif command.type == COMMAND_SET_QUOTA:
@@ -113,6 +114,14 @@ cdef int revision_raise(MDB_txn *txn, MDB_dbi meta, Group *group, uint64_t floor
         return 0
     # Earlier entries have a different offset: readers must not derive revisions from them.
     return history_begin(txn, meta, group.id, group.applied_index, False)
+
+
+cdef int _raise_as_write(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *command) noexcept nogil:
+    cdef uint64_t offset = group.meta.revision_offset
+    cdef int code = revision_raise(txn, meta, group, command.revision_floor)
+    if group.meta.revision_offset != offset:
+        last_write_restart(group, command.written_ms)
+    return code
 
 
 cdef bint _raise_offset(Group *group, uint64_t index, uint64_t floor) noexcept nogil:

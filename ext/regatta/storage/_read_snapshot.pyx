@@ -66,6 +66,7 @@ class TableState(NamedTuple):
     is_staging: bool = False
     logical_bytes: int = 0
     is_size_estimated: bool = False
+    last_write: table_meta.LastWrite = table_meta.LastWrite()
 
     @property
     def charged_bytes(self):
@@ -362,7 +363,8 @@ cdef object _table_state(const Group *group):
                       PyBytes_FromStringAndSize(<char *>group.membership, group.membership_size),
                       group.first_index, group.closed_index, group.incarnation[:INCARNATION_SIZE],
                       _table_meta(&group.meta), era_state(&group.local.era), group.local.hold,
-                      bool(group.local.is_staging), group.table.logical_bytes, group.table.is_estimate)
+                      bool(group.local.is_staging), group.table.logical_bytes, group.table.is_estimate,
+                      table_meta.LastWrite(group.last_write.revision, group.last_write.written_ms))
 
 
 cdef bytes _record(ReadSnapshot snapshot, MDB_val *key):

@@ -11,12 +11,11 @@ from regatta.base.measure._histogram cimport now_ns
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffer_reserve
 from regatta.base.wire._command cimport (
     COMMAND_PUT, COMMAND_REVOKE_LEASE, COMMAND_TXN, RESULT_REVISION_FIELD, Command, command_decode,
-    copied_meta_decode,
+    copied_state_decode,
 )
 from regatta.base.wire._format6 cimport incarnation_upgrade
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._status cimport status_code
-from regatta.base.wire._table_meta cimport TableMeta
 from regatta.base.wire._writer cimport write_varint
 from regatta.raft._message cimport Entry
 from regatta.storage._catalogue cimport (
@@ -40,6 +39,7 @@ from regatta.storage._groups cimport (
     groups_store,
 )
 from regatta.storage._lanes cimport Item, item_data
+from regatta.storage._last_write cimport last_write_restart
 from regatta.storage._lease_index cimport LEASES_OF
 from regatta.storage._lmdb_h cimport (
     MDB_CORRUPTED, MDB_CURSOR_FULL, MDB_NOTFOUND, MDB_PAGE_FULL, MDB_PAGE_NOTFOUND, MDB_RDONLY,
@@ -219,7 +219,7 @@ cdef class StateMachine(BatchWriter):
         """Queue the replacement of a group's table by a snapshot that is complete as of *index*.
 
         *membership* is an encoded ConfState, and *sources* an encoded Command with the table's
-        metadata and Kafka positions. It produces one result.
+        metadata, its Kafka positions and the time of its last write. It produces one result.
         """
         if not 1 <= len(membership) <= MEMBERSHIP_SIZE_MAX:
             raise ValueError(f"invalid membership size: {len(membership)} bytes")
@@ -686,7 +686,7 @@ cdef class StateMachine(BatchWriter):
         cdef CachedGroup *slot = NULL
         cdef size_t all_of_them = <size_t>-1
         cdef Copy copy
-        cdef TableMeta meta
+        cdef Command state
         cdef Slice sources
         cdef int code
         if item.group == META_GROUP:
@@ -698,13 +698,13 @@ cdef class StateMachine(BatchWriter):
             code = group_find(&self.tables.groups, txn, self.environment.meta, item.group, &slot)
         if code == MDB_NOTFOUND or code == 0 and (
                 copy.state != COPY_COMPLETE or copy.index != item.index
-                or copied_meta_decode(sources, &meta) < 0):
+                or copied_state_decode(sources, &state) < 0):
             status.code, status.text = INTERNAL, b"there is no complete snapshot to install"
             return 0
         if code == 0:
             code = (pairs_detach(&self.tables, txn, &slot.group)
                     or staging_end(txn, self.environment.meta, &slot.group))
-        if code == 0 and not (meta.is_hidden and slot.group.meta.is_hidden):    # else no write was missed
+        if code == 0 and not (state.meta.is_hidden and slot.group.meta.is_hidden):  # else no write was missed
             code = era_end(&self.tables, txn, &slot.group, &slot.group.table, END_UNRECORDED, 0, 0)
         self.tables.has_garbage = True
         if code == 0:
@@ -726,14 +726,15 @@ cdef class StateMachine(BatchWriter):
         slot.group.applied_index, slot.group.applied_term = item.index, item.term
         slot.group.closed_index = copy.closed_index
         memcpy(slot.group.incarnation, copy.incarnation, INCARNATION_SIZE)
-        slot.group.meta = meta
+        slot.group.meta = state.meta
+        last_write_restart(&slot.group, state.written_ms)
         incarnation_upgrade(slot.group.incarnation, &slot.group.meta)
         slot.group.membership_size = item.entry_kind
         memcpy(slot.group.membership, item_data(item), item.entry_kind)
         group_changed(&self.tables.groups, slot)
         copy.state = COPY_INSTALLED
         code = role_update(txn, self.environment.meta, &slot.group)
-        if code == 0 and not meta.is_hidden:
+        if code == 0 and not state.meta.is_hidden:
             code = era_begin(&self.tables, txn, &slot.group, group_revision(&slot.group), wall_ms())
         return copy_store(txn, self.environment.meta, item.group, &copy) if code == 0 else code
 

@@ -18,6 +18,7 @@ A swap that names the keys that it changes links two lines for readers of other 
 A compaction of the history ends no line, but hides its earlier changes (see `compacted`).
 """
 
+from enum import Enum
 from itertools import takewhile
 from typing import NamedTuple
 
@@ -25,13 +26,13 @@ from regatta.base.errors import OutOfRange, Reason
 from regatta.cluster.replica.replica import Replica
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._history_reads import era_before
+from regatta.storage.table_meta import LastWrite
 from regatta.tables.history.compacted import Clearance, check_clearance
 from regatta.tables.history.epochs import block_of
 from regatta.tables.history.key_ranges import Keys, Span
 from regatta.tables.history.lineage import (
     Fingerprint,
     LastChange,
-    LastWrite,
     checksum_of,
     fingerprint_of,
     has_no_write,
@@ -78,6 +79,14 @@ class DifferentWrite(Diverged):
     """The table has reached the position through other writes than the reader has."""
 
 
+class WriteMatch(Enum):
+    """What a table's log and history show about the writes up to a position."""
+
+    SAME = "same"
+    DIFFERENT = "different"
+    UNKNOWN = "unknown"
+
+
 class IndexPosition(NamedTuple):
     """A position in this cluster's log, such as that of a snapshot transfer or a backup."""
 
@@ -97,7 +106,7 @@ class RevisionPosition(NamedTuple):
     checksum: int = 0  # of the revision's entry; 0 if unknown
     last_write: LastWrite = LastWrite()
     last_change: LastChange = LastChange()
-    needs_proof: bool = False  # start over if only the reader or only the log has a last write
+    needs_proof: bool = False  # start over if a last write is known, but nothing confirms it
     is_partial: bool = False  # the reader also has some changes of the next revision
     log_index: int | None = None  # on this node, if the reader got the revision from its log
     line: int | None = None  # instead of that index: `line_of` at that time
@@ -184,8 +193,14 @@ def open_line(
     index = position.log_index
     if index is None or not is_on_line(snapshot, replica, table, position.incarnation, index):
         check_revision(snapshot, replica, table, position)
+        match = compare_writes(snapshot, replica, table, position)
+        if match is WriteMatch.DIFFERENT:
+            revision = position.revision
+            raise DifferentWrite(f"the table has different writes up to revision {revision}")
         index = index_of(snapshot, replica, table, position.revision)
-        check_line(snapshot, replica, table, position)
+        check_line(snapshot, table, position)
+        if match is WriteMatch.UNKNOWN and position.needs_proof:
+            check_no_write_is_known(snapshot, replica, table, position)
     return LogReader(snapshot, replica, table, index, position.revision)
 
 
@@ -223,7 +238,7 @@ def check_index(
 def check_revision(
     snapshot: ReadSnapshot, replica: Replica, table: TableState, position: RevisionPosition
 ) -> None:
-    """Raise if anything shows that a revision does not belong to the table's history."""
+    """Raise if a table has not reached a revision, or has skipped it."""
     revision, gap = position.revision + position.is_partial, table.meta.promotion
     if gap is not None and gap.is_recovery and gap.revision < revision < gap.floor:
         raise lost_after(gap.revision, revision, "a node was recovered")
@@ -234,27 +249,30 @@ def check_revision(
     shared = last_revision_up_to(snapshot, replica, table, revision, is_exact=False)
     if shared < revision:
         raise lost_after(shared, revision, "a follower cluster was promoted")
-    if not has_same_writes(snapshot, replica, table, position):
-        raise DifferentWrite(f"the table has different writes up to revision {position.revision}")
 
 
-def check_line(
-    snapshot: ReadSnapshot, replica: Replica, table: TableState, position: RevisionPosition
-) -> None:
+def check_line(snapshot: ReadSnapshot, table: TableState, position: RevisionPosition) -> None:
     """Raise OutOfRange if a revision that the table has may belong to another line."""
     index = position.line if position.log_index is None else position.log_index
     if index is not None and has_line_ended(snapshot, table, index):
         raise OutOfRange(
             "the table was copied or rewound: read it again", reason=Reason.TABLE_REPLACED
         )
+
+
+def check_no_write_is_known(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, position: RevisionPosition
+) -> None:
+    """Raise OutOfRange if the reader or the table knows a last write, which the other lacks."""
     written = position.last_write
-    if position.needs_proof and written.revision <= position.revision:
-        revision = written.revision or position.revision
-        if last_write(snapshot, replica, table, revision).written_ms != written.written_ms:
-            raise OutOfRange(
-                f"cannot verify the writes up to revision {revision}: read it again",
-                reason=Reason.CHANGES_UNAVAILABLE,
-            )
+    revision = written.revision or position.revision
+    if revision <= position.revision and (
+        written.written_ms or last_write(snapshot, replica, table, revision).written_ms
+    ):
+        raise OutOfRange(
+            f"cannot verify the writes up to revision {revision}: read it again",
+            reason=Reason.CHANGES_UNAVAILABLE,
+        )
 
 
 def has_line_ended(snapshot: ReadSnapshot, table: TableState, index: int) -> bool:
@@ -266,41 +284,55 @@ def has_line_ended(snapshot: ReadSnapshot, table: TableState, index: int) -> boo
     return era_before(snapshot, table.name) is None  # other copies keep the history
 
 
-def has_same_writes(
+def compare_writes(
     snapshot: ReadSnapshot, replica: Replica, table: TableState, position: RevisionPosition
-) -> bool:
-    """Return False if the table's log or history contradicts a position."""
-    if position.last_change.revision and not has_same_change(snapshot, replica, table, position):
-        return False
+) -> WriteMatch:
+    """Compare a position with a table's log and history. One contradiction outweighs any proof."""
     if position.checksum:
         checksum = checksum_of(snapshot, replica, table, position.revision)
-        if checksum not in (0, position.checksum):
-            return False
+        if checksum not in (0, position.checksum):  # equal ones may belong to empty entries
+            return WriteMatch.DIFFERENT
+    by_change = compare_last_changes(snapshot, replica, table, position)
+    by_write = compare_last_writes(snapshot, replica, table, position)
+    is_decided = by_change is WriteMatch.DIFFERENT or by_write is WriteMatch.UNKNOWN
+    return by_change if is_decided else by_write
+
+
+def compare_last_writes(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, position: RevisionPosition
+) -> WriteMatch:
+    """Compare the last write of a position with the table's."""
     revision, written_ms = position.last_write
     if not written_ms or revision > newest_revision(table):
-        return True
+        return WriteMatch.UNKNOWN
     # A watch that has processed part of a response has the last write of the whole response, which
     # a promotion may have lost although the position is intact.
     if revision > position.revision and is_skipped(snapshot, replica, table, revision):
-        return True
+        return WriteMatch.UNKNOWN
     if own_ms := last_write(snapshot, replica, table, revision).written_ms:
-        return own_ms == written_ms
-    return not has_no_write(snapshot, replica, table, revision)
+        return WriteMatch.SAME if own_ms == written_ms else WriteMatch.DIFFERENT
+    is_empty = has_no_write(snapshot, replica, table, revision)
+    return WriteMatch.DIFFERENT if is_empty else WriteMatch.UNKNOWN
 
 
-def has_same_change(
+def compare_last_changes(
     snapshot: ReadSnapshot, replica: Replica, table: TableState, position: RevisionPosition
-) -> bool:
-    """Return False if the table's history contradicts the last change of a position."""
-    own, theirs = last_change(snapshot, table, position.revision), position.last_change
+) -> WriteMatch:
+    """Compare the last change of a position with the table's history."""
+    if not (theirs := position.last_change).revision:
+        return WriteMatch.UNKNOWN
+    own = last_change(snapshot, table, position.revision)
     earlier, later = sorted((own, theirs))
     if earlier.revision != later.revision:
-        return not (earlier.revision and later.latest_ms)
+        return WriteMatch.DIFFERENT if earlier.revision and later.latest_ms else WriteMatch.UNKNOWN
     if not (own.latest_ms and theirs.latest_ms):
-        return True
+        return WriteMatch.UNKNOWN
     # A write of an older version has no time, so each history has recorded another one.
     written_ms = last_write(snapshot, replica, table, own.revision).written_ms
-    return theirs.allows(written_ms) or not own.allows(written_ms)
+    if own.allows(written_ms) and not theirs.allows(written_ms):
+        return WriteMatch.DIFFERENT
+    overlaps = own.allows(theirs.latest_ms) or theirs.allows(own.latest_ms)
+    return WriteMatch.SAME if overlaps else WriteMatch.UNKNOWN
 
 
 def is_skipped(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> bool:

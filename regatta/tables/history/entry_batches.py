@@ -1,11 +1,13 @@
 """Reads the log entries of a table for a follower cluster."""
 
 from regatta.cluster.replica.replica import Replica
+from regatta.pb import following_pb2
 from regatta.pb.following_pb2 import TablePosition
 from regatta.storage import ReadSnapshot, TableState
+from regatta.storage.table_meta import LastWrite
 from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.continuation import RevisionPosition, open_log
-from regatta.tables.history.lineage import LastChange, LastWrite, checksum_of, last_write
+from regatta.tables.history.lineage import LastChange, checksum_of, last_change, last_write
 from regatta.tables.history.log_reader import ENDLESS, EntryBatch, LogReader
 
 
@@ -30,6 +32,13 @@ def position_message(
         checksum=checksum_of(snapshot, replica, table, revision),
         last_write=last_write(snapshot, replica, table, revision)._asdict(),
     )
+
+
+def last_change_message(
+    snapshot: ReadSnapshot, table: TableState, revision: int
+) -> following_pb2.LastChange:
+    """Return the last change up to one of a table's revisions, for another cluster."""
+    return following_pb2.LastChange(**last_change(snapshot, table, revision)._asdict())
 
 
 class BatchCursor:

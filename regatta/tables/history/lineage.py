@@ -16,6 +16,7 @@ from regatta.pb.mvcc_pb2 import Command
 from regatta.raft import DamagedLog, Entry
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._history_reads import change_before, reordered_ms_max
+from regatta.storage.table_meta import LastWrite
 from regatta.tables.history._entry_batches import write_time
 from regatta.tables.history.epochs import block_of
 from regatta.tables.history.log_reader import LogReader
@@ -30,17 +31,6 @@ from regatta.tables.history.revisions import (
 )
 
 TWO_NUMBERS = struct.Struct("<2Q")
-
-
-class LastWrite(NamedTuple):
-    """The time of the last write up to a revision.
-
-    It is the same in all clusters that have the revision. A swap and a raised revision count as
-    writes.
-    """
-
-    revision: int = 0
-    written_ms: int = 0  # 0 if unknown
 
 
 class LastChange(NamedTuple):
@@ -119,7 +109,12 @@ def checksum_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, rev
 def last_write(
     snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int
 ) -> LastWrite:
-    """Return the last write up to one of the table's revisions, if the log has it nearby."""
+    """Return the last write up to one of the table's revisions, if it is known.
+
+    The table has its newest write since format 18. Others are searched nearby in the log.
+    """
+    if table.last_write.written_ms and table.last_write.revision <= revision:
+        return LastWrite(revision, table.last_write.written_ms)
     try:
         index = index_of(snapshot, replica, table, revision)
     except OutOfRange:

@@ -182,7 +182,8 @@ def encode_head(request: PieceRequest, table: TableState, flags: int, entries: b
 
 
 def encode_state(snapshot: ReadSnapshot, table: TableState, request: PieceRequest) -> bytes:
-    """Return a table's metadata and Kafka positions, in a format that the requester supports."""
+    """Return a table's metadata, Kafka positions and last write, in the requester's format."""
     positions = sources_of(snapshot.positions(table.group))
     state = Command(meta=meta_message(table.meta), positions=positions)
+    state.written_ms = table.last_write.written_ms
     return (state if request.reads_table_meta else format6.state(state)).SerializeToString()

@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from regatta.base.errors import InvalidArgument
 from regatta.pb.regatta_pb2 import WatchRequest
-from regatta.tables.history.lineage import LastWrite
+from regatta.storage.table_meta import LastWrite
 
 TOKEN = re.compile(
     r"0|([0-9]{1,20})-([0-9a-f]{32})"

@@ -15,6 +15,7 @@ from regatta.pb.regatta_pb2 import RangeRequest, WatchRequest, WatchResponse
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._env import Environment
 from regatta.storage._raftlog import RaftLog
+from regatta.storage.table_meta import LastWrite
 from regatta.tables.history._changes import DeleteListing
 from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.continuation import (
@@ -25,7 +26,7 @@ from regatta.tables.history.continuation import (
     is_on_line,
     open_log,
 )
-from regatta.tables.history.lineage import LastWrite, last_write
+from regatta.tables.history.lineage import last_write
 from regatta.tables.history.log_reader import Changes, LogReader
 from regatta.tables.history.reading import ReadCursor, next_part, pairs_from, wait_for_log
 from regatta.tables.history.revisions import line_of, newest_revision, readable, swaps_of

@@ -284,6 +284,9 @@ def replacement_log() -> Log:
             is_replacement=True,
             previous_revision=FLOOR,
         ),
+        "roll back unless another entry came first": Command(
+            type=Command.TXN, txn=staged.txn, is_replacement=True, previous_revision=FLOOR + 1
+        ),
         "stage a replacement": staged,
         "cancel another replacement": Command(
             type=Command.CANCEL_RESTORE, restore={"id": CLUSTER}, is_replacement=True

@@ -120,12 +120,12 @@ def test_directories_of_different_nodes_are_rejected(
 
 def test_newer_format_is_rejected(log_dir: Path, data_dir: Path) -> None:
     stores = open_stores(log_dir, data_dir)
-    stores.data.write_meta({b"format": (18).to_bytes(4, "little")})
+    stores.data.write_meta({b"format": (19).to_bytes(4, "little")})
     stores.close()
     error = refusal(log_dir, data_dir)
     assert str(error) == (
         f"{data_dir} was written by a newer version of Regatta "
-        "(format 18, this version supports up to 17)"
+        "(format 19, this version supports up to 18)"
     )
 
 

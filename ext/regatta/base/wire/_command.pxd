@@ -128,6 +128,7 @@ cdef struct Restore:            # one part of a restore
     uint64_t previous
     uint64_t next
     Slice incarnation           # the table's new incarnation; only set in the last part
+    uint64_t last_write_ms      # of a follower's copy; only set in the last part
     uint32_t purpose            # PURPOSE_*
     uint32_t displaces          # a bit for each purpose
     uint32_t slot
@@ -258,7 +259,7 @@ cdef inline bint is_known(int type) noexcept nogil:
 cdef uint64_t result_revision(Slice result, uint64_t index) noexcept nogil
 # Consume the next Kafka position from the encoded command *rest*. Returns False at the end.
 cdef bint next_position(Slice *rest, Source *position) noexcept nogil
-# Decode the metadata that is sent with the last chunk of a snapshot transfer.
-cdef int copied_meta_decode(Slice message, TableMeta *meta) noexcept nogil
+# Decode the table state that is sent with the last chunk of a snapshot transfer.
+cdef int copied_state_decode(Slice message, Command *state) noexcept nogil
 # Consume the next message in field *number* of *rest*. Returns 1, 0 at the end, -1 if malformed.
 cdef int next_message(Slice *rest, uint32_t number, Slice *message) noexcept nogil

@@ -17,11 +17,9 @@ cdef int command_decode(Slice message, Command *command) noexcept nogil:
     return 0
 
 
-cdef int copied_meta_decode(Slice message, TableMeta *meta) noexcept nogil:
-    cdef Command command
-    cdef int code = _fields_decode(message, &command)
-    meta[0] = command.meta
-    _upgrade_sequence(message, meta)
+cdef int copied_state_decode(Slice message, Command *state) noexcept nogil:
+    cdef int code = _fields_decode(message, state)
+    _upgrade_sequence(message, &state.meta)
     return code
 
 
@@ -220,6 +218,8 @@ cdef int _restore_merge(Slice message, Restore *restore) noexcept nogil:
                 restore.previous = field.value
             elif field.number == 3:
                 restore.next = field.value
+            elif field.number == 5:
+                restore.last_write_ms = field.value
             elif field.number == 6:
                 restore.purpose = <uint32_t>field.value
             elif field.number == 7:

@@ -16,11 +16,12 @@ from regatta.base.wire._command cimport (
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._writer cimport message_begin, message_end, write_bytes, write_varint
 from regatta.raft._message cimport Entry
+from regatta.storage._catalogue cimport LastWrite
+from regatta.storage._last_write cimport entry_last_write
 from regatta.storage._outcomes cimport (
     MARK_NOTHING, OutcomeReader, outcomes_begin, outcomes_end, outcomes_next,
 )
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
-from regatta.storage._replay cimport is_write
 
 cdef enum:
     TYPE_FIELD = 2              # field of Command
@@ -85,25 +86,18 @@ def first_batch(ReadSnapshot snapshot not None, uint64_t group, list entries not
 
 def write_time(ReadSnapshot snapshot not None, uint64_t group, Entry entry not None, uint64_t last):
     cdef OutcomeReader outcomes
-    cdef Slice marks, deletions, rest = _data_of(entry), message
-    cdef Replicated inner
+    cdef Slice marks, deletions
     cdef Command command
+    cdef LastWrite found
     cdef int code = _begin(&outcomes, snapshot, group, [entry])
-    found = None
     try:
         check(code)
         check(outcomes_next(&outcomes, entry.index, &marks, &deletions))
-        if not _has_effect(entry, marks, &command):
-            return None
-        if command.type != COMMAND_REPLICATED:
-            return command.written_ms if is_write(&command, marks) else None
+        if _has_effect(entry, marks, &command) and entry_last_write(_data_of(entry), &command, marks, 0, last, &found):
+            return found.written_ms
     finally:
         outcomes_end(&outcomes)
-    while next_message(&rest, COMMAND_SEQUENCE_FIELD, &message) > 0:
-        if (replicated_decode(message, &inner) == 0 and inner.revision <= last
-                and command_decode(message, &command) == 0 and is_write(&command, inner.marks)):
-            found = command.written_ms
-    return found
+    return None
 
 
 def is_complete(bytes message not None):
