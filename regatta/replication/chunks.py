@@ -42,20 +42,24 @@ class TableSender:
     async def pieces(self) -> AsyncGenerator[CopyResponse]:
         """Yield the chunks. Raises Unavailable, or OutOfRange if the copy must start again."""
         position = self._position
-        if (await self._offers.path())[0] != self._origin:
-            raise FailedPrecondition(
-                "origin: its tables belong to another cluster", reason=Reason.OTHER_CLUSTER
-            )
+        await self._check_origin()
         with suppress(Unavailable):  # `_cursor_of` then treats the table as replaced
             await self._engine.wait_for_revision(position.table, position.revision)
         chunk, throttle = CopyResponse(), self._offers.throttle
         while not chunk.is_last:
             chunk = CopyResponse()  # an empty chunk is a keepalive
             if await throttle.wait_for_copy(limits.leader_silence_s_max / 3):
+                await self._check_origin()
                 # Not closed here: after a cancellation a thread may still read it.
                 chunk = await self._next(self._engine.snapshot())
                 throttle.count(len(chunk.entries) + len(chunk.pairs), is_copy=True)
             yield chunk
+
+    async def _check_origin(self) -> None:
+        if (await self._offers.path())[0] != self._origin:
+            raise FailedPrecondition(
+                "origin: its tables belong to another cluster", reason=Reason.OTHER_CLUSTER
+            )
 
     async def _next(self, snapshot: ReadSnapshot) -> CopyResponse:
         offer = self._offers.require(snapshot, self._position.table)

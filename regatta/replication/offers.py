@@ -86,6 +86,11 @@ def write_time_ms(engine: Engine) -> int:
     return 0
 
 
+def is_from(cluster: bytes, path: Sequence[bytes]) -> bool:
+    """Return whether a cluster is the first one of a path, or was replaced by it."""
+    return any(cluster == origin or replaces(origin, cluster) for origin in path[:1])
+
+
 class Offers:
     """The tables that followers may receive. Use it only on the event loop's thread."""
 
@@ -258,5 +263,7 @@ class Offers:
         role = self._follower and self._follower.roles.role
         if upstream is None and role and role.state is RoleState.REPLACED:
             return None  # it is about to step down, and may have writes that the origin lacks
+        if upstream and self._upstream and not is_from(upstream.cluster, self._upstream.path):
+            return None  # another node of this cluster already follows another origin
         is_sound = revision and not (upstream and upstream.has_diverged)
         return Offer(replica, table, revision) if is_sound else None
