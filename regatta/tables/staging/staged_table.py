@@ -277,6 +277,8 @@ class StagedTable:
         await self.append([])
         await self._prepare_reveal()
         incarnation = fields.restore.incarnation or new_id()
+        with self.engine.snapshot() as snapshot:
+            before = self.table(snapshot)
         doubt: RegattaError | None = None  # of an attempt that may still be applied
         failed_s = None
         while True:
@@ -291,7 +293,7 @@ class StagedTable:
                 if retries and error.outcome is not Outcome.NOT_APPLIED:
                     doubt = error
                 position = (await self.stored()).position
-                if doubt and (revision := self._swapped_revision(incarnation)):
+                if doubt and (revision := self._swapped_revision(incarnation, before, fields)):
                     return revision
                 if position != self.position:
                     raise doubt or self.discarded().replace(outcome=Outcome.NOT_APPLIED) from None
@@ -322,7 +324,8 @@ class StagedTable:
             try:
                 fields = fields_for(table, attempt) if self.is_stated else Command()
                 fields.positions.extend(positions)
-                return max(await self.finish(fields), record.revision_floor)
+                revision = await self.finish(fields)
+                return record.revision_floor or revision
             except Aborted as error:
                 if error.reason != Reason.CONFLICT:
                     raise
@@ -343,11 +346,17 @@ class StagedTable:
         last.type, last.restore.incarnation = Command.FINISH_RESTORE, incarnation
         return await wait_for(self._propose(self.engine.encode(last), adds_data=False))
 
-    def _swapped_revision(self, incarnation: bytes) -> int:
+    def _swapped_revision(
+        self, incarnation: bytes, before: TableState | None, fields: Command
+    ) -> int:
+        """Return the revision of a swap whose result was lost, or 0 if it has not happened."""
         with self.engine.snapshot() as snapshot:
             table = self.table(snapshot)
             if table is None or table.incarnation != incarnation:
                 return 0
+            is_raised = before and before.meta.revision_offset != table.meta.revision_offset
+            if is_raised and fields.revision_floor:  # a snapshot may have begun a later line
+                return fields.revision_floor
             return line_of(snapshot, table) + table.meta.revision_offset
 
     async def write_instead(self, command: bytes) -> int:
