@@ -166,8 +166,12 @@ class Replica:
 
     @property
     def has_begun_term(self) -> bool:
-        """Whether an entry of the current term, and thus every earlier entry, is applied."""
-        return bool(self.log.term(self.applied) == self.core.term)
+        """Whether an entry of the current term, and thus every earlier entry, is applied.
+
+        It is False while the log catches up with an entry or a snapshot that was applied first.
+        """
+        is_logged = self.log.compacted_index <= self.applied <= self.log.last_index()
+        return bool(is_logged and self.log.term(self.applied) == self.core.term)
 
     @property
     def has_more(self) -> bool:
