@@ -50,6 +50,7 @@ class Version:
     time_ms: int = 0
     causes: list[Request] = field(default_factory=list)  # any one of them accounts for it
     last_revision: int = 0  # the highest revision at which a stopped table had this state
+    is_only_copied: bool = False  # its own cluster has lost it, together with its disks
     is_forfeited: bool = False  # its disks are lost, or the operator has discarded it
 
     @property
@@ -62,6 +63,11 @@ class Version:
         while version is not None:
             yield version
             version = version.parent
+
+    def reclaim(self) -> None:
+        """Note that a cluster has this version, even if it was thought to be lost."""
+        for version in itertools.takewhile(lambda one: one.is_forfeited, self.lineage()):
+            version.is_forfeited = False
 
     def __str__(self) -> str:
         return f"in {self.cluster}: {difference(self.before, self.state)}"
@@ -92,6 +98,7 @@ class Ledger:
         self.forks: list[object] = []  # the reasons why two clusters may accept writes
         self.replaying: set[str] = set()  # clusters that apply entries of earlier requests again
         self.recovered: dict[str, dict[str, Log]] = {}  # the lost logs, during a recovery
+        self.dropped: set[tuple[str, str]] = set()  # deleted on request, by cluster and table
         self.lost_disk_count = 0
 
     def head(self, cluster: str, table: str) -> Entry:
@@ -117,6 +124,7 @@ class Ledger:
         if not log and position in lost.get(table, ()):
             log[position] = lost[table][position]
             self.shown[cluster, table].append(log[position])
+            log[position].version.reclaim()
         head = self.head(cluster, table)
         is_recovered = cluster in self.replaying and state.revision > head.state.revision
         if position < head.position or (position == head.position and not is_recovered):
@@ -133,6 +141,10 @@ class Ledger:
             version = Version(cluster) if head.state.exists else head.version
         else:
             version = self._new_version(cluster, head, sighting)
+        if state.exists:
+            version.reclaim()
+        elif self.forks and head.state.is_followed and (cluster, table) in self.dropped:
+            self.forfeit_table(cluster, table)
         entry = log[position] = Entry(position, state, version)
         self.shown[cluster, table].append(entry)
         return entry
@@ -154,7 +166,7 @@ class Ledger:
             state,
         )
         candidates = self.at(table, state.revision)
-        equal = [one for one in candidates if one.state[:2] == state[:2]]
+        equal = [one for one in candidates if self._is_copy(table, state, one)]
         Invariant.AGREEMENT.check(
             equal,
             "a follower has a state that its table never had",
@@ -180,6 +192,25 @@ class Ledger:
             state,
         )
         return version
+
+    def _is_copy(self, table: str, state: State, version: Version) -> bool:
+        """A copy as of a swap may already have later renewals, since no history records them."""
+        own = version.state
+        if own[:2] == state[:2]:
+            return True
+        if not own.exists or own.records.keys() != state.records.keys():
+            return False
+        later = [
+            one.state.records
+            for one in self.versions[table]
+            if one.state.revision > own.revision and version in one.lineage()
+        ]
+        return all(
+            own.records[key]._replace(expires_ms=record.expires_ms) == record
+            and 0 < own.records[key].expires_ms < record.expires_ms
+            and any(one.get(key) == record for one in later)
+            for key, record in state.records.items() - own.records.items()
+        )
 
     def _new_version(self, cluster: str, head: Entry, sighting: Sighting) -> Version:
         table, before, state = sighting.table, head.state, sighting.state
@@ -247,14 +278,12 @@ class Ledger:
         self.lost_disk_count += 1
         for table in self.versions:
             self.forfeit_table(cluster, table)
+            for version in self.versions[table]:
+                version.is_only_copied |= version.cluster == cluster
         self.logs[cluster] = {table: dict(log) for table, log in logs.items()}
         for table in self.versions:
-            self.shown[cluster, table].append(self.head(cluster, table))
-
-    def forfeit_writes(self, cluster: str) -> None:
-        """Note that the operator lets a cluster continue without some of its own writes."""
-        for version in itertools.chain(*self.versions.values()):
-            version.is_forfeited |= version.cluster == cluster
+            self.shown[cluster, table].append(head := self.head(cluster, table))
+            head.version.reclaim()
 
     def forfeit_table(self, cluster: str, table: str) -> None:
         """Give up the versions that no other cluster has."""

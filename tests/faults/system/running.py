@@ -43,6 +43,7 @@ BASE_LIMITS = {
     "file_room_bytes": 4096,
     "history_bytes_min": 1,
     "leftovers_interval_s": 10.0,
+    "restore_idle_s_max": 15.0,
 }
 # A virtual disk decides when the journal is copied, and real time must not end a slice of a read.
 VIRTUAL_LIMITS = {"log_late_s_max": 0, "read_slice_s": 60.0, "lateness_idle_interval_s": 60.0}

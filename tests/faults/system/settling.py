@@ -5,16 +5,17 @@ import json
 from functools import partial
 from itertools import product
 
+from regatta_client import RegattaError
 from tests.faults.system import runbook
 from tests.faults.system.invariants import Invariant
-from tests.faults.system.ledger import now_ms
+from tests.faults.system.ledger import Version, now_ms
 from tests.faults.system.machines import TOPIC
 from tests.faults.system.operations import backups, writes
 from tests.faults.system.operations.members import repair_members
 from tests.faults.system.operations.readers import Readers
 from tests.faults.system.operations.registry import Place
 from tests.faults.system.saved_files import check_saved_files
-from tests.faults.system.tree import PROBE_TABLE
+from tests.faults.system.tree import PROBE_TABLE, Cluster
 from tests.faults.system.world import World
 
 
@@ -27,10 +28,7 @@ async def settle(world: World) -> None:
     await runbook.repair_roles(world)
     for cluster in world.clusters.values():
         if cluster is world.leader or not world.setup.delayed:  # a delayed table rejects writes
-            await world.retry(
-                "a cluster rejects writes",
-                partial(writes.put, Place(world, cluster, 0, PROBE_TABLE), "a0"),
-            )
+            await world.retry("a cluster rejects writes", partial(write_probe, world, cluster))
     await runbook.repair_roles(world)
     await world.until(
         Invariant.ONE_WRITER, "a replica does not catch up", partial(lagging_replicas, world)
@@ -50,7 +48,16 @@ async def settle(world: World) -> None:
     ledger = world.ledger
     ledger.forks.clear()
     ledger.replaying.clear()
+    ledger.dropped.clear()
     ledger.newest = {table: ledger.head(world.leader.name, table).version for table in world.tables}
+
+
+async def write_probe(world: World, cluster: Cluster) -> None:
+    try:
+        await writes.put(Place(world, cluster, 0, PROBE_TABLE), "a0")
+    except RegattaError:  # below a relay, a table takes some seconds to notice that it has diverged
+        await runbook.repair_roles(world)
+        raise
 
 
 def closed_tables(world: World) -> list[tuple[str, str]]:
@@ -95,6 +102,16 @@ def lagging_readers(world: World) -> str:
     return "\n".join(filter(None, (reader.lag() for reader in world.part(Readers))))
 
 
+def is_fork_hidden(world: World, head: Version, tip: Version) -> bool:
+    """Return whether a follower at *tip* may find neither a log nor a history to compare with."""
+    shared = set(tip.lineage())
+    return "raft.log-kept-bytes" in world.script.flags or any(
+        one.causes and one.state.incarnation != one.before.incarnation
+        for one in head.lineage()
+        if one not in shared
+    )
+
+
 def check_nothing_lost(world: World) -> None:
     """The last values of each abandoned line of history must be in a saved file."""
     lines = [
@@ -115,10 +132,12 @@ def check_nothing_lost(world: World) -> None:
         )
         survivors = {pair for one in kept for pair in one.state.values().items()}
         for tip in (one for one in versions if one not in kept and one not in parents):
+            may_go_unnoticed = is_fork_hidden(world, head, tip)
             for version in tip.lineage():
                 if (
                     version in kept
                     or version.is_forfeited
+                    or (version.is_only_copied and may_go_unnoticed)
                     or not any(one.is_acknowledged for one in version.causes)
                 ):
                     continue

@@ -94,7 +94,6 @@ async def revert(place):
             cluster.kill(node)
         elif len(copy.nodes) == 1 or all(one.is_voter and not one.is_broken for one in copy.nodes):
             lose_all(place.world, cluster, copy.logs)
-            place.world.ledger.forfeit_writes(cluster.name)
             cluster.id, cluster.nodes = copy.id, (nodes := list(map(replace, copy.nodes)))
         else:
             raise Refused("a cluster can only start from copies if all its members have one")
@@ -137,7 +136,6 @@ async def force_new_cluster(place, survivor, new_id, interrupted):
     cluster.discard(*(one for one in cluster.nodes if one is not survivor))
     lost = ledger.logs[cluster.name]
     ledger.go_back(cluster.name, {})
-    ledger.forfeit_writes(cluster.name)
     ledger.recovered[cluster.name] = lost
     cluster.id, cluster.membership.is_known = new_id, False
     for is_repetition in {"": [False], "early": [True], "late": [False, True]}[interrupted]:

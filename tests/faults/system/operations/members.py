@@ -29,7 +29,7 @@ from tests.faults.system.world import Refused
 MEMBER = 1, 2, 3, 4
 IN_DOUBT_S = 2  # until a request that its client has given up has had its effect
 JOINING_S = 2
-HEALING_S_MAX = 200  # each snapshot can wait a minute for an abandoned restore
+HEALING_S_MAX = 200  # each snapshot can wait for an abandoned restore
 
 
 def free_host(cluster):

@@ -40,9 +40,7 @@ async def create(place):
 @table_operation()
 async def drop(place):
     """Delete a table, a follower's copy of it, or a hidden table."""
-    ledger = place.world.ledger
-    if ledger.forks:  # the copy may be the only one
-        ledger.forfeit_table(place.cluster.name, place.table)
+    place.world.ledger.dropped.add((place.cluster.name, place.table))
     async with place.client() as client:
         with place.attempt("drop", lambda change: not change.after.exists):
             await client.tables.delete(place.table)

@@ -84,9 +84,8 @@ def is_one_change(world, tip, prefix, since):
         return view(old) != view(new)
 
     lineage = list(tip.lineage())
-    count = next(
-        (at for at, one in enumerate(lineage) if 0 < one.state.revision <= since), len(lineage)
-    )
+    revisions = (one.state.revision or one.before.revision + 1 for one in lineage)  # of a deletion
+    count = next((at for at, one in enumerate(revisions) if one <= since), len(lineage))
     later, earlier = (
         [
             set(one.causes)
