@@ -26,7 +26,7 @@ from regatta.pb import mvcc_pb2 as regatta_dot_pb_dot_mvcc__pb2
 from regatta.pb import replication_pb2 as regatta_dot_pb_dot_replication__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cregatta/pb/maintenance.proto\x12\x0emaintenance.v1\x1a\x15regatta/pb/mvcc.proto\x1a\x1cregatta/pb/replication.proto\"\x16\n\x14PrepareBackupRequest\"\xb1\x01\n\x15PrepareBackupResponse\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\x12;\n\x06tables\x18\x02 \x03(\x0b\x32+.maintenance.v1.PrepareBackupResponse.Table\x12\x0c\n\x04lack\x18\x03 \x01(\t\x12\x11\n\trestoring\x18\x04 \x03(\x0c\x1a)\n\x05Table\x12\x0c\n\x04name\x18\x01 \x01(\x0c\x12\x12\n\ndata_bytes\x18\x02 \x01(\x04\"Y\n\rBackupRequest\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x13\n\x0bsince_index\x18\x64 \x01(\x04\x12\x13\n\x0bincarnation\x18\x65 \x01(\x0c\x12\x0f\n\x07\x63luster\x18\x66 \x01(\x0c\"&\n\x13RecordBackupRequest\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\"\x16\n\x14RecordBackupResponse\"u\n\x0eRestoreMessage\x12+\n\x04info\x18\x01 \x01(\x0b\x32\x1b.maintenance.v1.RestoreInfoH\x00\x12.\n\x05\x63hunk\x18\x02 \x01(\x0b\x32\x1d.replication.v1.SnapshotChunkH\x00\x42\x06\n\x04\x64\x61ta\"\x81\x02\n\x0bRestoreInfo\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\n\n\x02id\x18\x64 \x01(\x0c\x12\x10\n\x08position\x18\x65 \x01(\x04\x12\x0c\n\x04\x61sks\x18\x66 \x01(\x08\x12\x16\n\tkey_count\x18g \x01(\x04H\x00\x88\x01\x01\x12\x10\n\x08gives_up\x18h \x01(\x08\x12\x10\n\x08taken_ms\x18i \x01(\x03\x12\x10\n\x03\x65nd\x18j \x01(\x04H\x01\x88\x01\x01\x12\x15\n\rrevision_lead\x18k \x01(\x04\x12+\n\x07options\x18l \x01(\x0b\x32\x1a.mvcc.v1.TableMeta.Options\x12\x0f\n\x07\x64ry_run\x18m \x01(\x08\x42\x0c\n\n_key_countB\x06\n\x04_end\"v\n\x0fRestoreResponse\x12\x10\n\x08position\x18\x64 \x01(\x04\x12\r\n\x05index\x18\x65 \x01(\x04\x12\x11\n\tkey_count\x18\x66 \x01(\x04\x12\x18\n\x10supports_options\x18g \x01(\x08\x12\x15\n\rdrops_history\x18h \x01(\x08\"0\n\x0cResetRequest\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x11\n\treset_all\x18\x02 \x01(\x08\"\x0f\n\rResetResponse2\xa4\x03\n\x0bMaintenance\x12\\\n\rPrepareBackup\x12$.maintenance.v1.PrepareBackupRequest\x1a%.maintenance.v1.PrepareBackupResponse\x12H\n\x06\x42\x61\x63kup\x12\x1d.maintenance.v1.BackupRequest\x1a\x1d.replication.v1.SnapshotChunk0\x01\x12Y\n\x0cRecordBackup\x12#.maintenance.v1.RecordBackupRequest\x1a$.maintenance.v1.RecordBackupResponse\x12L\n\x07Restore\x12\x1e.maintenance.v1.RestoreMessage\x1a\x1f.maintenance.v1.RestoreResponse(\x01\x12\x44\n\x05Reset\x12\x1c.maintenance.v1.ResetRequest\x1a\x1d.maintenance.v1.ResetResponseB\x1aP\x01Z\x16regatta/pb/maintenanceb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cregatta/pb/maintenance.proto\x12\x0emaintenance.v1\x1a\x15regatta/pb/mvcc.proto\x1a\x1cregatta/pb/replication.proto\"\x16\n\x14PrepareBackupRequest\"\xb1\x01\n\x15PrepareBackupResponse\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\x12;\n\x06tables\x18\x02 \x03(\x0b\x32+.maintenance.v1.PrepareBackupResponse.Table\x12\x0c\n\x04lack\x18\x03 \x01(\t\x12\x11\n\trestoring\x18\x04 \x03(\x0c\x1a)\n\x05Table\x12\x0c\n\x04name\x18\x01 \x01(\x0c\x12\x12\n\ndata_bytes\x18\x02 \x01(\x04\"s\n\rBackupRequest\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x13\n\x0bsince_index\x18\x64 \x01(\x04\x12\x13\n\x0bincarnation\x18\x65 \x01(\x0c\x12\x0f\n\x07\x63luster\x18\x66 \x01(\x0c\x12\x18\n\x10\x65\x61rlier_revision\x18g \x01(\x04\"&\n\x13RecordBackupRequest\x12\x0f\n\x07\x63luster\x18\x01 \x01(\x0c\"\x16\n\x14RecordBackupResponse\"u\n\x0eRestoreMessage\x12+\n\x04info\x18\x01 \x01(\x0b\x32\x1b.maintenance.v1.RestoreInfoH\x00\x12.\n\x05\x63hunk\x18\x02 \x01(\x0b\x32\x1d.replication.v1.SnapshotChunkH\x00\x42\x06\n\x04\x64\x61ta\"\x81\x02\n\x0bRestoreInfo\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\n\n\x02id\x18\x64 \x01(\x0c\x12\x10\n\x08position\x18\x65 \x01(\x04\x12\x0c\n\x04\x61sks\x18\x66 \x01(\x08\x12\x16\n\tkey_count\x18g \x01(\x04H\x00\x88\x01\x01\x12\x10\n\x08gives_up\x18h \x01(\x08\x12\x10\n\x08taken_ms\x18i \x01(\x03\x12\x10\n\x03\x65nd\x18j \x01(\x04H\x01\x88\x01\x01\x12\x15\n\rrevision_lead\x18k \x01(\x04\x12+\n\x07options\x18l \x01(\x0b\x32\x1a.mvcc.v1.TableMeta.Options\x12\x0f\n\x07\x64ry_run\x18m \x01(\x08\x42\x0c\n\n_key_countB\x06\n\x04_end\"v\n\x0fRestoreResponse\x12\x10\n\x08position\x18\x64 \x01(\x04\x12\r\n\x05index\x18\x65 \x01(\x04\x12\x11\n\tkey_count\x18\x66 \x01(\x04\x12\x18\n\x10supports_options\x18g \x01(\x08\x12\x15\n\rdrops_history\x18h \x01(\x08\"0\n\x0cResetRequest\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x11\n\treset_all\x18\x02 \x01(\x08\"\x0f\n\rResetResponse2\xa4\x03\n\x0bMaintenance\x12\\\n\rPrepareBackup\x12$.maintenance.v1.PrepareBackupRequest\x1a%.maintenance.v1.PrepareBackupResponse\x12H\n\x06\x42\x61\x63kup\x12\x1d.maintenance.v1.BackupRequest\x1a\x1d.replication.v1.SnapshotChunk0\x01\x12Y\n\x0cRecordBackup\x12#.maintenance.v1.RecordBackupRequest\x1a$.maintenance.v1.RecordBackupResponse\x12L\n\x07Restore\x12\x1e.maintenance.v1.RestoreMessage\x1a\x1f.maintenance.v1.RestoreResponse(\x01\x12\x44\n\x05Reset\x12\x1c.maintenance.v1.ResetRequest\x1a\x1d.maintenance.v1.ResetResponseB\x1aP\x01Z\x16regatta/pb/maintenanceb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -41,21 +41,21 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_PREPAREBACKUPRESPONSE_TABLE']._serialized_start=262
   _globals['_PREPAREBACKUPRESPONSE_TABLE']._serialized_end=303
   _globals['_BACKUPREQUEST']._serialized_start=305
-  _globals['_BACKUPREQUEST']._serialized_end=394
-  _globals['_RECORDBACKUPREQUEST']._serialized_start=396
-  _globals['_RECORDBACKUPREQUEST']._serialized_end=434
-  _globals['_RECORDBACKUPRESPONSE']._serialized_start=436
-  _globals['_RECORDBACKUPRESPONSE']._serialized_end=458
-  _globals['_RESTOREMESSAGE']._serialized_start=460
-  _globals['_RESTOREMESSAGE']._serialized_end=577
-  _globals['_RESTOREINFO']._serialized_start=580
-  _globals['_RESTOREINFO']._serialized_end=837
-  _globals['_RESTORERESPONSE']._serialized_start=839
-  _globals['_RESTORERESPONSE']._serialized_end=957
-  _globals['_RESETREQUEST']._serialized_start=959
-  _globals['_RESETREQUEST']._serialized_end=1007
-  _globals['_RESETRESPONSE']._serialized_start=1009
-  _globals['_RESETRESPONSE']._serialized_end=1024
-  _globals['_MAINTENANCE']._serialized_start=1027
-  _globals['_MAINTENANCE']._serialized_end=1447
+  _globals['_BACKUPREQUEST']._serialized_end=420
+  _globals['_RECORDBACKUPREQUEST']._serialized_start=422
+  _globals['_RECORDBACKUPREQUEST']._serialized_end=460
+  _globals['_RECORDBACKUPRESPONSE']._serialized_start=462
+  _globals['_RECORDBACKUPRESPONSE']._serialized_end=484
+  _globals['_RESTOREMESSAGE']._serialized_start=486
+  _globals['_RESTOREMESSAGE']._serialized_end=603
+  _globals['_RESTOREINFO']._serialized_start=606
+  _globals['_RESTOREINFO']._serialized_end=863
+  _globals['_RESTORERESPONSE']._serialized_start=865
+  _globals['_RESTORERESPONSE']._serialized_end=983
+  _globals['_RESETREQUEST']._serialized_start=985
+  _globals['_RESETREQUEST']._serialized_end=1033
+  _globals['_RESETRESPONSE']._serialized_start=1035
+  _globals['_RESETRESPONSE']._serialized_end=1050
+  _globals['_MAINTENANCE']._serialized_start=1053
+  _globals['_MAINTENANCE']._serialized_end=1473
 # @@protoc_insertion_point(module_scope)

@@ -85,6 +85,10 @@ class SavedTable:
     cluster: str = ""  # the id of that cluster; empty before version 0.9
     options: SavedOptions = NO_OPTIONS  # as of the last run
     is_rewritten: bool = False  # the files may lack what the node has sent, such as TTLs
+    # The revision just before the swap that preceded this chain, if the node has shown that an
+    # earlier chain ends with the same keys; and the incarnation of that chain.
+    undo_revision: int = 0
+    undo_incarnation: str = ""
 
     @property
     def files(self) -> list[File]:
@@ -149,10 +153,12 @@ def to_table(found: dict[str, Any]) -> SavedTable:
         table.name,
         table.incarnation,
         table.cluster,
+        table.undo_incarnation,
         *(text for file in table.files for text in astuple(file)),
         *(end.file_name for end in ends),
     ]
-    numbers = [table.index, table.key_count or 0, table.taken_ms, *astuple(options)]
+    numbers = [table.index, table.key_count or 0, table.taken_ms, table.undo_revision]
+    numbers += astuple(options)
     numbers += [
         number for end in ends for number in (end.revision, end.taken_ms, end.key_count or 0)
     ]

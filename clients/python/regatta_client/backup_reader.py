@@ -191,6 +191,8 @@ class BackupReader:
                 return self._point(choice, revision)
             elif ends[-1] > last:
                 nearest, last = choice, ends[-1]
+        if point := self._before_swap(name, revision):
+            return point
         try:  # this fails, and tells what the chain covers
             return self._point(nearest or self._oldest(name), revision)
         except ValueError as error:
@@ -200,6 +202,20 @@ class BackupReader:
                 f"{error}, and the next full backup has revision {min(later)}: restore to "
                 f"revision {last} for the last saved state before it"
             ) from None
+
+    def _before_swap(self, name: str, revision: int) -> RestorePoint | None:
+        """Return the end of the chain that is known to have the keys of an undo revision."""
+        choices = list(self._chains(name))
+        known = {one.undo_incarnation for _, one in choices if one.undo_revision == revision} - {""}
+        for backup, table in choices:
+            if table.incarnation in known and table.ends:
+                last = table.ends[-1].revision
+                self._listener.note(
+                    f"{name}: no key has changed between revisions {last} and {revision}: using "
+                    f"the backup of {time_text(table.taken_ms)}, with the TTLs of that time"
+                )
+                return replace(self._point((backup, table), last), revision=revision)
+        return None
 
     def _point(self, choice: Choice, to: int | datetime | None) -> RestorePoint:
         backup, table = choice

@@ -66,6 +66,7 @@ class BackupWriter:
         self.deleted: list[str] = []  # the locations of the backups that the run has deleted
         self._started, self._cluster = now(), ""
         self._read: dict[str, StoredBackup | None] = {}  # by folder
+        self._newest_chains: dict[str, SavedTable] | None = None  # by name
         self._base = StoredBackup("", "")  # the backup before this run
         self._files: dict[str, StoredFile] = {}  # its files
         self._stamps: dict[str, str] = {}
@@ -197,6 +198,14 @@ class BackupWriter:
                 self._stamps[name] = stored.stamp
             if problem:
                 raise ValueError(f"table '{table.name}' file '{name}' {problem}")
+
+    def newest_chain(self, name: str) -> SavedTable | None:
+        """Return the last chain of a table in the newest backup, if it may be the cluster's."""
+        if self._newest_chains is None:
+            chains = next(self._backups(), self._base).chains
+            own = (table for table in reversed(chains) if table.may_be_from(self._cluster))
+            self._newest_chains = {table.name: table for table in own}
+        return self._newest_chains.get(name)
 
     def check_restoring(self, name: str, incarnation: str = "") -> None:
         """Raise ValueError if a new table whose restore is unfinished would hide its own backup."""

@@ -10,9 +10,11 @@ import struct
 from operator import xor
 
 from regatta.base import limits
-from regatta.base.errors import OutOfRange, Reason, Unavailable
+from regatta.base.errors import DataLoss, OutOfRange, Reason, Unavailable
 from regatta.pb.maintenance_pb2 import BackupRequest
-from regatta.storage import TableState
+from regatta.pb.regatta_pb2 import HistoryChange
+from regatta.storage import ReadSnapshot, TableState
+from regatta.storage._history_reads import change_before, era_from
 from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.continuation import IndexPosition
 from regatta.tables.history.lineage import Fingerprint, fingerprint_of
@@ -47,6 +49,33 @@ async def position_in(
     await wait_until_logged(replica, min(index, table.applied_index))
     incarnation = await own_incarnation(engine, table, incarnation)
     return IndexPosition(incarnation, index, Fingerprint(*fingerprint))
+
+
+def undo_revision(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, request: BackupRequest
+) -> int:
+    """Return the revision before a swap, if an earlier backup has the table as it was then.
+
+    Returns 0 if a key has changed between that backup and the swap, or the history cannot tell.
+    """
+    revision = request.earlier_revision
+    if not revision or len(request.incarnation) != IDENTITY.size:
+        return 0
+    ended = era_from(snapshot, request.table, revision, or_detached=True)
+    if ended is None:
+        return 0
+    era = ended.era
+    if ended.cause == HistoryChange.TABLE_COPIED:  # `changed` is then the era's last revision
+        try:
+            changed, changed_ms = change_before(snapshot, ended.table_id, ended.last + 1)
+        except DataLoss:
+            return 0
+        changed, changed_ms = max((changed, changed_ms), (era.floor, 0))
+        era = era._replace(changed=changed, changed_ms=changed_ms)
+    # The backup may be from another cluster, or from before a node went back to a copy.
+    saved = Fingerprint(*IDENTITY.unpack(request.incarnation)[1:])
+    own = fingerprint_of(replica, table._replace(era=era), 0)
+    return ended.last if era.changed <= revision and own.change == saved.change else 0
 
 
 async def own_incarnation(engine: Engine, table: TableState, incarnation: bytes) -> bytes:

@@ -26,7 +26,7 @@ from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.storage import TableState
 from regatta.storage._backup import records_of
 from regatta.tables.backups import snappy_frames
-from regatta.tables.backups.positions import Unverifiable, end_of, position_in
+from regatta.tables.backups.positions import Unverifiable, end_of, position_in, undo_revision
 from regatta.tables.backups.restored_revisions import revision_record
 from regatta.tables.engine import Engine, ReadSnapshot, Replica, newest_revision, readable
 from regatta.tables.history.compacted import Clearance
@@ -66,7 +66,10 @@ async def take(
             ) from None
         for data in packed:
             yield chunk_of(data)
-    index, incarnation = await end_of(engine, replica_of(engine, end), end)
+    replica = replica_of(engine, end)
+    index, incarnation = await end_of(engine, replica, end)
+    with engine.snapshot() as snapshot:
+        undo = undo_revision(snapshot, replica, end, request)
     yield SnapshotChunk(
         index=index,
         incarnation=incarnation,
@@ -77,6 +80,7 @@ async def take(
         options=end.meta.options._asdict(),
         is_continuation_verified=bool(request.since_index),
         awaits_restore=was_restoring or awaits_restore(engine, end),
+        undo_revision=undo,
     )
 
 

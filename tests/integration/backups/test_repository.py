@@ -19,7 +19,7 @@ from tests.integration.backups.sites import BackupSite, ReplacingListener, now_f
 from tests.integration.cli.user import failure
 from tests.integration.daemon.backup_commands import LAST_BACKUP, fill
 from tests.integration.daemon.node_calls import metrics
-from tests.integration.replication.clusters import Site, wait_until_equal
+from tests.integration.replication.clusters import Site, swap, wait_until_equal
 
 pytestmark = pytest.mark.long
 
@@ -178,6 +178,62 @@ def test_time_or_revision_selects_the_backup(site: BackupSite) -> None:
         ("--table=x", "has no table x"),
     ):
         assert problem in failure(site.run("restore", site.url, flag))[1]
+
+
+@pytest.mark.parametrize("flag", ["--incremental", "--keep=5"])
+def test_undo_revision_restores_the_state_before_a_swap(directory_site, flag: str) -> None:
+    site, table = directory_site, directory_site.db.table("t")
+    table.put("key", "old")
+    site.back_up()
+    table.put("key", "saved")
+    site.back_up("--incremental")
+    undo = swap(table) - 1
+    swap(table, "again/")
+    site.back_up(flag)
+    table.put("key", "new")
+    site.back_up("--incremental")
+    assert site.restored("t", f"--to={undo}") == {b"key": b"saved"}
+    assert "no key has changed" in site.succeed("restore", site.url, f"--to={undo}").err
+
+
+def test_undo_revision_of_a_rollback_restores_the_swapped_keys(directory_site) -> None:
+    site, table = directory_site, directory_site.db.table("t")
+    large = swap(table)
+    swap(table)
+    before = dict(table.items())
+    site.back_up()  # of a table that has not been written since a swap
+    undo = table.rollback(large).written_revision - 1
+    site.back_up("--incremental")
+    assert site.restored("t", f"--to={undo}") == before
+
+
+def test_undo_revision_is_rejected_if_a_write_was_not_saved(directory_site) -> None:
+    site, table = directory_site, directory_site.db.table("t")
+    saved = table.put("key", "saved").revision
+    site.back_up()
+    table.put("key", "never saved")
+    undo = swap(table) - 1
+    site.back_up("--incremental")
+    message = failure(site.run("restore", site.url, f"--to={undo}"))[1]
+    assert f"restore to revision {saved} for the last saved state" in message
+
+
+@pytest.mark.parametrize("is_saved", [True, False])
+def test_undo_revision_in_backup_of_follower(directory_site, others: Site, is_saved) -> None:
+    site, table = directory_site, directory_site.db.table("t")
+    table.put("key", "saved")
+    others.start(follower := others.node("follower", *others.following(site.node)))
+    wait_until_equal(site.db, copy := others.client(follower), "t")
+    site.back_up(node=follower)
+    if not is_saved:
+        table.put("key", "never saved")
+    undo = swap(table) - 1
+    wait_until_equal(site.db, copy, "t")
+    site.back_up("--incremental", node=follower)
+    if is_saved:
+        assert site.restored("t", f"--to={undo}") == {b"key": b"saved"}
+    else:
+        assert "last saved state" in failure(site.run("restore", site.url, f"--to={undo}"))[1]
 
 
 def test_listed_time_restores_its_backup(site: BackupSite) -> None:

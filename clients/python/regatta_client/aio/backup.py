@@ -200,8 +200,11 @@ class AsyncBackup:
     async def _download(self, name: str, before: SavedTable | None) -> SavedTable:
         """Write a table to a file, or only its changes since *before*."""
         kind, size = ("changes", 0) if before else ("bak", self._sizes.get(name, 0))
+        request = request_for(name, before)
+        if before is None:
+            ask_for_undo(request, self._writer.newest_chain(name))
         with self._writer.new_file(name, kind, size) as new:
-            last = await self._write(request_for(name, before), name, new)
+            last = await self._write(request, name, new)
             if last.awaits_restore:
                 self._writer.check_restoring(name, last.incarnation.hex())
             has_changes = before and (before.changes or before.index != last.index)
@@ -219,6 +222,12 @@ class AsyncBackup:
                     options.history_retention_ms, options.quota_bytes, options.quota_keys
                 ),
             }
+            if before:
+                state["undo_revision"] = before.undo_revision
+                state["undo_incarnation"] = before.undo_incarnation
+            elif last.undo_revision:
+                state["undo_revision"] = last.undo_revision
+                state["undo_incarnation"] = request.incarnation.hex()
             if before and before.index == last.index:
                 return replace(before, ends=ends, **state)
             file = await asyncio.to_thread(new.keep)
@@ -304,3 +313,11 @@ def request_for(name: str, before: SavedTable | None) -> BackupRequest:
         request.since_index = before.index
         request.incarnation = bytes.fromhex(before.incarnation)
     return request
+
+
+def ask_for_undo(request: BackupRequest, earlier: SavedTable | None) -> None:
+    """Make the request for a whole table ask whether *earlier* has its state before a swap."""
+    if earlier is not None and earlier.ends:
+        with suppress(ValueError):  # the manifest was edited
+            request.incarnation = bytes.fromhex(earlier.incarnation)
+            request.earlier_revision = earlier.ends[-1].revision

@@ -32,16 +32,18 @@ class PrepareBackupResponse(_message.Message):
     def __init__(self, cluster: _Optional[bytes] = ..., tables: _Optional[_Iterable[_Union[PrepareBackupResponse.Table, _Mapping]]] = ..., lack: _Optional[str] = ..., restoring: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class BackupRequest(_message.Message):
-    __slots__ = ("table", "since_index", "incarnation", "cluster")
+    __slots__ = ("table", "since_index", "incarnation", "cluster", "earlier_revision")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     SINCE_INDEX_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    EARLIER_REVISION_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     since_index: int
     incarnation: bytes
     cluster: bytes
-    def __init__(self, table: _Optional[bytes] = ..., since_index: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., cluster: _Optional[bytes] = ...) -> None: ...
+    earlier_revision: int
+    def __init__(self, table: _Optional[bytes] = ..., since_index: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., cluster: _Optional[bytes] = ..., earlier_revision: _Optional[int] = ...) -> None: ...
 
 class RecordBackupRequest(_message.Message):
     __slots__ = ("cluster",)
