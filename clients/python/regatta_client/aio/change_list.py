@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import AsyncIterator
 from typing import Any, Protocol
 
@@ -40,7 +41,8 @@ class AsyncChangeList:
         # Of the change returned last: the revision to which a rollback must return to undo it,
         # with the other revisions of its load or range write. None if no rollback can.
         self.undo_revision: int | None = None
-        self._changes = self._all(fresh_node)
+        # Without a cycle, the page of an abandoned list is freed at once.
+        self._changes = AsyncChangeList._all(weakref.proxy(self), fresh_node)
 
     def __aiter__(self) -> AsyncChangeList:
         return self

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import Iterator
 from typing import Any, Protocol
 
@@ -41,7 +42,8 @@ class ChangeList:
         # Of the change returned last: the revision to which a rollback must return to undo it,
         # with the other revisions of its load or range write. None if no rollback can.
         self.undo_revision: int | None = None
-        self._changes = self._all(fresh_node)
+        # Without a cycle, the page of an abandoned list is freed at once.
+        self._changes = ChangeList._all(weakref.proxy(self), fresh_node)
 
     def __iter__(self) -> ChangeList:
         return self
