@@ -89,9 +89,10 @@ cdef class Link:
             self.send()
         return call
 
-    def begin_stream(self, str path, bytes request):
-        cdef Call call = self.session.begin(path, request, 0, ())
+    def begin_stream(self, str path, bytes request, double timeout_s, object needs):
+        cdef Call call = self.session.begin(path, request, timeout_s, needs)
         call.messages, call.deadline_s = deque(), INFINITY
+        self.asked_s = min(self.asked_s, now_s())
         return call
 
     def exchange(self, str path, bytes request, double timeout_s, object needs):

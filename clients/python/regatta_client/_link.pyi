@@ -30,8 +30,10 @@ class Link:
         self, path: str, request: bytes, timeout_s: float, needs: Sequence[tuple[str, str]]
     ) -> Call:
         """Start a call that expire() ends after *timeout_s*. It may be buffered until send()."""
-    def begin_stream(self, path: str, request: bytes) -> Call:
-        """Start a server-streaming call without a timeout."""
+    def begin_stream(
+        self, path: str, request: bytes, timeout_s: float, needs: Sequence[tuple[str, str]]
+    ) -> Call:
+        """Start a server-streaming call. Only the server applies *timeout_s*; 0 means none."""
     def exchange(
         self, path: str, request: bytes, timeout_s: float, needs: Sequence[tuple[str, str]]
     ) -> Call:

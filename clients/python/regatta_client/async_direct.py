@@ -10,7 +10,7 @@ from regatta_client import clock
 from regatta_client._calls import Call
 from regatta_client._link import Link
 from regatta_client.address import Address
-from regatta_client.async_streams import AsyncStream
+from regatta_client.async_streams import AsyncResponses, AsyncStream
 from regatta_client.dialer import Dial, Dialer
 from regatta_client.errors import (
     CLOSED,
@@ -184,6 +184,12 @@ class AsyncDirect:
 
     async def listen(self, path: str, request: bytes, until_s: float) -> AsyncStream | None:
         """Leave watches to gRPC, where they share a connection with per-stream flow control."""
+        return None
+
+    async def stream(
+        self, path: str, request: bytes, timeout_s: float, needs: Metadata, until_s: float
+    ) -> AsyncResponses | None:
+        """Leave streaming reads to gRPC, like watches."""
         return None
 
     def close(self) -> None:

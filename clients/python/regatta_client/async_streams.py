@@ -1,7 +1,8 @@
 """The asyncio version of `streams`. A cancelled read loses no message."""
 
 import asyncio
-from collections.abc import Callable
+import math
+from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from typing import Any
 
@@ -66,4 +67,42 @@ class AsyncGrpcStream:
         )
 
 
-AsyncStream = AsyncGrpcStream  # asyncio has no other kind
+class AsyncGrpcResponses:
+    """The responses to a streaming read through the gRPC library."""
+
+    def __init__(
+        self, call: Any, connection: Connection, explain: Callable[[Any], RegattaError]
+    ) -> None:
+        """*explain* converts a gRPC error."""
+        self._call, self._connection, self._explain = call, connection, explain
+        self._messages: AsyncIterator[bytes] = aiter(call)
+
+    async def take(self, until_s: float) -> bytes | None:
+        """Return the next message, or None at the call's end.
+
+        Raises TimeoutError at *until_s*, or RegattaError.
+        """
+        import grpc  # loaded already, since there is a call
+
+        try:
+            with self._connection.waiting():
+                if until_s == math.inf:
+                    return await anext(self._messages, None)
+                self._connection.note_request()
+                async with asyncio.timeout(until_s - clock.monotonic()):
+                    return await anext(self._messages, None)
+        except grpc.RpcError as error:
+            raise self._explain(error) from None
+
+    def close(self) -> None:
+        """End the call."""
+        self._call.cancel()
+
+    def after_fork(self) -> None:
+        """Leave the connection to the parent process."""
+        forks.inherited.append(self._call)
+
+
+# asyncio has no other kinds.
+AsyncStream = AsyncGrpcStream
+AsyncResponses = AsyncGrpcResponses

@@ -45,12 +45,16 @@ class Connection:
 
         If the response type *answer* is None, the callable takes and returns encoded messages.
         """
-        self._asked_s = min(self._asked_s, clock.monotonic())
+        self.note_request()
         method = self._methods.get(path)
         if method is None:
             codec = (lambda one: one.SerializeToString(), answer.FromString) if answer else ()
             method = self._methods[path] = getattr(self.channel, kind)(path, *codec)
         return method
+
+    def note_request(self) -> None:
+        """Record that a response is expected."""
+        self._asked_s = min(self._asked_s, clock.monotonic())
 
     def note_answer(self) -> None:
         """Record that a response has arrived."""

@@ -1,4 +1,4 @@
-"""Unary calls to one node over links, for threads: each call has a link of its own."""
+"""Calls to one node over links, for threads: each call has a link of its own."""
 
 from contextlib import suppress
 
@@ -8,7 +8,7 @@ from regatta_client.address import Address
 from regatta_client.dialer import Dial, Dialer, Place
 from regatta_client.errors import OUT_OF_TIME, DeadlineExceeded, NoConnection, error_of_call, unsent
 from regatta_client.green import uses_eventlet
-from regatta_client.link_stream import LinkStream
+from regatta_client.link_stream import LinkResponses, LinkStream
 from regatta_client.settings import Metadata, Settings
 
 idle_max = 64  # links that are kept for later calls
@@ -59,7 +59,25 @@ class Direct:
         if link is None:
             return None
         self._streaming.add(link)
-        return LinkStream(link, path, request, self._url, self._take_back)
+        return LinkStream(link, link.begin_stream(path, request, 0, ()), self._url, self._take_back)
+
+    def stream(
+        self, path: str, request: bytes, timeout_s: float, needs: Metadata, until_s: float
+    ) -> LinkResponses | None:
+        """Start a streaming read, or return None to fall back to gRPC.
+
+        Raises RegattaError; DeadlineExceeded if there is no connection yet at *until_s*.
+        """
+        if len(self._streaming) >= streams_max:
+            return None
+        deadline_s = clock.monotonic() + timeout_s
+        link = self._take() or self._open(min(until_s, deadline_s))
+        if link is None:
+            return None
+        self._streaming.add(link)
+        timeout_s = deadline_s - clock.monotonic()
+        call = link.begin_stream(path, request, timeout_s, needs)
+        return LinkResponses(link, call, self._url, self._take_back, timeout_s)
 
     def _take_back(self, link: Link, *, is_lost: bool) -> None:
         """Return a link to the pool, or close it if it must not be reused."""

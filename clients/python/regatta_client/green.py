@@ -11,7 +11,6 @@ from functools import cache
 from regatta_client.errors import FailedPrecondition
 
 READABLE, WRITABLE = 1, 4  # POLLIN and POLLOUT
-GRPC_OPTION = ("SingleThreadedUnaryStream", None)  # a green helper thread would never yield
 
 
 class SelectPoller:

@@ -1,6 +1,8 @@
 """Streaming calls for threads, with a timeout on each read."""
 
 import atexit
+import math
+import sys
 from collections import deque
 from collections.abc import Callable
 from typing import Any, Protocol
@@ -11,10 +13,11 @@ from regatta_client.errors import RegattaError, Unavailable
 from regatta_client.green import GreenWakeup, grpc_yields, start_grpc_reader, uses_gevent
 from regatta_client.interrupts import Wakeup, take_first
 from regatta_client.reasons import Reason
+from regatta_client.time_limit import time_limit
 
 read_ahead = 4  # messages
 exit_s_max = 1.0  # how long to wait for reader threads at exit
-_running: set["GrpcStream"] = set()
+_running: set["GrpcStream | GrpcResponses"] = set()
 _is_exiting = False
 
 
@@ -28,6 +31,22 @@ class Stream(Protocol):
         """End the call, from any thread. With *is_lost* its connection is not used again."""
 
     def abandon(self) -> None:
+        """Leave the connection to the parent process."""
+
+
+class Responses(Protocol):
+    """The responses to a streaming read, such as a scan."""
+
+    def take(self, until_s: float) -> bytes | None:
+        """Return the next message, or None at the call's end.
+
+        Raises TimeoutError at *until_s*, or RegattaError.
+        """
+
+    def close(self) -> None:
+        """End the call."""
+
+    def after_fork(self) -> None:
         """Leave the connection to the parent process."""
 
 
@@ -74,6 +93,7 @@ class GrpcStream:
         _running.discard(self)
 
     def _receive(self) -> None:
+        is_freed = False
         try:
             for message in self._call:
                 self._received.append(message)
@@ -84,10 +104,109 @@ class GrpcStream:
                 Unavailable("the node closed the stream", reason=Reason.CONNECTION_LOST)
             )
         except Exception as error:
-            self._received.append(error)
+            self._received.append(error.with_traceback(None))  # its frames would keep the messages
+            is_freed = error is not self._call  # a failed call raises itself
         if not _is_exiting:  # otherwise the reader would reconnect
             self._ready.send()
+        if not is_freed:
+            release(self._call)
         _running.discard(self)
+
+
+class GrpcResponses:
+    """The responses to a streaming read through the gRPC library.
+
+    No thread is in the library between two reads, so the caller may fork then.
+    """
+
+    def __init__(
+        self, call: Any, connection: Connection, explain: Callable[[Any], RegattaError]
+    ) -> None:
+        """*explain* converts a gRPC error."""
+        self._call, self._connection, self._explain = call, connection, explain
+        self._is_green = grpc_yields()
+        self._is_reading = False  # stays set after Ctrl-C, at which the library frees the call
+        self._is_closed = False
+
+    def take(self, until_s: float) -> bytes | None:
+        """Return the next message, or None at the call's end.
+
+        Raises TimeoutError at *until_s*, or RegattaError.
+        """
+        import grpc  # loaded already, since there is a call
+
+        try:
+            with self._connection.waiting():
+                if until_s == math.inf:
+                    return self._next()
+                self._connection.note_request()
+                with time_limit(self._call, until_s - clock.monotonic()):
+                    return self._next()
+        except grpc.RpcError as error:
+            raise self._explain(error) from None
+
+    def close(self) -> None:
+        """End the call."""
+        if self._is_closed or sys.is_finalizing():
+            return
+        self._is_closed = True
+        self._call.cancel()
+        if self._is_reading:
+            return
+        if self._is_green:  # the garbage collector may be calling, so do not switch greenlets
+            _running.add(self)
+            start_grpc_reader(self._release)
+        else:
+            self._release()
+
+    def after_fork(self) -> None:
+        """Leave the connection to the parent process."""
+        import grpc
+
+        self._call._state.code = grpc.StatusCode.CANCELLED  # or its finalizer would cancel it
+        forks.inherited.append(self._call)
+
+    def _next(self) -> bytes | None:
+        self._is_reading = True
+        # The library leaks the call if a greenlet is killed in it, or gets a gevent.Timeout.
+        found = sys.modules["gevent"].spawn(self._read).get() if self._is_green else self._read()
+        if isinstance(found, Exception):
+            raise found
+        return found
+
+    def _read(self) -> bytes | Exception | None:
+        import grpc
+
+        found: bytes | Exception | None
+        _running.add(self)
+        try:
+            found = next(self._call, None)
+        except grpc.RpcError as error:
+            found = error
+        finally:
+            _running.discard(self)
+        self._is_reading = False
+        if self._is_closed:
+            self._release()
+        return found
+
+    def _release(self) -> None:
+        _running.add(self)
+        try:
+            release(self._call)
+        finally:
+            _running.discard(self)
+
+
+def release(call: Any) -> None:
+    """Free a streaming call that has ended or was cancelled, and that nobody is reading.
+
+    If a call has no helper thread, the library frees it only once all its events are taken. It has
+    no public method that takes them after a cancellation.
+    """
+    take_event = getattr(call, "_consume_next_event", None)
+    while take_event is not None and call._state.due:
+        take_event()
 
 
 @atexit.register

@@ -8,6 +8,7 @@ import subprocess
 import sys
 import threading
 import time
+import weakref
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -21,6 +22,7 @@ from regatta_client import (
     DeadlineExceeded,
     Unavailable,
     async_direct,
+    compiled,
     settings,
 )
 from testing.daemon import Certificate, Daemon
@@ -60,32 +62,53 @@ def test_forked_children_can_use_parent_client(node: Daemon) -> None:
     assert (done.stdout, done.stderr) == ("[0, 0, 0] b'1' False\n", "")
 
 
-def test_child_can_scan_after_parent_has_scanned(node: Daemon) -> None:
+@pytest.mark.parametrize("uses_grpc", [False, True])
+def test_child_can_scan_after_parent_has_scanned(node: Daemon, uses_grpc, monkeypatch) -> None:
+    monkeypatch.setenv(compiled.VARIABLE, str(uses_grpc))
     command = program(node, f"assert list(table.scan())\n{FORKS}")
-    assert subprocess.check_output(command, timeout=TIMEOUT_S) == b"[0, 0, 0] b'1' True\n"
+    found = subprocess.check_output(command, text=True, timeout=TIMEOUT_S)
+    assert found == f"[0, 0, 0] b'1' {uses_grpc}\n"
 
 
-@pytest.mark.parametrize("call", ["scan()", "items(at=good)", "history()", "diff(empty)"])
-def test_child_continues_iterator_of_parent(node: Daemon, call: str, monkeypatch) -> None:
-    if call == "scan()":
-        # Otherwise a thread of the gRPC library polls during the fork, and the child may abort.
-        monkeypatch.setenv("GRPC_ENABLE_FORK_SUPPORT", "1")
+@pytest.mark.parametrize(
+    ("call", "uses_grpc"),
+    [("scan()", True)]
+    + [(call, False) for call in ("scan()", "items(at=good)", "history()", "diff(empty)")],
+)
+def test_child_continues_iterator_of_parent(
+    node: Daemon, call: str, uses_grpc: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delenv("GRPC_ENABLE_FORK_SUPPORT", raising=False)
+    monkeypatch.setenv(compiled.VARIABLE, str(uses_grpc))
     rest = f"""
+import threading
 from regatta_client.blocking import table as table_module
 table_module.page_pairs = 2
-table = Client(sys.argv[1], ca=sys.argv[2], timeout_s=30).table("forked {call}")
+table = Client(sys.argv[1], ca=sys.argv[2], timeout_s=30).table("forked {call} {uses_grpc}")
 empty = table.put("first", "").revision
 for number in range(40):
     good = table.put(f"n/{{number:02}}", bytes(1 << 20)).revision
 expected, found, dropped = list(table.{call}), table.{call}, table.{call}
 assert next(found) == next(dropped) == expected[0]
 table["n/39"] = "changed"
+# A thread that polls in the gRPC library makes only some children crash.
+assert {{one.name for one in threading.enumerate()}} <= {{"MainThread", "regatta-connect"}}
 if (child := os.fork()) == 0:
     del dropped
     sys.exit(list(found) != expected[1:])
 print(os.waitpid(child, 0)[1], list(found) == list(dropped) == expected[1:])
 """
-    assert subprocess.check_output(program(node, rest), timeout=TIMEOUT_S) == b"0 True\n"
+    done = subprocess.run(program(node, rest), capture_output=True, text=True, timeout=TIMEOUT_S)
+    assert (done.stdout, done.stderr) == ("0 True\n", "")
+
+
+def test_abandoned_history_is_freed_without_garbage_collection(node: Daemon) -> None:
+    with Client(**options(node)) as db:
+        db.table("abandoned").put_many({"a": "1", "b": "2"})
+        next(changes := db.table("abandoned").history())
+        reference = weakref.ref(changes)
+        del changes
+        assert reference() is None
 
 
 def test_asyncio_scan_fails_in_child(node: Daemon, monkeypatch: pytest.MonkeyPatch) -> None:

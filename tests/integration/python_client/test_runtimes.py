@@ -73,6 +73,59 @@ if not child:
     os._exit(0)
 assert os.waitpid(child, 0)[1] == 0
 """
+FORK_IN_SCAN = """
+for number in range(19):
+    table.put(f"large/{number}", bytes(1 << 20))
+next(scan := table.scan(prefix="large/"))
+reader = gevent.spawn(list, scan)
+gevent.sleep(0)  # until that greenlet waits
+child = os.fork()
+assert len(reader.get()) == 18
+if not child:
+    os._exit(0)
+assert os.waitpid(child, 0)[1] == 0
+"""
+# Each function leaves a stream before its end.
+ABANDON = """
+import gc, tempfile
+from contextlib import suppress
+from regatta_client import BackupListener
+from testing.waiting import wait_until
+
+def scan():
+    next(table.scan())
+
+def killed_scan():
+    reader = gevent.spawn(list, table.scan())
+    gevent.sleep(0.001)
+    reader.kill()
+
+def watch():
+    next(table.watch(state=True))
+
+def mirror():
+    table.mirror(prefix="a").close()
+
+class Failing(BackupListener):
+    def progress(self, *_):
+        raise KeyError
+
+def backup():
+    with tempfile.TemporaryDirectory() as directory, suppress(KeyError):
+        db.backup(directory, tables=[table.name.decode()], listener=Failing())
+
+def calls():
+    gc.collect()
+    streams = sum(len(one._streaming) for one in db._nodes._directs.values() if one)
+    return streams + sum(type(one).__name__ == "_CallState" for one in gc.get_objects())
+
+for number in range(8):
+    table.put(f"large/{number}", os.urandom(1 << 20))
+for abandon in scan, killed_scan, watch, mirror, backup:
+    for _ in range(3):
+        abandon()
+    wait_until(lambda: not calls(), f"the end of each {abandon.__name__}")
+"""
 # The first address closes each connection before the handshake, like a node that is stopping.
 FAILED_HANDSHAKE = """
 import socket
@@ -133,6 +186,18 @@ def test_greenlet_keeps_watching_in_parent_and_child(variables) -> None:
     if not compiled.is_used:
         pytest.skip("the gRPC library may hang in a forked child")
     done = run(variables, PATCHES["gevent"], "import gevent", CONNECT, FORK_IN_WATCH)
+    assert (done.returncode, done.stderr) == (0, "")
+
+
+def test_greenlet_keeps_scanning_in_parent_and_child(variables) -> None:
+    if not compiled.is_used:
+        pytest.skip("the gRPC library may hang in a forked child")
+    done = run(variables, PATCHES["gevent"], "import gevent", CONNECT, FORK_IN_SCAN)
+    assert (done.returncode, done.stderr) == (0, "")
+
+
+def test_abandoned_streams_are_freed_under_gevent(variables) -> None:
+    done = run(variables, PATCHES["gevent"], "import gevent", CONNECT, ABANDON)
     assert (done.returncode, done.stderr) == (0, "")
 
 

@@ -1,29 +1,21 @@
-"""Calls through the gRPC library: scans, backups, and other calls that cannot use a link."""
+"""Calls through the gRPC library, for those that cannot use a link."""
 
 import asyncio
 import os
 import threading
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import Any
 
 from google.protobuf.message import Message
 
 from regatta_client.address import Address
 from regatta_client.aio.probe import require
-from regatta_client.async_streams import AsyncGrpcStream
-from regatta_client.async_time_limit import time_limit
+from regatta_client.async_streams import AsyncGrpcResponses, AsyncGrpcStream
 from regatta_client.connection import Connection
-from regatta_client.errors import (
-    Cancelled,
-    DeadlineExceeded,
-    NoConnection,
-    RegattaError,
-    Unavailable,
-    error_of,
-)
-from regatta_client.features import READS_AT, Feature, explained
+from regatta_client.errors import NoConnection, RegattaError, error_of
+from regatta_client.features import Feature
 from regatta_client.green import (
-    GRPC_OPTION,
     adapt_grpc,
     check_upload,
     check_watch,
@@ -33,18 +25,21 @@ from regatta_client.green import (
 )
 from regatta_client.messages import Answer
 from regatta_client.proxies import proxy_variable
-from regatta_client.settings import Metadata, Settings, endless_s
-from regatta_client.tries import Node, Tries, avoid_s, error_at
+from regatta_client.settings import Metadata, Settings
+from regatta_client.tries import Node, Tries, error_at
 from regatta_client.trust import system_roots
 
 os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would also print the errors that it raises
 
 import grpc
 
-from regatta_client import clock, forks
+from regatta_client import clock
 
 # For a channel that replaces a lost one: the first address of a name may be the one that hangs.
 SHUFFLED = '{"loadBalancingConfig": [{"pick_first": {"shuffleAddressList": true}}]}'
+# Lets the caller read a stream, instead of a helper thread of the library. A green helper would
+# never yield. A real one keeps the library from preparing for a fork, so the child may crash.
+WITHOUT_HELPER = ("SingleThreadedUnaryStream", None)
 
 
 class AsyncChannels:
@@ -72,63 +67,14 @@ class AsyncChannels:
         except grpc.RpcError as error:
             raise error_of(error, node.address.url, proxy_variable(node.address)) from None
 
-    async def stream(
-        self,
-        tries: Tries,
-        path: str,
-        request: Message,
-        answer: type[Answer],
-        needs: Metadata,
-        feature: Feature | None,
-        *,
-        needs_revision: bool,
-        is_endless: bool,
-    ) -> AsyncIterator[Answer]:
-        """Yield the responses to a streaming read. It is retried only before the first response."""
-        metadata = [*self._metadata, *needs]
-        has_begun, process_id = False, os.getpid()
-        while True:
-            await self._find_node(tries, feature)
-            connection = self._connection(tries.node)
-            method = connection.method("unary_stream", path, answer)
-            timeout_s, first_s = tries.left_s(), tries.first_response_s(self._settings.timeout_s)
-            if is_endless:
-                timeout_s, first_s = endless_s, min(first_s, timeout_s)
-            call = method(request, timeout=timeout_s, metadata=metadata)
-            responses = call.__aiter__()
-            try:
-                with connection.waiting():
-                    async with time_limit(call, first_s):
-                        found = await anext(responses, None)
-                        # A node may hang between its only page and the end of the call.
-                        is_only = is_endless and not getattr(found, "more", True)
-                        ahead = await anext(responses, None) if is_only else None
-                    has_begun = not needs_revision or getattr(found, "revision", 0) > 0
-                    while has_begun and found is not None:
-                        connection.note_answer()
-                        yield found
-                        if os.getpid() != process_id:
-                            raise fork_error(connection)
-                        found, ahead = ahead or await anext(responses, None), None
-                if has_begun:
-                    return
-                wait_s = tries.wait_s(READS_AT.missing_at(tries.node.address.url))
-            except TimeoutError:
-                text = f"no response within {first_s:g} s"
-                wait_s = tries.wait_s(DeadlineExceeded(text, tries.node.address.url))
-            except grpc.RpcError as error:
-                if has_begun:
-                    failure = error_of(error, tries.node.address.url)
-                    if isinstance(failure, Unavailable):
-                        tries.node.avoided_until_s = clock.monotonic() + avoid_s
-                    raise failure from None
-                wait_s = tries.wait_s(explained(error_at(tries.node, error), feature))
-            finally:
-                if os.getpid() == process_id:
-                    call.cancel()  # the caller may not want the rest
-                else:
-                    forks.inherited.append(call)
-            await asyncio.sleep(wait_s)
+    def stream(
+        self, node: Node, path: str, request: bytes, timeout_s: float, needs: Metadata
+    ) -> AsyncGrpcResponses:
+        """Start a streaming read."""
+        connection = self._connection(node)
+        method = connection.method("unary_stream", path, None)
+        call = method(request, timeout=timeout_s, metadata=[*self._metadata, *needs])
+        return AsyncGrpcResponses(call, connection, partial(error_at, node))
 
     def listen(self, node: Node, path: str, request: bytes) -> AsyncGrpcStream:
         """Start a server-streaming call without a timeout."""
@@ -201,29 +147,22 @@ class AsyncChannels:
                 found.is_lost = True
             if found is None or found.is_lost or found.loop is not loop:
                 was_lost = found is not None and found.is_lost
-                channel = self._open(node, was_lost=was_lost, is_green=is_green)
+                # A watch is read by a thread in any case.
+                has_helper = loop is not None or (node.is_apart and not is_green)
+                channel = self._open(node, was_lost=was_lost, has_helper=has_helper)
                 is_only = len(set(self._settings.addresses)) == 1
                 found = node.connection = Connection(channel, loop, is_only=is_only)
                 found.is_green = is_green
             return found
 
-    def _open(self, node: Node, *, was_lost: bool, is_green: bool) -> grpc.aio.Channel:
+    def _open(self, node: Node, *, was_lost: bool, has_helper: bool) -> grpc.aio.Channel:
         adapt_grpc()
-        options: list[tuple[str, Any]] = [GRPC_OPTION] if is_green else []
+        options: list[tuple[str, Any]] = [] if has_helper else [WITHOUT_HELPER]
         if was_lost or node.is_apart:  # otherwise gRPC would reuse an existing connection
             options.append(("grpc.use_local_subchannel_pool", 1))
         if was_lost:
             options.append(("grpc.service_config", SHUFFLED))
         return open_channel(self._settings, node.address, options)
-
-
-def fork_error(connection: Connection) -> RegattaError:
-    """Return the error for a stream that a child has inherited. Only Unavailable is resumed."""
-    text = "the process was forked during the read"
-    if connection.loop is None:
-        return Unavailable(text)
-    # The gRPC library's asyncio calls hang in the child of a process that has used them.
-    return Cancelled(text, remedy="Use the blocking client, or start the process with `spawn`.")
 
 
 def open_channel(

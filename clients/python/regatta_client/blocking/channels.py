@@ -1,9 +1,10 @@
 # Generated from aio/channels.py by `make python-client`. Do not edit.
-"""Calls through the gRPC library: scans, backups, and other calls that cannot use a link."""
+"""Calls through the gRPC library, for those that cannot use a link."""
 
 import os
 import threading
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import Any
 
 from google.protobuf.message import Message
@@ -12,17 +13,9 @@ from regatta_client import clock
 from regatta_client.address import Address
 from regatta_client.blocking.probe import require
 from regatta_client.connection import Connection
-from regatta_client.errors import (
-    Cancelled,
-    DeadlineExceeded,
-    NoConnection,
-    RegattaError,
-    Unavailable,
-    error_of,
-)
-from regatta_client.features import READS_AT, Feature, explained
+from regatta_client.errors import NoConnection, RegattaError, error_of
+from regatta_client.features import Feature
 from regatta_client.green import (
-    GRPC_OPTION,
     adapt_grpc,
     check_upload,
     check_watch,
@@ -32,20 +25,20 @@ from regatta_client.green import (
 )
 from regatta_client.messages import Answer
 from regatta_client.proxies import proxy_variable
-from regatta_client.settings import Metadata, Settings, endless_s
-from regatta_client.streams import GrpcStream
-from regatta_client.time_limit import time_limit
-from regatta_client.tries import Node, Tries, avoid_s, error_at
+from regatta_client.settings import Metadata, Settings
+from regatta_client.streams import GrpcResponses, GrpcStream
+from regatta_client.tries import Node, Tries, error_at
 from regatta_client.trust import system_roots
 
 os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would also print the errors that it raises
 
 import grpc
 
-from regatta_client import forks
-
 # For a channel that replaces a lost one: the first address of a name may be the one that hangs.
 SHUFFLED = '{"loadBalancingConfig": [{"pick_first": {"shuffleAddressList": true}}]}'
+# Lets the caller read a stream, instead of a helper thread of the library. A green helper would
+# never yield. A real one keeps the library from preparing for a fork, so the child may crash.
+WITHOUT_HELPER = ("SingleThreadedUnaryStream", None)
 
 
 class Channels:
@@ -72,62 +65,13 @@ class Channels:
             raise error_of(error, node.address.url, proxy_variable(node.address)) from None
 
     def stream(
-        self,
-        tries: Tries,
-        path: str,
-        request: Message,
-        answer: type[Answer],
-        needs: Metadata,
-        feature: Feature | None,
-        *,
-        needs_revision: bool,
-        is_endless: bool,
-    ) -> Iterator[Answer]:
-        """Yield the responses to a streaming read. It is retried only before the first response."""
-        metadata = [*self._metadata, *needs]
-        has_begun, process_id = False, os.getpid()
-        while True:
-            self._find_node(tries, feature)
-            connection = self._connection(tries.node)
-            method = connection.method("unary_stream", path, answer)
-            timeout_s, first_s = tries.left_s(), tries.first_response_s(self._settings.timeout_s)
-            if is_endless:
-                timeout_s, first_s = endless_s, min(first_s, timeout_s)
-            call = method(request, timeout=timeout_s, metadata=metadata)
-            responses = call.__iter__()
-            try:
-                with connection.waiting():
-                    with time_limit(call, first_s):
-                        found = next(responses, None)
-                        # A node may hang between its only page and the end of the call.
-                        is_only = is_endless and not getattr(found, "more", True)
-                        ahead = next(responses, None) if is_only else None
-                    has_begun = not needs_revision or getattr(found, "revision", 0) > 0
-                    while has_begun and found is not None:
-                        connection.note_answer()
-                        yield found
-                        if os.getpid() != process_id:
-                            raise fork_error(connection)
-                        found, ahead = ahead or next(responses, None), None
-                if has_begun:
-                    return
-                wait_s = tries.wait_s(READS_AT.missing_at(tries.node.address.url))
-            except TimeoutError:
-                text = f"no response within {first_s:g} s"
-                wait_s = tries.wait_s(DeadlineExceeded(text, tries.node.address.url))
-            except grpc.RpcError as error:
-                if has_begun:
-                    failure = error_of(error, tries.node.address.url)
-                    if isinstance(failure, Unavailable):
-                        tries.node.avoided_until_s = clock.monotonic() + avoid_s
-                    raise failure from None
-                wait_s = tries.wait_s(explained(error_at(tries.node, error), feature))
-            finally:
-                if os.getpid() == process_id:
-                    call.cancel()  # the caller may not want the rest
-                else:
-                    forks.inherited.append(call)
-            clock.sleep(wait_s)
+        self, node: Node, path: str, request: bytes, timeout_s: float, needs: Metadata
+    ) -> GrpcResponses:
+        """Start a streaming read."""
+        connection = self._connection(node)
+        method = connection.method("unary_stream", path, None)
+        call = method(request, timeout=timeout_s, metadata=[*self._metadata, *needs])
+        return GrpcResponses(call, connection, partial(error_at, node))
 
     def listen(self, node: Node, path: str, request: bytes) -> GrpcStream:
         """Start a server-streaming call without a timeout."""
@@ -200,29 +144,22 @@ class Channels:
                 found.is_lost = True
             if found is None or found.is_lost or found.loop is not loop:
                 was_lost = found is not None and found.is_lost
-                channel = self._open(node, was_lost=was_lost, is_green=is_green)
+                # A watch is read by a thread in any case.
+                has_helper = loop is not None or (node.is_apart and not is_green)
+                channel = self._open(node, was_lost=was_lost, has_helper=has_helper)
                 is_only = len(set(self._settings.addresses)) == 1
                 found = node.connection = Connection(channel, loop, is_only=is_only)
                 found.is_green = is_green
             return found
 
-    def _open(self, node: Node, *, was_lost: bool, is_green: bool) -> grpc.Channel:
+    def _open(self, node: Node, *, was_lost: bool, has_helper: bool) -> grpc.Channel:
         adapt_grpc()
-        options: list[tuple[str, Any]] = [GRPC_OPTION] if is_green else []
+        options: list[tuple[str, Any]] = [] if has_helper else [WITHOUT_HELPER]
         if was_lost or node.is_apart:  # otherwise gRPC would reuse an existing connection
             options.append(("grpc.use_local_subchannel_pool", 1))
         if was_lost:
             options.append(("grpc.service_config", SHUFFLED))
         return open_channel(self._settings, node.address, options)
-
-
-def fork_error(connection: Connection) -> RegattaError:
-    """Return the error for a stream that a child has inherited. Only Unavailable is resumed."""
-    text = "the process was forked during the read"
-    if connection.loop is None:
-        return Unavailable(text)
-    # The gRPC library's asyncio calls hang in the child of a process that has used them.
-    return Cancelled(text, remedy="Use the blocking client, or start the process with `spawn`.")
 
 
 def open_channel(

@@ -2,6 +2,8 @@
 """Sends requests to a client's nodes round-robin, and retries them where that is safe."""
 
 import itertools
+import math
+import os
 import threading
 import weakref
 from collections.abc import Callable, Iterator
@@ -13,21 +15,21 @@ from regatta_client import clock, compiled, forks
 from regatta_client.address import Address
 from regatta_client.arguments import check_seconds
 from regatta_client.blocking.probe import require
-from regatta_client.errors import RegattaError
+from regatta_client.errors import Cancelled, DeadlineExceeded, RegattaError, Unavailable
 from regatta_client.features import END_TO_END_READS, READS_AT, Feature, explained
 from regatta_client.messages import Answer, decode
 from regatta_client.proxies import proxy_variable
-from regatta_client.settings import Metadata, Settings
-from regatta_client.tries import Affinity, Node, Tries
+from regatta_client.settings import Metadata, Settings, endless_s
+from regatta_client.tries import Affinity, Node, Tries, avoid_s
 
 if TYPE_CHECKING:
     from regatta_client.blocking.channels import Channels
     from regatta_client.direct import Direct
-    from regatta_client.streams import Stream
+    from regatta_client.streams import Responses, Stream
 
 
 class Watching(Protocol):
-    """The RPC of a watch."""
+    """The RPC of a watch or a streaming read."""
 
     def close(self) -> None:
         """End the RPC, from any thread."""
@@ -164,18 +166,64 @@ class Nodes:
 
         If it *is_endless*, the timeout applies only to the first response.
         """
-        channels = self._grpc()
-        tries = self._tries(timeout_s, is_read=True)
-        return channels.stream(
-            tries,
-            path,
-            request,
-            answer,
-            needs,
-            feature,
-            needs_revision=needs_revision,
-            is_endless=is_endless,
-        )
+        tries, encoded = self._tries(timeout_s, is_read=True), request.SerializeToString()
+        has_begun, process_id = False, os.getpid()
+        while True:
+            node, call, first_s = tries.node, None, tries.first_response_s(self._settings.timeout_s)
+            try:
+                if feature is not None:
+                    require(feature, tries, self._send)
+                call_s = tries.left_s()
+                if is_endless:
+                    call_s, first_s = endless_s, min(first_s, call_s)
+                until_s = clock.monotonic() + first_s
+                call = self._begin_stream(node, path, encoded, call_s, needs, until_s)
+                found = take(call, answer, until_s)
+                # A node may hang between its only page and the end of the call.
+                is_only = is_endless and not getattr(found, "more", True)
+                ahead = take(call, answer, until_s) if is_only else None
+                has_begun = not needs_revision or getattr(found, "revision", 0) > 0
+                while has_begun and found is not None:
+                    yield found
+                    if os.getpid() != process_id:
+                        raise fork_error()
+                    found, ahead = ahead or take(call, answer, math.inf), None
+                if has_begun:
+                    return
+                failure: RegattaError = READS_AT.missing_at(node.address.url)
+            except TimeoutError:
+                failure = DeadlineExceeded(f"no response within {first_s:g} s", node.address.url)
+            except RegattaError as error:
+                if os.getpid() != process_id:  # a green thread may have been waiting at the fork
+                    raise fork_error() from None
+                if has_begun:
+                    if isinstance(error, Unavailable):
+                        node.avoided_until_s = clock.monotonic() + avoid_s
+                    raise
+                failure = explained(error, feature)
+            finally:
+                if call is not None and os.getpid() == process_id:
+                    call.close()  # the caller may not want the rest
+                elif call is not None:
+                    call.after_fork()
+            clock.sleep(tries.wait_s(failure))
+
+    def _begin_stream(
+        self,
+        node: Node,
+        path: str,
+        request: bytes,
+        timeout_s: float,
+        needs: Metadata,
+        until_s: float,
+    ) -> "Responses":
+        """Start a streaming read, with a connection by *until_s*. Raises RegattaError."""
+        direct = self._directs[node]
+        call = direct.stream(path, request, timeout_s, needs, until_s) if direct else None
+        if call is None:
+            return self._grpc().stream(node, path, request, timeout_s, needs)
+        self.add_watch(call)  # or a green thread would read the parent's socket in a child
+        return call
 
     def listeners(self) -> list[Node]:
         """Return the nodes in the order in which a new watch should try them."""
@@ -248,6 +296,21 @@ class Nodes:
         """Return all nodes in round-robin order, with those that failed recently at the end."""
         first, now_s = next(self._turns) % len(nodes), clock.monotonic()
         return sorted(nodes[first:] + nodes[:first], key=lambda node: node.avoided_until_s > now_s)
+
+
+def take(call: "Responses", answer: type[Answer], until_s: float) -> Answer | None:
+    """Return the next response, or None at the call's end. Raises TimeoutError or RegattaError."""
+    found = call.take(until_s)
+    return None if found is None else decode(found, answer)
+
+
+def fork_error() -> RegattaError:
+    """Return the error for a stream that a child has inherited. Only Unavailable is resumed."""
+    text, loop = "the process was forked during the read", None
+    if loop is None:
+        return Unavailable(text)
+    # The gRPC library's asyncio calls hang in the child of a process that has used them.
+    return Cancelled(text, remedy="Use the blocking client, or start the process with `spawn`.")
 
 
 def direct_to(settings: Settings, address: Address) -> "Direct | None":
