@@ -1,15 +1,33 @@
-"""Builds the comparisons with which a transaction detects writes since the keys were compared."""
+"""Chooses the comparisons with which the transaction of a sync detects other writes."""
 
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple, final
 
-from regatta.base import limits
+from regatta.base.key_guards import RevisionCheck, complete_guard, no_later_write, same_revisions
 from regatta.cli.syncing.planning import SyncPlan
-from regatta_client import Condition, Key, pb
+from regatta_client import Condition, pb
 from regatta_client.values import ZERO, behind
 
 # A node counts a range as 1 ms of work, and rejects the writes of a table that has 2 s waiting.
 ranges_max = 200
+
+
+@final
+class CheckCondition(Condition):
+    """A check in the form that the client accepts."""
+
+    check: RevisionCheck
+
+    def to_message(self) -> pb.Compare:
+        """Return the protobuf message."""
+        return pb.Compare(**self.check.fields())
+
+
+def condition_of(check: RevisionCheck) -> Condition:
+    """Return the condition for a check."""
+    condition = CheckCondition(check.key, "", None)
+    condition.check = check
+    return condition
 
 
 class TxnGuard(NamedTuple):
@@ -19,52 +37,28 @@ class TxnGuard(NamedTuple):
     is_complete: bool  # they detect every change of a selected key
 
 
-@final
-class NoNewerKey(Condition):
-    """The condition that no key of a range was written after a revision. It misses deletes."""
-
-    end, revision = b"", 0
-
-    def to_message(self) -> pb.Compare:
-        """Return the protobuf message."""
-        return pb.Compare(
-            result=self.how,
-            key=self.key,
-            range_end=self.end,
-            target="MOD_REVISION",
-            mod_revision=self.revision + 1,
-        )
-
-
-def no_newer_key(start: bytes, end: bytes, revision: int) -> Condition:
-    """Return the condition for the keys from *start* up to *end*."""
-    condition = NoNewerKey(start, "LESS", None)
-    condition.end, condition.revision = end, revision
-    return condition
-
-
 def guards_of(plan: SyncPlan) -> Iterator[TxnGuard]:
     """Yield the guards that a plan can have, the strictest first. The later ones are smaller."""
-    if (revisions := plan.revisions) is not None:
-        others = [key for key, revision in revisions.items() if revision is None]
+    for checks, is_complete in checks_of(plan):
+        yield TxnGuard(list(map(condition_of, checks)), is_complete)
+
+
+def checks_of(plan: SyncPlan) -> Iterator[tuple[list[RevisionCheck], bool]]:
+    """Yield the checks of each guard, and whether they are complete."""
+    if plan.revisions is not None:
+        selected = {key: revision for key, revision in plan.revisions.items() if revision}
+        others = [key for key in plan.revisions if key not in selected]
         if not plan.scope.deletes:
             keys = (plan.scope.prefix + path for path in plan.directory.paths)
-            conditions = [Key(key).mod_revision == (revisions.get(key) or 0) for key in keys]
-            yield TxnGuard(conditions, is_complete=True)
+            yield same_revisions({key: selected.get(key, 0) for key in keys}), True
         # Without --delete, other clients may create keys between those of the files all the time.
         if len(others) < (ranges_max if plan.scope.deletes else 1):
-            gaps = ranges_without(plan.start, plan.end, others)
-            ranges = [no_newer_key(start, end, plan.revision) for start, end in gaps]
-            # Not only their existence: a restore can give keys older revisions.
-            unchanged = [Key(key).mod_revision == one for key, one in revisions.items() if one]
-            if plan.scope.deletes and 2 * len(unchanged) <= limits.txn_compare_pairs_max:
-                yield TxnGuard([*ranges, *unchanged], is_complete=True)
-            yield TxnGuard(ranges, is_complete=not unchanged)
-    conditions = [
-        Key(one.key).mod_revision == (one.before.mod_revision if one.before else 0)
-        for one in plan.differences()
-    ]
-    yield TxnGuard(conditions, is_complete=False)
+            ranges = list(ranges_without(plan.start, plan.end, others))
+            if plan.scope.deletes and (checks := complete_guard(ranges, selected)) is not None:
+                yield checks, True
+            yield no_later_write(ranges, selected), not selected
+    written = {one.key: one.before.mod_revision if one.before else 0 for one in plan.differences()}
+    yield same_revisions(written), False
 
 
 def ranges_without(
