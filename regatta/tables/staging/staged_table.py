@@ -278,7 +278,7 @@ class StagedTable:
         await self._prepare_reveal()
         incarnation = fields.restore.incarnation or new_id()
         with self.engine.snapshot() as snapshot:
-            before = self.table(snapshot)
+            offset = snapshot.table_meta(self.replica.id).revision_offset
         doubt: RegattaError | None = None  # of an attempt that may still be applied
         failed_s = None
         while True:
@@ -293,7 +293,7 @@ class StagedTable:
                 if retries and error.outcome is not Outcome.NOT_APPLIED:
                     doubt = error
                 position = (await self.stored()).position
-                if doubt and (revision := self._swapped_revision(incarnation, before, fields)):
+                if doubt and (revision := self._swapped_revision(incarnation, offset, fields)):
                     return revision
                 if position != self.position:
                     raise doubt or self.discarded().replace(outcome=Outcome.NOT_APPLIED) from None
@@ -346,16 +346,14 @@ class StagedTable:
         last.type, last.restore.incarnation = Command.FINISH_RESTORE, incarnation
         return await wait_for(self._propose(self.engine.encode(last), adds_data=False))
 
-    def _swapped_revision(
-        self, incarnation: bytes, before: TableState | None, fields: Command
-    ) -> int:
+    def _swapped_revision(self, incarnation: bytes, old_offset: int, fields: Command) -> int:
         """Return the revision of a swap whose result was lost, or 0 if it has not happened."""
         with self.engine.snapshot() as snapshot:
             table = self.table(snapshot)
             if table is None or table.incarnation != incarnation:
                 return 0
-            is_raised = before and before.meta.revision_offset != table.meta.revision_offset
-            if is_raised and fields.revision_floor:  # a snapshot may have begun a later line
+            # The swap has raised the revision. A snapshot may have begun a later line since.
+            if fields.revision_floor and table.meta.revision_offset != old_offset:
                 return fields.revision_floor
             return line_of(snapshot, table) + table.meta.revision_offset
 

@@ -129,7 +129,7 @@ def test_newer_format_is_rejected(log_dir: Path, data_dir: Path) -> None:
     )
 
 
-@pytest.mark.parametrize("version", range(1, 17))
+@pytest.mark.parametrize("version", range(1, 18))
 def test_older_format_is_upgraded(log_dir: Path, data_dir: Path, version: int) -> None:
     stores = open_stores(log_dir, data_dir)
     for environment in (stores.log, stores.data):
@@ -137,7 +137,7 @@ def test_older_format_is_upgraded(log_dir: Path, data_dir: Path, version: int) -
     stores.close()
     stores = open_stores(log_dir, data_dir)
     for environment in (stores.log, stores.data):
-        assert environment.read_meta(b"format") == (17).to_bytes(4, "little")
+        assert environment.read_meta(b"format") == (18).to_bytes(4, "little")
     stores.close()
 
 
