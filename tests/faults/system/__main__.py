@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.faults.system.generator import generate
+from tests.faults.system.generator import generate, usual_operations
 from tests.faults.system.operations import OPERATIONS
 from tests.faults.system.player import check_script
 from tests.faults.system.reports import Coverage, Report
@@ -101,9 +101,7 @@ def main() -> int:
             if not options.keep_going:
                 break
     if not options.scripts:
-        names = [
-            name for name, one in OPERATIONS.items() if one.needs != "release" or options.release
-        ]
+        names = list(OPERATIONS) if options.release else usual_operations()
         print(*coverage.lines(names, in_full=options.pairs), sep="\n")
     passed = results.pop("", 0)
     for summary, count in results.most_common() if options.keep_going else ():

@@ -1,6 +1,8 @@
 """Turns a seed into a script, with tiny thresholds and a random subset of the operations."""
 
 from collections.abc import Iterator, Sequence
+from functools import cache
+from itertools import chain, combinations_with_replacement
 from random import Random
 
 from tests.faults.system.daemons.upgrades import with_upgrades
@@ -67,6 +69,14 @@ BACKGROUNDS = (
     "rollback",
     "mirror",
 )
+# Most seeds take their operations from one group whose members change the same state.
+GROUPS = {
+    "roles": "switchover promote adopt lose_volume hold drop create kill partition lose_responses",
+    "copies": "hold recopy backup replace raise_revision replace_member partition watch mirror",
+    "lost disks": "backup restore revert recover promote drop undelete restart watch mirror",
+    "staging": "replace sync rollback restore migrate undelete reset etcd_put etcd_lock etcd_watch",
+}
+PAIRS_PER_SEED = 2  # so that any 1,502 consecutive seeds try each pair of 77 operations
 SHARES = {Actor.APPLICATION: 1, Actor.OPERATOR: 3, Actor.FAULT: 3}  # in a seed's operations
 # Each seed picks how often a step overlaps the next one, is abandoned, is followed by a pause, and
 # acts on the same cluster as the previous one.
@@ -78,26 +88,50 @@ def generate(
     seed: int, release: str = "", required: Sequence[str] = (), omitted: Sequence[str] = ()
 ) -> Script:
     draw = Random(seed)
-    names = [name for name, one in OPERATIONS.items() if one.needs != "release"]
-    weights = [SHARES[OPERATIONS[name].actor] * max(OPERATIONS[name].weight, 1) for name in names]
-    chosen = ["put", *required, *draw.choices(names, weights, k=draw.choice((3, 5, 8, 14, 30)))]
+    group = draw.choice(list(GROUPS.values())).split() * (draw.random() < 0.6)
+    chosen = ["put", *required, *(name for name in group if draw.random() < 0.6)]
+    chosen += random_operations(draw, draw.choice((0, 1, 3) if group else (3, 5, 8, 14, 30)))
     chosen += ["backup"] * (draw.random() < 0.15)  # it checks the other operations
     chosen += [COMPANIONS[name] for name in chosen if name in COMPANIONS]
     chosen = list(dict.fromkeys(chosen + ["upgrade"] * bool(release)))
-    setup = choose_setup(draw, {OPERATIONS[name].needs for name in chosen})
+    pairs = pairs_for(seed)
+    setup = choose_setup(draw, {OPERATIONS[name].needs for name in chain(chosen, *pairs)})
     limits = {name: draw.choice(values) for name, values in LIMITS.items() if draw.random() < 0.5}
     flags = {name: value for one in FLAGS if draw.random() < 0.4 for name, value in one.items()}
-    background = draw.choice(BACKGROUNDS) * (draw.random() < 0.45)
+    backgrounds = [name for name in BACKGROUNDS if name in group or not group] or [""]
+    background = draw.choice(backgrounds) * (draw.random() < 0.5)
     if background == "recopy":  # a snapshot transfer needs several nodes, chunks and moments
         setup["region" if "region" in setup else "hub"] = 3
         limits |= {name: LIMITS[name][0] for name in ("page_bytes_max", "copy_bytes_per_second")}
-    steps = StepChooser(draw, chosen, setup, background).steps()
+    steps = StepChooser(draw, chosen, setup, background).steps(pairs)
     setup = {
         name: value for name, value in {"seed": seed, **setup, "release": release}.items() if value
     }
     return with_upgrades(
         Script(setup, limits, flags, tuple(one for one in steps if one.name not in omitted))
     )
+
+
+def usual_operations() -> list[str]:
+    return [name for name, one in OPERATIONS.items() if one.needs != "release"]
+
+
+def random_operations(draw: Random, count: int) -> list[str]:
+    names = usual_operations()
+    weights = [SHARES[OPERATIONS[name].actor] * max(OPERATIONS[name].weight, 1) for name in names]
+    return draw.choices(names, weights, k=count)
+
+
+@cache
+def all_pairs() -> list[tuple[str, str]]:
+    pairs = list(combinations_with_replacement(usual_operations(), 2))
+    return Random(0).sample(pairs, len(pairs))
+
+
+def pairs_for(seed: int) -> list[tuple[str, str]]:
+    """Return the pairs whose turn it is. Chance alone would not bring rare operations together."""
+    pairs = all_pairs()
+    return [pairs[(seed * PAIRS_PER_SEED + one) % len(pairs)] for one in range(PAIRS_PER_SEED)]
 
 
 def choose_setup(draw: Random, needs: set[str]) -> dict:
@@ -121,21 +155,33 @@ class StepChooser:
         self._overlap, self._abandon, self._pause, self._focus = map(draw.choice, CHANCES)
         self._at = "leader"
 
-    def steps(self) -> Iterator[Step]:
+    def steps(self, pairs: list[tuple[str, str]]) -> Iterator[Step]:
         draw = self._draw
         filling = Step("put_many", {"table": self._tables[0], "keys": "a0-b9"})
         yield from (filling, SETTLE)[: draw.choice((0, 1, 2, 2, 2, 2))]
         weights = [OPERATIONS[name].weight * draw.choice((1, 1, 3)) for name in self._names]
-        for name in draw.choices(self._names, weights, k=draw.choice((25, 50, 80, 120))):
-            arguments = self._arguments(name, self._place(name))
-            place = {key: arguments[key] for key in ("at", "table") if key in arguments}
-            for first in map(Step.parse, PREPARATIONS.get(name, []) * self._chance(0.5)):
-                yield step_of(first.name, self._arguments(first.name, place | first.arguments))
-            if self._background and OPERATIONS[name].actor is Actor.OPERATOR and self._chance(0.6):
-                yield self._timed(self._background, self._arguments(self._background, place), 1)
-            lasts = "s" in arguments and name != "wait"
-            yield self._timed(name, arguments, 0.7 if lasts else self._overlap)
-            yield from [Step("wait")] * self._chance(self._pause) + [SETTLE] * self._chance(0.03)
+        names = draw.choices(self._names, weights, k=draw.choice((20, 40, 70, 110)))
+        parts = [list(self._steps_for(name)) for name in names]
+        for pair in pairs:
+            parts.insert(draw.randint(len(parts) // 2, len(parts)), list(self._meeting(*pair)))
+        yield from chain(*parts)
+
+    def _steps_for(self, name: str) -> Iterator[Step]:
+        arguments = self._arguments(name, self._place(name))
+        place = {key: arguments[key] for key in ("at", "table") if key in arguments}
+        for first in map(Step.parse, PREPARATIONS.get(name, []) * self._chance(0.5)):
+            yield step_of(first.name, self._arguments(first.name, place | first.arguments))
+        if self._background and OPERATIONS[name].actor is Actor.OPERATOR and self._chance(0.6):
+            yield self._timed(self._background, self._arguments(self._background, place), 1)
+        lasts = "s" in arguments and name != "wait"
+        yield self._timed(name, arguments, 0.7 if lasts else self._overlap)
+        yield from [Step("wait")] * self._chance(self._pause) + [SETTLE] * self._chance(0.03)
+
+    def _meeting(self, one: str, other: str) -> Iterator[Step]:
+        """Let two operations follow and overlap each other, in both orders and on one table."""
+        for name, overlaps in (one, 0), (other, 0), (one, 1), (other, 1), (one, 0):
+            arguments = self._arguments(name, {"table": self._tables[0]} | self._place(name))
+            yield step_of(name, arguments | ({"next": 0} if overlaps else {}))
 
     def _chance(self, share: float) -> bool:
         return self._draw.random() < share

@@ -199,7 +199,7 @@ def named_remedies(survey: Survey):
         if "`regatta replication rewind`" in text:
             yield roles.rewind, place
         if "`regatta replication adopt`" in text:  # the status names both remedies
-            yield roles.adopt if world.setup.seed % 3 else delete_copies, place
+            yield roles.adopt if world.setup.seed % 2 else delete_copies, place
         for name in survey.orphans(cluster) * (not text):
             yield tables.drop, Place(world, cluster, 0, name)
         for table in (table for status in statuses for table in status.tables):

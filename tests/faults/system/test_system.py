@@ -3,12 +3,13 @@
 import importlib
 import subprocess
 import sys
+from itertools import combinations_with_replacement
 from pathlib import Path
 
 import pytest
 
 from testing.selection import mostly_long
-from tests.faults.system.generator import LIMITS, generate
+from tests.faults.system.generator import LIMITS, generate, pairs_for, usual_operations
 from tests.faults.system.operations import OPERATIONS
 from tests.faults.system.player import check_script
 from tests.faults.system.script import Script
@@ -89,7 +90,13 @@ def test_each_operation_and_argument_is_generated():
     assert {step.name for step in steps} == {*OPERATIONS, "settle"}
     for name, operation in OPERATIONS.items():
         for argument, values in operation.choices.items():
-            assert {(name, argument, one) for one in values if one != values[0]} <= used
+            others = {(name, argument, one) for one in values if one != values[0]}
+            assert len(others & used) >= min(len(others), 20)  # some arguments are seeds
+
+
+def test_consecutive_seeds_try_each_pair():
+    pairs = {pair for seed in range(10**6, 10**6 + 1502) for pair in pairs_for(seed)}
+    assert pairs == set(combinations_with_replacement(usual_operations(), 2))
 
 
 def test_tiny_limits_exist():

@@ -13,7 +13,6 @@ from tests.faults.system.operations.registry import (
     KEY_SPAN,
     LEADER,
     PREFIX,
-    RARELY,
     TABLE,
     TTL,
     YES_OR_NO,
@@ -126,8 +125,8 @@ def new_contents(place, keys, keep, ttl=0):
     keep=YES_OR_NO,
     ttl=TTL,
     pause=(0, 0, 0.02, 2),
-    end=(*["commit"] * 5, "cancel", "dry_run", "leave"),
-    copy=RARELY,
+    end=(*["commit"] * 5, "cancel", "dry_run", "leave", "leave"),
+    copy=YES_OR_NO,
 )
 async def replace(place, keys, keep, ttl, pause, end, copy):
     """With *copy*, stage the keys in a copy of the table, as a large sync does."""

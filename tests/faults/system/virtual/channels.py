@@ -7,7 +7,7 @@ library's codes and texts.
 import asyncio
 import base64
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable
 from functools import cache, partialmethod
 from typing import Any, Self
 from urllib.parse import unquote
@@ -187,9 +187,13 @@ class Call:
         while (response := await self.read()) is not grpc.aio.EOF:
             yield response
 
-    def __iter__(self) -> Iterator[Any]:
-        while (response := threads.result_of(self.read())) is not grpc.aio.EOF:
-            yield response
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Any:
+        if (response := threads.result_of(self.read())) is grpc.aio.EOF:
+            raise StopIteration
+        return response
 
 
 async def encoded(requests: Any, encode: Any) -> AsyncIterator[bytes]:
