@@ -12,6 +12,16 @@ from tests.faults.system.world import World
 Write = tuple[int, bytes, bytes]  # a revision, a key and its value
 
 
+def saved_values(world: World) -> dict[str, set[tuple[bytes, bytes]]]:
+    """Return the keys and values in all files, by table."""
+    tables = defaultdict(set)
+    for path in world.machines.directory.glob("saved-*"):
+        for line in map(json.loads, path.read_text().splitlines()):
+            if line["after"]:
+                tables[line["table"]].add((line["key"].encode(), line["after"]["value"].encode()))
+    return tables
+
+
 def check_saved_files(world: World) -> None:
     """A list of writes has no gap: it also has the values that later writes have replaced."""
     for path in world.machines.directory.glob("saved-*"):

@@ -1,9 +1,8 @@
 """Lets the clusters heal, and checks what must hold afterwards."""
 
 import asyncio
-import json
 from functools import partial
-from itertools import product
+from itertools import product, takewhile
 
 from regatta_client import RegattaError
 from tests.faults.system import runbook
@@ -14,7 +13,7 @@ from tests.faults.system.operations import backups, writes
 from tests.faults.system.operations.members import repair_members
 from tests.faults.system.operations.readers import Readers
 from tests.faults.system.operations.registry import Place
-from tests.faults.system.saved_files import check_saved_files
+from tests.faults.system.saved_files import check_saved_files, saved_values
 from tests.faults.system.tree import PROBE_TABLE, Cluster
 from tests.faults.system.world import World
 
@@ -114,45 +113,21 @@ def is_fork_hidden(world: World, head: Version, tip: Version) -> bool:
 
 def check_nothing_lost(world: World) -> None:
     """The last values of each abandoned line of history must be in a saved file."""
-    lines = [
-        line
-        for path in world.machines.directory.glob("saved-*")
-        for line in path.read_text().splitlines()
-    ]
-    saved = {
-        (one["table"], one["key"].encode(), one["after"]["value"].encode())
-        for one in map(json.loads, lines)
-        if one["after"]
-    }
+    saved = saved_values(world)
     for table, versions in world.ledger.versions.items():
         head = world.ledger.head(world.cluster("leader", table).name, table).version
-        kept, parents = (
-            set(head.lineage()),
-            {one.parent for one in versions if not one.is_forfeited},
-        )
-        survivors = {pair for one in kept for pair in one.state.values().items()}
-        for tip in (one for one in versions if one not in kept and one not in parents):
+        kept, remaining = set(head.lineage()), [one for one in versions if not one.is_forfeited]
+        parents = {one.parent for one in remaining}
+        survivors = saved[table] | {pair for one in kept for pair in one.state.values().items()}
+        for tip in (one for one in remaining if one not in kept and one not in parents):
+            missing = tip.state.values().items() - survivors
             may_go_unnoticed = is_fork_hidden(world, head, tip)
-            for version in tip.lineage():
-                if (
-                    version in kept
-                    or version.is_forfeited
-                    or (version.is_only_copied and may_go_unnoticed)
-                    or not any(one.is_acknowledged for one in version.causes)
-                ):
-                    continue
-                written = version.state.values().items() - version.before.values().items()
-                lost = [
-                    pair
-                    for pair in written & tip.state.values().items() - survivors
-                    if (table, *pair) not in saved
-                ]
+            for version in takewhile(lambda one, kept=kept: one not in kept, tip.lineage()):
+                lost = missing & (version.state.values().items() - version.before.values().items())
+                is_acknowledged = any(one.is_acknowledged for one in version.causes)
                 Invariant.DURABILITY.check(
-                    not lost,
+                    not (lost and is_acknowledged) or (version.is_only_copied and may_go_unnoticed),
                     "an acknowledged write is lost",
-                    table,
-                    lost,
-                    version,
-                    "now:",
-                    head.state,
+                    *(table, lost, version, f"last in {tip.cluster}:", tip.state),
+                    *("now:", head.state),
                 )

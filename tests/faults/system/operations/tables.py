@@ -178,6 +178,15 @@ async def sync(place, prefix, keys, keep, delete):
             and model.writing(lambda _: {key: puts.get(key) for key in keys})(change)
         )
 
+    def is_complete(change):
+        """A lock that is taken meanwhile is no conflict, and keeps its holder."""
+        records = change.after.records
+        return all(
+            model.is_lock(key, records.get(key)) and records[key].created > revision
+            for key in writes_for(records)
+        )
+
+    revision = place.head().state.revision
     effect = model.either(model.publishing(writes_for), is_step)
     with place.attempt(f"sync {puts}", effect, repeats=has_weak_guard, creates=True) as attempt:
         done = await place.command("sync", place.table, directory, "-o", "json", *flags)
@@ -186,7 +195,7 @@ async def sync(place, prefix, keys, keep, delete):
         attempt.confirm(
             result["written_revision"], lambda _: has_counts(attempt, writes_for, counts)
         )
-        attempt.confirm(0, lambda change: not writes_for(change.after.records))
+        attempt.confirm(0, is_complete)
 
 
 @table_operation(keys=(100, 0, 5, 15), size=(0, 0, 300))
