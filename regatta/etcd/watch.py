@@ -143,6 +143,7 @@ class WatchStream:
         watcher = LaggingWatcher(watch_id, request, self._outlet, self._fall_behind)
         watcher.start, watcher.compacted, watcher.watch = start, compacted, None
         watcher.group, watcher.index, watcher.is_running = table.group, table.applied_index, False
+        watcher.reached = newest
         # Revision 1 is that of an empty key space, so it has no events.
         is_behind = 0 < start <= changed or may_be_lost(table, start - 1)
         watcher.revision = max(start - 1, 1) if is_behind else max(start - 1, newest)

@@ -143,7 +143,9 @@ class WatchHub:
             has_ended = has_line_ended(snapshot, table, watcher.index)
         watcher.index = table.applied_index
         changed, newest = table.meta.key_space.changed, newest_revision(table)
-        if watcher.start - 1 != watcher.revision > newest:  # the table has lost revisions
+        is_waiting = watcher.start - 1 == watcher.revision > watcher.reached
+        watcher.reached = newest
+        if watcher.revision > newest and not is_waiting:  # the table has lost revisions
             raise EventsLost(changed + 1)
         if table.group != watcher.group or (has_ended and watcher.revision <= newest):
             raise EventsLost(changed + 1)
@@ -190,11 +192,12 @@ class WatchHub:
 class LaggingWatcher(EtcdWatcher):
     """A watcher with the state that it needs whenever it is behind."""
 
-    __slots__ = ("compacted", "group", "index", "is_running", "start", "watch")
+    __slots__ = ("compacted", "group", "index", "is_running", "reached", "start", "watch")
 
     start: int  # as in its request
     compacted: int  # as of its creation
     group: int  # likewise; a table that was deleted and created again has another one
     index: int  # the table's, when the watcher was created or last behind
+    reached: int  # the table's revision at that time
     is_running: bool  # it has been up to date
     watch: TableWatch | None  # its own reader of the log

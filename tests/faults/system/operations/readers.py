@@ -263,7 +263,9 @@ async def etcd_watch(place, prefix):
             etcd.address(place), "etcdserverpb.Watch/Watch", None, create_request=request
         ) as responses:
             async for response in responses:
-                if response.canceled or lost_disks != place.world.ledger.lost_disk_count:
+                is_ahead = response.created and response.header.revision < revision
+                has_lost_disk = lost_disks != place.world.ledger.lost_disk_count
+                if response.canceled or has_lost_disk or (is_ahead and lost_disks):
                     revision = 0
                     return
                 for revision, events in groupby(response.events, lambda one: one.kv.mod_revision):
