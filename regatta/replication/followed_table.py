@@ -449,7 +449,8 @@ class FollowedTable:
             return
         position.revision, position.checksum = batch.revision, batch.checksum
         upstream = Upstream(cluster, batch.revision, batch.checksum)
-        self._propose(upstream, batch.previous, batch.entries, position, proposals)
+        on_rejected = partial(self._on_rejected, position)
+        self._propose(upstream, batch.previous, batch.entries, on_rejected, proposals)
 
     def end(self, end: FollowResponse.End, proposals: Proposals) -> None:
         """Handle the end of the stream: copy the table again, unless that would lose changes."""
@@ -464,7 +465,7 @@ class FollowedTable:
             marked = Upstream(
                 upstream.cluster, position.revision, position.checksum, has_diverged=True
             )
-            self._propose(marked, position.revision, b"", position, proposals)
+            self._propose(marked, position.revision, b"", self._on_mark_rejected, proposals)
         if not has_diverged and self.gone_s is None and not upstream.is_held:
             log.warning("copying table %s again because %s", name, reason)
         self._wake()
@@ -474,14 +475,19 @@ class FollowedTable:
         upstream: Upstream,
         previous: int,
         entries: bytes,
-        position: TablePosition,
+        on_rejected: Callable[[RegattaError], None],
         proposals: Proposals,
     ) -> None:
         assert self._replica is not None
         head = upstream_command(Command.REPLICATED, upstream, previous)
-        self._last_batch = proposals.add(
-            self._replica, head, entries, partial(self._on_rejected, position)
-        )
+        self._last_batch = proposals.add(self._replica, head, entries, on_rejected)
+
+    def _on_mark_rejected(self, error: RegattaError) -> None:
+        """Ask the leader again later: a halted table must not stay without its divergence mark."""
+        if self.state is FollowState.HALTED:
+            self._enter(FollowState.IDLE)
+            self._fail(error)
+            self._wake()
 
     def _on_rejected(self, position: TablePosition, error: RegattaError) -> None:
         """Restart the stream of *position* from the stored revision: a batch was not applied."""
