@@ -56,6 +56,8 @@ class BackupReader:
             try:
                 if folder not in self._backups:
                     self._backups[folder] = self._read(folder)
+                    if not folder:  # a run may have moved the previous backup away from the top
+                        self._folders[1:] = filter(None, self.storage.folders())
             except ValueError as error:
                 if not skips_invalid:
                     raise ValueError(f"{error}: restore another backup; see --list") from None

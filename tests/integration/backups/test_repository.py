@@ -652,3 +652,12 @@ def test_manifest_of_another_program_is_left_alone(directory_site: BackupSite) -
         {"manifest.json"},
         b'{"name": "a web page"}',
     )
+
+
+def test_reader_finds_the_backup_that_a_concurrent_run_moves(directory_site) -> None:
+    site = directory_site
+    site.db.table("t").put("key", "value")
+    names = [site.back_up("--keep=3"), site.back_up("--keep=3")]
+    reader = site.reader()
+    names.append(site.back_up("--keep=3"))
+    assert [backup.name for backup in reader.backups()] == names[::-1]
