@@ -45,6 +45,7 @@ from regatta.kafka.old_table import OldTable
 from regatta.kafka.ordering import Ordering, is_failure
 from regatta.kafka.skips import log_skips
 from regatta.kafka.ttl import expiry_time_ms, stored_ttls
+from regatta.pb.members_pb2 import EMPTY_PARTITIONS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.tables.engine import Engine, Position
 from regatta.tables.staging.policy import Purpose
@@ -316,12 +317,10 @@ class Refill:
             for one in new
         ]
         in_turn = not (self._may_go_back or self._replaces_settings())
-        sources = sources_of(positions, in_turn=in_turn)
-        for source in sources if in_turn else ():
-            # Replicas do not compare 0. With 1, at most a single record is missing for a moment.
-            source.previous = max(source.previous, 1)
+        fields = Command(positions=sources_of(positions, in_turn=in_turn))
+        fields.compares_all_positions = in_turn and self._engine.peers.all_have(EMPTY_PARTITIONS)
         try:
-            await incoming.finish(Command(positions=sources))
+            await incoming.finish(fields)
         except Aborted:
             self._near_miss_count += 1
             return False

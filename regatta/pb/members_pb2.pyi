@@ -28,6 +28,7 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     COPIED_WRITES: _ClassVar[Feature]
     ROLE_STATES: _ClassVar[Feature]
     STAGING_PURPOSES: _ClassVar[Feature]
+    EMPTY_PARTITIONS: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -47,6 +48,7 @@ LAST_BACKUP: Feature
 COPIED_WRITES: Feature
 ROLE_STATES: Feature
 STAGING_PURPOSES: Feature
+EMPTY_PARTITIONS: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained", "etcd_url", "etcd_table")

@@ -18,6 +18,7 @@ from regatta.pb.members_pb2 import (
     COPIED_WRITES,
     DEADLINES,
     DECODED_TOPICS,
+    EMPTY_PARTITIONS,
     FOLLOWING,
     HISTORY,
     KEY_SPACES,
@@ -40,7 +41,7 @@ protocol_version = 1
 features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING | TABLE_META
 features |= ADDED_TTLS | REVISION_FLOORS | HISTORY | KEY_SPACES | SWITCHOVERS
 features |= DECODED_TOPICS | QUOTAS | REPLACEMENTS | LAST_BACKUP | COPIED_WRITES | ROLE_STATES
-features |= STAGING_PURPOSES
+features |= STAGING_PURPOSES | EMPTY_PARTITIONS
 id_bytes = 16  # length of directory ids and run ids
 # Version 0.6 sends no rejection kind, so its rejections are recognized by these phrases.
 old_refusals = {

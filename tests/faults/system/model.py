@@ -337,9 +337,8 @@ def consuming(topic: Topic, *, is_refill: bool = False) -> Effect:
         for partition, end in after.offsets.items():
             values.update(topic[partition][before.offsets.get(partition, 0) : end])
         expected = {key: value for key, value in values.items() if value is not None}
-        # A refill that has found a partition empty cannot detect a single record.
         goes_back = any(
-            end > (after.offsets.get(one) or 1) for one, end in change.before.offsets.items()
+            end > after.offsets.get(one, 0) for one, end in change.before.offsets.items()
         )
         return (
             after.exists

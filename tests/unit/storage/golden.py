@@ -185,7 +185,11 @@ def topic_log() -> Log:
     return {
         "cancel a restore": Command(type=Command.CANCEL_RESTORE),
         "finish a restore": Command(
-            type=Command.FINISH_RESTORE, restore=restore, positions=positions, revision_floor=1000
+            type=Command.FINISH_RESTORE,
+            restore=restore,
+            positions=positions,
+            revision_floor=1000,
+            compares_all_positions=True,
         ),
         "raise the revision": Command(type=Command.RAISE_REVISION, revision_floor=5000),
         "set options": Command(type=Command.SET_OPTIONS, meta={"options": options}),

@@ -29,6 +29,7 @@ from tests.unit.storage.replicated import (
     CLUSTER,
     COPIED,
     INCARNATION,
+    batch,
     copy_end,
     created,
     followed,
@@ -66,6 +67,42 @@ def revision_of_put(applier: Applier) -> int:
     (pair,) = [one for one in applier.key_values() if one.key == b"probe"]
     assert (code, revision_of_result(result, applier.next_index - 1)) == (0, pair.mod_revision)
     return pair.mod_revision
+
+
+@pytest.mark.parametrize(("compares_all", "code"), [(False, 0), (True, Code.ABORTED)])
+def test_refill_can_compare_an_empty_partition(machine, compares_all, code) -> None:
+    applier = created(machine, table_creation(b"table", INCARNATION))
+    first_record = Command(type=Command.SEQUENCE, source={"topic": "orders", "next": 1})
+    end = Command(type=Command.FINISH_RESTORE, positions=[{"topic": "orders"}])
+    end.restore.id = end.restore.incarnation = INCARNATION
+    end.compares_all_positions = compares_all
+    assert codes(applier, first_record, end) == [0, code]
+
+
+def written(command: Command, time_ms: int) -> Command:
+    stamped = Command(written_ms=time_ms)
+    stamped.MergeFrom(command)
+    return stamped
+
+
+def test_table_records_its_last_write(machine: StateMachine) -> None:
+    applier = created(machine, table_creation(b"table", INCARNATION))
+    applier.apply(written(put(b"a"), 11), written(retention_command(5), 12), written(HOLD, 13))
+    assert applier.state().last_write == (applier.next_index - 3, 11)
+    applier.apply(written(raising(1000), 14), written(raising(10), 15))
+    assert applier.state().last_write == (1000, 14)
+
+
+def test_followed_table_records_the_last_write_of_its_leader(machine: StateMachine) -> None:
+    applier, end = created(machine, followed_creation()), copy_end()
+    end.restore.last_write_ms = 11
+    applier.apply(written(end, 99))
+    assert applier.state().last_write == (COPIED, 11)
+    entries = [written(put(b"a"), 12), written(put(b"b"), 13), Command(type=Command.DUMMY)]
+    for revision, entry in enumerate(entries, COPIED + 1):
+        entry.leader_index = revision
+    applier.apply(batch(COPIED, COPIED + 3, Command(sequence=entries).SerializeToString()))
+    assert applier.state().last_write == (COPIED + 2, 13)
 
 
 def test_followed_table_is_awaited_until_its_copy_is_complete(machine: StateMachine) -> None:
