@@ -226,7 +226,7 @@ def manual_remedies(survey: Survey):
     for cluster in survey.statuses:
         text, place = survey.complaints(cluster), Place(world, cluster, 0, "")
         if cluster is leader:
-            if len(survey.leaders) > 1:
+            if len(survey.leaders) > 1 or "`regatta replication promote --force`" in text:
                 yield promote, place
         elif "`regatta replication promote` at the most recent follower" in text:
             yield promote, place

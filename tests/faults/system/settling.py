@@ -101,12 +101,14 @@ def lagging_readers(world: World) -> str:
     return "\n".join(filter(None, (reader.lag() for reader in world.part(Readers))))
 
 
-def is_fork_hidden(world: World, head: Version, tip: Version) -> bool:
-    """Return whether a follower at *tip* may find neither a log nor a history to compare with."""
-    shared = set(tip.lineage())
+def is_fork_hidden(world: World, table: str, shared: set[Version]) -> bool:
+    """Return whether a follower may have nothing to compare after the *shared* versions.
+
+    That is so if the log is short, or if either side of the fork has replaced the table.
+    """
     return "raft.log-kept-bytes" in world.script.flags or any(
         one.causes and one.state.incarnation != one.before.incarnation
-        for one in head.lineage()
+        for one in world.ledger.versions[table]
         if one not in shared
     )
 
@@ -121,7 +123,7 @@ def check_nothing_lost(world: World) -> None:
         survivors = saved[table] | {pair for one in kept for pair in one.state.values().items()}
         for tip in (one for one in remaining if one not in kept and one not in parents):
             missing = tip.state.values().items() - survivors
-            may_go_unnoticed = is_fork_hidden(world, head, tip)
+            may_go_unnoticed = is_fork_hidden(world, table, kept.intersection(tip.lineage()))
             for version in takewhile(lambda one, kept=kept: one not in kept, tip.lineage()):
                 lost = missing & (version.state.values().items() - version.before.values().items())
                 is_acknowledged = any(one.is_acknowledged for one in version.causes)

@@ -54,6 +54,7 @@ class Node:
     is_known: bool = False  # all others have seen it since its directories were made or copied
     replaces: int = 0
     is_broken: bool = False  # it has lost data, so it must be replaced
+    is_foreign: bool = False  # its directories belong to an earlier cluster of this name
 
 
 class Cluster:

@@ -111,6 +111,8 @@ class World:
         if cluster == SPARE:
             self.first_spare_states.setdefault(sighting.table, sighting.state)
             return
+        if any(one.is_foreign and one.host.name == host for one in self.clusters[cluster].nodes):
+            return
         try:
             before, after = self.ledger.head(cluster, sighting.table).state, sighting.state
             if (

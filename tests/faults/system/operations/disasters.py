@@ -20,6 +20,7 @@ class Copy:
     id: int
     nodes: list[Node]
     logs: dict[str, Log]
+    is_foreign: bool = False  # the cluster has been rebuilt since
 
 
 class Copies(dict):
@@ -60,6 +61,8 @@ async def lose_volume(place):
             cluster.start(node)
         else:
             lose_all(place.world, cluster, {})
+            if copy := place.world.part(Copies).get(cluster.name):
+                copy.is_foreign = True
             cluster.create()
     await asyncio.sleep(0.1)
 
@@ -92,8 +95,10 @@ async def revert(place):
         if can_lose_one(place) and has_copy:
             node.is_broken, nodes = True, [node]
             cluster.kill(node)
+            node.is_foreign = copy.is_foreign
         elif len(copy.nodes) == 1 or all(one.is_voter and not one.is_broken for one in copy.nodes):
             lose_all(place.world, cluster, copy.logs)
+            copy.is_foreign = False
             cluster.id, cluster.nodes = copy.id, (nodes := list(map(replace, copy.nodes)))
         else:
             raise Refused("a cluster can only start from copies if all its members have one")

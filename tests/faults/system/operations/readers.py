@@ -57,14 +57,24 @@ async def read(place, prefix):
 
 @operation(Actor.APPLICATION, table=TABLE, prefix=PREFIX)
 async def read_local(place, prefix):
-    """A read of a node's own replica may be stale, but is exact for its revision."""
-    address, keys = place.cluster.node(place.node).host.api.public, etcd.range_of(prefix.encode())
+    """A read of a node's own replica may be stale, but never older than the node's state."""
+    host, keys = place.cluster.node(place.node).host, etcd.range_of(prefix.encode())
+    place.world.machines.collect_sightings()
+    applied = place.world.replicas[host.name].get(place.table)
     async with rpc.calling(
-        address, "regatta.v1.KV/IterateRange", 10, table=place.table.encode(), **keys
+        host.api.public, "regatta.v1.KV/IterateRange", 10, table=place.table.encode(), **keys
     ) as call:
         pages = [page async for page in call]
     values = {one.key: one.value for page in pages for one in page.kvs}
     versions_with(place, "a local read", pages[0].revision, prefix.encode(), values)
+    now = place.world.replicas[host.name].get(place.table)
+    is_same_replica = applied and now.group == applied.group and now.applied >= applied.applied
+    is_older = is_same_replica and pages[0].revision < applied.state.revision
+    Invariant.AGREEMENT.check(
+        place.world.ledger.forks or not is_older,
+        "a local read goes back in time",
+        *(host.name, pages[0].revision, applied),
+    )
 
 
 @etcd.etcd_operation(prefix=PREFIX)

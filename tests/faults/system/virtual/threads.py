@@ -133,6 +133,7 @@ def install(scheduler: Scheduler) -> None:
         GreenThread(scheduler.current, run)
 
     threading.Thread.start = start
+    threading.Thread.__hash__ = lambda thread: hash(thread.name)  # a pool joins a set of them
     threading.Thread.join = lambda thread, timeout=None: thread.ended.wait(timeout)
     threading.Thread.is_alive = lambda thread: (
         hasattr(thread, "ended") and not thread.ended.is_set()
