@@ -4,6 +4,8 @@ from collections.abc import Iterator, Sequence
 from functools import cache
 from itertools import chain, combinations_with_replacement
 from random import Random
+from types import SimpleNamespace
+from typing import NamedTuple
 
 from tests.faults.system.daemons.upgrades import with_upgrades
 from tests.faults.system.machines import TOPIC
@@ -11,6 +13,12 @@ from tests.faults.system.operations import OPERATIONS
 from tests.faults.system.operations.registry import ANYWHERE, FOLLOWER, TABLE, Actor
 from tests.faults.system.script import SETTLE, Script, Step
 from tests.faults.system.tree import CLUSTERS, ETCD_TABLE, LOCAL_TABLE
+
+
+class Group(NamedTuple):
+    operations: str
+    backgrounds: list[str]
+
 
 # Each applies to half of the seeds, so that twenty keys take the paths of a million.
 LIMITS = {
@@ -33,7 +41,7 @@ LIMITS = {
     "searched_entries_max": (8,),
     "watch_entries_bytes_max": (100,),
     "copy_entries_bytes_max": (200,),
-    "copy_bytes_per_second": (1_000, 20_000),
+    "copy_bytes_per_second": (300, 20_000),
     "compared_part_bytes": (200,),
     "backup_piece_bytes": (50, 200),
     "backup_pieces_together": (1, 2),
@@ -48,62 +56,92 @@ FLAGS = (
     {"history.retention": "2s"},
     {"raft.compare-interval": "5s"},
 )
-# Half of the time, these steps precede an operation that would otherwise have nothing to do.
+# These steps often precede an operation that would otherwise have nothing to do.
 PREPARATIONS = {
     "undelete": ["drop"],
-    "release": ["hold", "put at=leader node=0"],
+    "release": ["hold", "put_many at=leader node=0"],
     "verify": ["backup"],
+    "revert": ["copy_directories node=0", "put"],
     "refill": ["produce"],
     "promote_member": ["add_member learner=1"],
 }
 # The first operation of each pair is of little use without the second.
 COMPANIONS = {"hold": "release", "rewind": "promote", "adopt": "lose_volume"}
-# Some seeds begin one of these long operations wherever the operator is about to act.
-BACKGROUNDS = (
-    *["recopy"] * 4,
-    "backup",
-    "backup",
-    "replace",
-    "sync",
-    "restore",
-    "rollback",
-    "mirror",
+# Operations that change the same state, and long ones that begin just before them. A narrow seed
+# takes a few from one group. A wide seed takes any operations, and at most one of the long ones.
+GROUPS = (
+    Group("promote promote lose_volume lose_volume release drop kill partition", ["switchover"]),
+    Group(
+        "release release replace restore raise_revision replace_member partition",
+        ["recopy waits=0", "recopy waits=0", "recopy waits=0", "backup", "mirror"],
+    ),
+    Group("restore revert revert recover promote drop undelete", ["backup", "backup", "watch"]),
+    Group(
+        "replace sync rollback restore migrate undelete reset etcd_lock",
+        ["replace pause=2", "replace end=leave", "sync", "restore", "rollback"],
+    ),
 )
-# Most seeds take their operations from one group whose members change the same state.
-GROUPS = {
-    "roles": "switchover promote adopt lose_volume hold drop create kill partition lose_responses",
-    "copies": "hold recopy backup replace raise_revision replace_member partition watch mirror",
-    "lost disks": "backup restore revert recover promote drop undelete restart watch mirror",
-    "staging": "replace sync rollback restore migrate undelete reset etcd_put etcd_lock etcd_watch",
-}
-PAIRS_PER_SEED = 2  # so that any 1,502 consecutive seeds try each pair of 77 operations
+WIDE_PERIOD = 4  # one of this many seeds is wide, and takes about as long as the others together
+PAIRS_PER_SEED = 3  # of a wide one, so that any 4,004 consecutive seeds try each pair
 SHARES = {Actor.APPLICATION: 1, Actor.OPERATOR: 3, Actor.FAULT: 3}  # in a seed's operations
-# Each seed picks how often a step overlaps the next one, is abandoned, is followed by a pause, and
-# acts on the same cluster as the previous one.
-CHANCES = (0.1, 0.4, 0.8), (0, 0.1, 0.25), (0, 0.03, 0.15), (0, 0.5, 0.9)
+PLAIN_ARGUMENTS = "at", "node", "ttl", "prefix", "table", "keep", "into", "one_table"
 DELAYS_S = 0, 0.001, 0.002, 0.004, 0.007, 0.01, 0.02, 0.03, 0.05, 0.1, 0.5
+
+
+class Style(NamedTuple):
+    """The values from which a kind of seed picks one each. Most of them are probabilities."""
+
+    step_count: Sequence[int]
+    cluster_count: Sequence[int]  # unless an operation needs more
+    node_count: Sequence[int]
+    background: Sequence[float]  # precedes a step, unless an application takes it
+    plain: Sequence[float]  # it never varies one of PLAIN_ARGUMENTS
+    settling: Sequence[float]  # follows a step
+    writing: Sequence[float] = (0,)  # precedes a step
+    pause: Sequence[float] = 0, 0.03, 0.15  # follows a step
+    overlap: Sequence[float] = 0.1, 0.4, 0.8  # a step overlaps the next one
+    abandon: Sequence[float] = 0, 0.1, 0.25
+    focus: Sequence[float] = 0, 0.5, 0.9  # a step acts on the same cluster as the previous one
+    preparation: Sequence[float] = 0.4, 0.9
+
+
+WIDE = Style((25, 50, 80, 120), (1, 2, 3, 3), (1, 1, 3), (0, 0.6), (0, 0.2), (0.03,))
+NARROW = Style(
+    *((10, 16), (1, 1, 1, 2, 3), (1,) * 9 + (3,), (0.9,), (0.7,), (0.2, 0.6)),
+    writing=(0.4, 0.9),
+    preparation=(0.9,),
+    pause=(0, 0.05),
+    overlap=(0.1, 0.1, 0.4, 0.8),
+    focus=(0.9,),
+)
 
 
 def generate(
     seed: int, release: str = "", required: Sequence[str] = (), omitted: Sequence[str] = ()
 ) -> Script:
-    draw = Random(seed)
-    group = draw.choice(list(GROUPS.values())).split() * (draw.random() < 0.6)
-    chosen = ["put", *required, *(name for name in group if draw.random() < 0.6)]
-    chosen += random_operations(draw, draw.choice((0, 1, 3) if group else (3, 5, 8, 14, 30)))
-    chosen += ["backup"] * (draw.random() < 0.15)  # it checks the other operations
-    chosen += [COMPANIONS[name] for name in chosen if name in COMPANIONS]
+    draw, pairs = Random(seed), pairs_for(seed)
+    style = WIDE if pairs else NARROW
+    group = draw.choice(GROUPS)
+    if pairs:
+        backgrounds = [draw.choice(group.backgrounds)]
+        chosen = ["put", *random_operations(draw, draw.choice((3, 5, 8, 14, 30)))]
+        chosen += [COMPANIONS[name] for name in chosen if name in COMPANIONS]
+    else:
+        backgrounds = group.backgrounds
+        chosen = draw.sample(group.operations.split(), 2)
+        chosen += random_operations(draw, draw.randrange(2))
+    chosen = [*required, *chosen, *["backup"] * (draw.random() < 0.15)]  # it checks the others
     chosen = list(dict.fromkeys(chosen + ["upgrade"] * bool(release)))
-    pairs = pairs_for(seed)
-    setup = choose_setup(draw, {OPERATIONS[name].needs for name in chain(chosen, *pairs)})
+    used = {*chain(chosen, *pairs), *(Step.parse(one).name for one in backgrounds)}
+    setup = choose_setup(draw, style, {OPERATIONS[name].needs for name in used})
     limits = {name: draw.choice(values) for name, values in LIMITS.items() if draw.random() < 0.5}
     flags = {name: value for one in FLAGS if draw.random() < 0.4 for name, value in one.items()}
-    backgrounds = [name for name in BACKGROUNDS if name in group or not group] or [""]
-    background = draw.choice(backgrounds) * (draw.random() < 0.5)
-    if background == "recopy":  # a snapshot transfer needs several nodes, chunks and moments
+    if "recopy" in used:  # it needs several nodes, chunks and moments
         setup["region" if "region" in setup else "hub"] = 3
         limits |= {name: LIMITS[name][0] for name in ("page_bytes_max", "copy_bytes_per_second")}
-    steps = StepChooser(draw, chosen, setup, background).steps(pairs)
+    if "recover" in chosen:  # it needs a node to lose
+        setup[draw.choice([name for name in CLUSTERS if name in setup])] = 3
+    steps = StepChooser(draw, style, chosen, setup, backgrounds).steps(pairs)
     setup = {
         name: value for name, value in {"seed": seed, **setup, "release": release}.items() if value
     }
@@ -129,15 +167,16 @@ def all_pairs() -> list[tuple[str, str]]:
 
 
 def pairs_for(seed: int) -> list[tuple[str, str]]:
-    """Return the pairs whose turn it is. Chance alone would not bring rare operations together."""
-    pairs = all_pairs()
-    return [pairs[(seed * PAIRS_PER_SEED + one) % len(pairs)] for one in range(PAIRS_PER_SEED)]
+    """Return the pairs of a wide seed. Chance alone would not bring rare operations together."""
+    pairs, (turn, rest) = all_pairs(), divmod(seed, WIDE_PERIOD)
+    indexes = range(turn * PAIRS_PER_SEED, (turn + 1) * PAIRS_PER_SEED)
+    return [] if rest else [pairs[one % len(pairs)] for one in indexes]
 
 
-def choose_setup(draw: Random, needs: set[str]) -> dict:
-    clusters = CLUSTERS[: draw.choice((2, 3, 3) if "region" in needs else (1, 2, 3))]
+def choose_setup(draw: Random, style: Style, needs: set[str]) -> dict:
+    clusters = CLUSTERS[: max(draw.choice(style.cluster_count), 2 * ("region" in needs))]
     return {
-        **{name: draw.choice((1, 1, 3)) for name in clusters},
+        **{name: draw.choice(style.node_count) for name in clusters},
         "fallback": draw.randrange(2),
         "standalone": int(draw.random() < 0.25),
         "etcd": int("etcd" in needs),
@@ -148,19 +187,25 @@ def choose_setup(draw: Random, needs: set[str]) -> dict:
 
 
 class StepChooser:
-    def __init__(self, draw: Random, names: list[str], setup: dict, background: str) -> None:
-        self._draw, self._names, self._background = draw, names, background
+    def __init__(
+        self, draw: Random, style: Style, names: list[str], setup: dict, backgrounds: list[str]
+    ) -> None:
+        self._draw, self._names, self._backgrounds = draw, names, backgrounds
+        self._style = SimpleNamespace(**{k: draw.choice(v) for k, v in style._asdict().items()})
         others = {"u": draw.randrange(2), LOCAL_TABLE: setup["local"], TOPIC: setup["kafka"]}
         self._tables = [ETCD_TABLE if setup["etcd"] else "t"] * 4 + list(filter(others.get, others))
-        self._overlap, self._abandon, self._pause, self._focus = map(draw.choice, CHANCES)
+        self._plain = {name for name in PLAIN_ARGUMENTS if self._chance(self._style.plain)}
+        self._absent = [name for name in CLUSTERS if name not in setup]
+        self._large_clusters = [name for name in CLUSTERS if setup.get(name) == 3]
         self._at = "leader"
 
     def steps(self, pairs: list[tuple[str, str]]) -> Iterator[Step]:
         draw = self._draw
         filling = Step("put_many", {"table": self._tables[0], "keys": "a0-b9"})
         yield from (filling, SETTLE)[: draw.choice((0, 1, 2, 2, 2, 2))]
-        weights = [OPERATIONS[name].weight * draw.choice((1, 1, 3)) for name in self._names]
-        names = draw.choices(self._names, weights, k=draw.choice((20, 40, 70, 110)))
+        weights = [OPERATIONS[name].weight if pairs else 1 for name in self._names]
+        weights = [weight * draw.choice((1, 1, 3)) for weight in weights]
+        names = draw.choices(self._names, weights, k=self._style.step_count)
         parts = [list(self._steps_for(name)) for name in names]
         for pair in pairs:
             parts.insert(draw.randint(len(parts) // 2, len(parts)), list(self._meeting(*pair)))
@@ -169,13 +214,23 @@ class StepChooser:
     def _steps_for(self, name: str) -> Iterator[Step]:
         arguments = self._arguments(name, self._place(name))
         place = {key: arguments[key] for key in ("at", "table") if key in arguments}
-        for first in map(Step.parse, PREPARATIONS.get(name, []) * self._chance(0.5)):
+        if self._chance(self._style.writing):
+            write = self._draw.choice(("put", "put_many"))
+            yield step_of(write, self._arguments(write, {"at": "leader"}))
+        for first in map(
+            Step.parse, PREPARATIONS.get(name, []) * self._chance(self._style.preparation)
+        ):
             yield step_of(first.name, self._arguments(first.name, place | first.arguments))
-        if self._background and OPERATIONS[name].actor is Actor.OPERATOR and self._chance(0.6):
-            yield self._timed(self._background, self._arguments(self._background, place), 1)
+        if OPERATIONS[name].actor is not Actor.APPLICATION and self._chance(self._style.background):
+            first = Step.parse(self._draw.choice(self._backgrounds))
+            given = place | first.arguments
+            if OPERATIONS[first.name].choices["at"] is FOLLOWER:
+                given["at"] = FOLLOWER[0]
+            yield self._timed(first.name, self._arguments(first.name, given), 0.5)
         lasts = "s" in arguments and name != "wait"
-        yield self._timed(name, arguments, 0.7 if lasts else self._overlap)
-        yield from [Step("wait")] * self._chance(self._pause) + [SETTLE] * self._chance(0.03)
+        yield self._timed(name, arguments, 0.7 if lasts else self._style.overlap)
+        yield from [Step("wait")] * self._chance(self._style.pause)
+        yield from [SETTLE] * self._chance(self._style.settling)
 
     def _meeting(self, one: str, other: str) -> Iterator[Step]:
         """Let two operations follow and overlap each other, in both orders and on one table."""
@@ -188,22 +243,29 @@ class StepChooser:
 
     def _place(self, name: str) -> dict:
         places = OPERATIONS[name].choices["at"]
+        if name == "recopy":
+            return {"at": self._draw.choice(self._large_clusters or places)}
         if places not in (ANYWHERE, FOLLOWER) or OPERATIONS[name].actor is Actor.APPLICATION:
             return {}
-        if not self._chance(self._focus) or (self._at == "leader" and places is FOLLOWER):
-            self._at = self._draw.choice(places)
+        if "at" in self._plain:
+            return {"at": places[0]}
+        if not self._chance(self._style.focus) or (self._at == "leader" and places is FOLLOWER):
+            self._at = self._draw.choice([one for one in places if one not in self._absent])
         return {"at": self._at}
 
     def _arguments(self, name: str, given: dict) -> dict:
-        return {
-            key: given.get(key, self._draw.choice(self._tables if values is TABLE else values))
-            for key, values in OPERATIONS[name].choices.items()
-        }
+        chosen = {}
+        for key, values in OPERATIONS[name].choices.items():
+            usual = self._tables if values is TABLE else values
+            chosen[key] = given.get(
+                key, usual[0] if key in self._plain else self._draw.choice(usual)
+            )
+        return chosen
 
     def _timed(self, name: str, arguments: dict, overlap: float) -> Step:
         if self._chance(overlap):
             arguments["next"] = self._draw.choice(DELAYS_S)
-        if OPERATIONS[name].can_be_abandoned and self._chance(self._abandon):
+        if OPERATIONS[name].can_be_abandoned and self._chance(self._style.abandon):
             arguments["abandon"] = self._draw.choice(DELAYS_S[2:])
         return step_of(name, arguments)
 

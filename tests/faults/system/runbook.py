@@ -4,6 +4,7 @@ Unless a promotion or a lost disk has forked the history, the clusters must heal
 """
 
 import asyncio
+import random
 from collections import defaultdict
 from contextlib import suppress
 
@@ -80,7 +81,7 @@ class Survey:
             )
             is_copy = own.is_followed == (cluster is not self.leader)
             is_right = (
-                is_copy and own[:3] == wanted[:3] if wanted.exists else is_copy or not own.exists
+                is_copy and own[:4] == wanted[:4] if wanted.exists else is_copy or not own.exists
             )
             if not (
                 is_right
@@ -199,7 +200,7 @@ def named_remedies(survey: Survey):
         if "`regatta replication rewind`" in text:
             yield roles.rewind, place
         if "`regatta replication adopt`" in text:  # the status names both remedies
-            yield roles.adopt if world.setup.seed % 2 else delete_copies, place
+            yield random.choice((roles.adopt, delete_copies)), place
         for name in survey.orphans(cluster) * (not text):
             yield tables.drop, Place(world, cluster, 0, name)
         for table in (table for status in statuses for table in status.tables):

@@ -85,7 +85,9 @@ def test_each_rpc_that_changes_state_is_sent_or_excluded():
 
 
 def test_each_operation_and_argument_is_generated():
-    steps = [step for seed in range(600) for step in generate(seed, "old" * (seed < 20)).steps]
+    steps = [
+        step for seed in range(0, 2400, 4) for step in generate(seed, "old" * (seed < 80)).steps
+    ]
     used = {(name, *item) for name, arguments in steps for item in arguments.items()}
     assert {step.name for step in steps} == {*OPERATIONS, "settle"}
     for name, operation in OPERATIONS.items():
@@ -95,7 +97,7 @@ def test_each_operation_and_argument_is_generated():
 
 
 def test_consecutive_seeds_try_each_pair():
-    pairs = {pair for seed in range(10**6, 10**6 + 1502) for pair in pairs_for(seed)}
+    pairs = {pair for seed in range(10**6, 10**6 + 4004) for pair in pairs_for(seed)}
     assert pairs == set(combinations_with_replacement(usual_operations(), 2))
 
 

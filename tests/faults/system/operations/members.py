@@ -16,14 +16,7 @@ from tests.faults.system.membership import (
     Assignment,
 )
 from tests.faults.system.operations import rpc
-from tests.faults.system.operations.registry import (
-    FOLLOWER,
-    TABLE,
-    YES_OR_NO,
-    Actor,
-    Place,
-    operation,
-)
+from tests.faults.system.operations.registry import TABLE, YES_OR_NO, Actor, Place, operation
 from tests.faults.system.world import Refused
 
 MEMBER = 1, 2, 3, 4
@@ -120,7 +113,7 @@ async def transfer(place, member):
         await client.membership.transfer(place.cluster.node(member).id)
 
 
-@operation(Actor.OPERATOR, weight=2, at=("leader", *FOLLOWER), table=TABLE, waits=(1, 0, 0, 0))
+@operation(Actor.OPERATOR, weight=2, table=TABLE, waits=(1, 0, 0, 0))
 async def recopy(place, waits):
     """Replace a node's replica with a snapshot from another node, often during the next steps."""
     address = place.cluster.node(place.node).host.api.public

@@ -3,7 +3,7 @@
 from regatta_client import Outcome, RegattaError
 from tests.faults.system.invariants import Invariant
 from tests.faults.system.ledger import Window
-from tests.faults.system.operations.registry import FOLLOWER, TABLE, YES_OR_NO, Actor, operation
+from tests.faults.system.operations.registry import FOLLOWER, TABLE, Actor, operation
 
 
 def role_operation(**choices):
@@ -26,7 +26,7 @@ async def hold(place):
         )
 
 
-@role_operation(table=TABLE, net=YES_OR_NO)
+@role_operation(table=TABLE, net=(0, 1, 1))
 async def release(place, net):
     async with place.client() as client:
         await check_reached(
