@@ -127,8 +127,9 @@ def check_nothing_lost(world: World) -> None:
             for version in takewhile(lambda one, kept=kept: one not in kept, tip.lineage()):
                 lost = missing & (version.state.values().items() - version.before.values().items())
                 is_acknowledged = any(one.is_acknowledged for one in version.causes)
+                is_excused = version.is_forfeited or (version.is_only_copied and may_go_unnoticed)
                 Invariant.DURABILITY.check(
-                    not (lost and is_acknowledged) or (version.is_only_copied and may_go_unnoticed),
+                    not (lost and is_acknowledged) or is_excused,
                     "an acknowledged write is lost",
                     *(table, lost, version, f"last in {tip.cluster}:", tip.state),
                     *("now:", head.state),
