@@ -1,5 +1,6 @@
 """An empty, stale or unreachable leader cluster never deletes, rewinds or blocks followed data."""
 
+import sys
 import time
 from pathlib import Path
 
@@ -25,6 +26,13 @@ from tests.integration.replication.directories import copy_directories, put_back
 from tests.integration.replication.two_clusters import Two
 
 pytestmark = pytest.mark.long
+
+# A node that does not know the last writes of its tables, as if an older version had copied them.
+WITHOUT_LAST_WRITES = """import sys
+from regatta.replication.followed_table import FollowedTable
+FollowedTable.identify = lambda _, position: position
+from regatta.cli.main import main
+sys.exit(main())"""
 
 
 @pytest.fixture
@@ -103,15 +111,17 @@ def diverge_before_equal_entries(two: Two, copy: Path, key: str, distance: int) 
     write_and_restart("other")
 
 
-def test_last_write_reveals_divergence_before_equal_entries(two: Two, tmp_path: Path) -> None:
-    diverge_before_equal_entries(two, tmp_path / "copy", "lost", 0)
+@pytest.mark.parametrize("distance", [0, limits.searched_entries_max])
+def test_last_write_reveals_divergence_before_equal_entries(two, tmp_path, distance) -> None:
+    diverge_before_equal_entries(two, tmp_path / "copy", "lost", distance)
     two.follower.start()
     wait_for_state(two.here, "table", "changes that the leader has lost")
     assert two.keys() == [b"first", b"lost"]
 
 
-def test_comparison_detects_divergence_long_before_equal_entries(two: Two, tmp_path: Path) -> None:
-    diverge_before_equal_entries(two, tmp_path / "copy", "lost", limits.searched_entries_max)
+def test_comparison_detects_divergence_without_last_write(two: Two, tmp_path: Path) -> None:
+    diverge_before_equal_entries(two, tmp_path / "copy", "lost", 0)
+    two.follower.executable = sys.executable, "-c", WITHOUT_LAST_WRITES
     two.follower.start()
     wait_for_state(two.here, "table", "the key lost is different or missing at the leader")
     assert "regatta_replication_stopped_tables 1.0" in fetch(two.follower, "/metrics").text
@@ -120,15 +130,8 @@ def test_comparison_detects_divergence_long_before_equal_entries(two: Two, tmp_p
     assert two.keys() == [b"first", b"other"]
 
 
-@pytest.mark.parametrize(
-    ("distance", "problem"),
-    [
-        (0, "changes that the leader has lost"),
-        (limits.searched_entries_max, "the key lost is different or missing at the leader"),
-    ],
-    ids=["by its last write", "by a comparison"],
-)
-def test_copy_without_later_writes_is_verified_after_restart(two, tmp_path, distance, problem):
+@pytest.mark.parametrize("distance", [0, limits.searched_entries_max])
+def test_copy_without_later_writes_is_verified_after_restart(two, tmp_path, distance):
     def write_and_restart(key):
         (table := two.there().table("table")).put(key, "1")
         for _ in range(distance):
@@ -143,11 +146,12 @@ def test_copy_without_later_writes_is_verified_after_restart(two, tmp_path, dist
     put_back(two.core, tmp_path / "copy")
     write_and_restart("other")
     late.start()
-    wait_for_state(here, "table", problem)
+    wait_for_state(here, "table", "changes that the leader has lost")
 
 
 def test_differing_key_is_shown_only_to_readers_of_table(two: Two, tmp_path: Path) -> None:
-    diverge_before_equal_entries(two, tmp_path / "copy", "secret", limits.searched_entries_max)
+    diverge_before_equal_entries(two, tmp_path / "copy", "secret", 0)
+    two.follower.executable = sys.executable, "-c", WITHOUT_LAST_WRITES
     subjects = {one: files.subject([{"rights": one}], one) for one in ("read", "write")}
     two.follower.flags += (f"--api.access-filename={files.write(tmp_path / 'acl', subjects)}",)
     two.follower.start()
