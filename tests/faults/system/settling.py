@@ -113,6 +113,11 @@ def is_fork_hidden(world: World, table: str, shared: set[Version]) -> bool:
     )
 
 
+def is_repeated(version: Version, versions: list[Version]) -> bool:
+    later = versions[versions.index(version) + 1 :]
+    return any(one.state[:4] == version.state[:4] for one in later)
+
+
 def check_nothing_lost(world: World) -> None:
     """The last values of each abandoned line of history must be in a saved file."""
     saved = saved_values(world)
@@ -120,6 +125,8 @@ def check_nothing_lost(world: World) -> None:
         head = world.ledger.head(world.cluster("leader", table).name, table).version
         kept, remaining = set(head.lineage()), [one for one in versions if not one.is_forfeited]
         parents = {one.parent for one in remaining}
+        # A recovery applies entries again, and continues from its own versions of them.
+        parents |= {one for one in remaining if one not in parents and is_repeated(one, versions)}
         survivors = saved[table] | {pair for one in kept for pair in one.state.values().items()}
         for tip in (one for one in remaining if one not in kept and one not in parents):
             missing = tip.state.values().items() - survivors

@@ -126,7 +126,7 @@ async def protect(place, prefix, s):
         has_ended = (
             now_ms() > until_ms
             or "compact" in others
-            or any(step.name == "etcd_compact" for step in place.world.script.steps)
+            or any(step.name in ("etcd_compact", "recopy") for step in place.world.script.steps)
             or (has_budget and (len(others) > 2 or cluster.consumes))
             or ledger.forks
             or nodes != cluster.nodes
