@@ -32,9 +32,9 @@ from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._status cimport status_code
 from regatta.base.wire._varint cimport varint_write
 from regatta.raft._message cimport Entry
-from regatta.storage._catalogue cimport INCARNATION_SIZE
+from regatta.storage._catalogue cimport INCARNATION_SIZE, Group, group_load
 from regatta.storage._env cimport Environment
-from regatta.storage._outcomes cimport OutcomeReader, outcomes_begin, outcomes_end, outcomes_next
+from regatta.storage._outcomes cimport History, OutcomeReader, history_load, outcomes_begin, outcomes_end, outcomes_next
 from regatta.storage._put_notes cimport PutNote
 from regatta.storage._read_snapshot cimport ReadSnapshot
 from regatta.storage._replay cimport Sink, tell_entry
@@ -335,6 +335,7 @@ cdef class Watchers:
         cdef int code = outcomes_begin(
             &outcomes, snapshot.txn, self.data.meta, self.group, entry.index)
         code = details_begin(&details, self.data, snapshot.txn, self.group, entry.index) or code
+        code = code or not self.has_outcomes(snapshot, entry.index)
         self.drop_laggards()
         for entry in entries:
             if code != 0:
@@ -350,6 +351,18 @@ cdef class Watchers:
             return False
         self.index = entry.index
         return True
+
+    cdef bint has_outcomes(self, ReadSnapshot snapshot, uint64_t index) noexcept:
+        """Return whether the effects of the entries from *index* on are still known.
+
+        The data thread is ahead, and drops the outcomes when it deletes the table or installs a
+        snapshot. A rejected write would then look like one that took effect.
+        """
+        cdef Group group
+        cdef History history
+        return (group_load(snapshot.txn, self.data.meta, self.group, &group) == 0
+                and history_load(snapshot.txn, self.data.meta, self.group, &history) == 0
+                and history.outcomes_after < index)
 
     cdef bint end_messages(self, uint64_t revision, uint64_t written_ms, bint are_good) noexcept:
         """Finish the messages being written, or discard them unless *are_good* is set."""
