@@ -218,6 +218,9 @@ def manual_remedies(survey: Survey):
                 world.leader = leader
                 yield follow_leader, Place(world, cluster, 0, "")
         return
+    heads = (world.ledger.head(one, table) for one in world.clusters for table in world.tables)
+    if leader is None and not any(one.state.exists and one.state.is_followed for one in heads):
+        yield start_over, Place(world, world.clusters["hub"], 0, "")  # nothing can be promoted
     if leader is None or "`regatta replication promote`" in survey.complaints(leader):
         for cluster in [leader] if leader else [world.leader, *survey.statuses]:
             yield promote, Place(world, cluster, 0, "")
@@ -261,6 +264,13 @@ async def follow_leader(place: Place) -> None:
 
 async def rebuild(place: Place) -> None:
     place.cluster.leader_urls = place.world.leader.urls
+    await disasters.lose_volume(place)
+    await repair_members(place.world, place.cluster)
+
+
+async def start_over(place: Place) -> None:
+    """Make a cluster lead from empty directories."""
+    place.cluster.leader_urls, place.world.leader = [], place.cluster
     await disasters.lose_volume(place)
     await repair_members(place.world, place.cluster)
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import suppress
+from itertools import accumulate
 
 import regatta_client as api
 from tests.faults.system import model
@@ -84,7 +85,11 @@ def is_one_change(world, tip, prefix, since):
         return view(old) != view(new)
 
     lineage = list(tip.lineage())
-    revisions = (one.state.revision or one.before.revision + 1 for one in lineage)  # of a deletion
+    # A deletion has no revision, and writes that it rejects use those of the next table.
+    revisions = accumulate(
+        (one.state.revision or one.before.revision + 1 for one in lineage),
+        lambda later, one: min(later - 1, one),
+    )
     count = next((at for at, one in enumerate(revisions) if one <= since), len(lineage))
     later, earlier = (
         [
