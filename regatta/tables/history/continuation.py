@@ -331,8 +331,8 @@ def compare_last_changes(
     written_ms = last_write(snapshot, replica, table, own.revision).written_ms
     if own.allows(written_ms) and not theirs.allows(written_ms):
         return WriteMatch.DIFFERENT
-    overlaps = own.allows(theirs.latest_ms) or theirs.allows(own.latest_ms)
-    return WriteMatch.SAME if overlaps else WriteMatch.UNKNOWN
+    # Bounds that only overlap prove nothing: both histories may have had a burst of writes.
+    return WriteMatch.SAME if own.latest_ms == theirs.latest_ms else WriteMatch.UNKNOWN
 
 
 def is_skipped(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> bool:
