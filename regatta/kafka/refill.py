@@ -319,6 +319,10 @@ class Refill:
         in_turn = not (self._may_go_back or self._replaces_settings())
         fields = Command(positions=sources_of(positions, in_turn=in_turn))
         fields.compares_all_positions = in_turn and self._engine.peers.all_have(EMPTY_PARTITIONS)
+        if in_turn and not fields.compares_all_positions:
+            # Older replicas do not compare 0. With 1, at most one record is missing for a moment.
+            for source in fields.positions:
+                source.previous = max(source.previous, 1)
         try:
             await incoming.finish(fields)
         except Aborted:

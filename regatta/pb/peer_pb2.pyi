@@ -144,7 +144,7 @@ class Condition(_message.Message):
     def __init__(self, trouble: _Optional[str] = ..., unheard: _Optional[_Iterable[int]] = ..., behind: _Optional[_Iterable[int]] = ..., serves: _Optional[bool] = ..., releases: _Optional[_Iterable[int]] = ..., time_ms: _Optional[int] = ..., made_up_ms: _Optional[int] = ...) -> None: ...
 
 class PieceRequest(_message.Message):
-    __slots__ = ("group", "table", "index", "last_key", "incarnation", "for_backup", "reads_table_meta", "for_reports")
+    __slots__ = ("group", "table", "index", "last_key", "incarnation", "for_backup", "reads_table_meta", "for_reports", "reads_staged_table", "for_staged_table")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
@@ -153,6 +153,8 @@ class PieceRequest(_message.Message):
     FOR_BACKUP_FIELD_NUMBER: _ClassVar[int]
     READS_TABLE_META_FIELD_NUMBER: _ClassVar[int]
     FOR_REPORTS_FIELD_NUMBER: _ClassVar[int]
+    READS_STAGED_TABLE_FIELD_NUMBER: _ClassVar[int]
+    FOR_STAGED_TABLE_FIELD_NUMBER: _ClassVar[int]
     group: int
     table: bytes
     index: int
@@ -161,7 +163,9 @@ class PieceRequest(_message.Message):
     for_backup: bool
     reads_table_meta: bool
     for_reports: bool
-    def __init__(self, group: _Optional[int] = ..., table: _Optional[bytes] = ..., index: _Optional[int] = ..., last_key: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., for_backup: _Optional[bool] = ..., reads_table_meta: _Optional[bool] = ..., for_reports: _Optional[bool] = ...) -> None: ...
+    reads_staged_table: bool
+    for_staged_table: bool
+    def __init__(self, group: _Optional[int] = ..., table: _Optional[bytes] = ..., index: _Optional[int] = ..., last_key: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., for_backup: _Optional[bool] = ..., reads_table_meta: _Optional[bool] = ..., for_reports: _Optional[bool] = ..., reads_staged_table: _Optional[bool] = ..., for_staged_table: _Optional[bool] = ...) -> None: ...
 
 class PieceAnswer(_message.Message):
     __slots__ = ("problem", "is_too_old", "piece", "is_last", "index", "term", "membership", "sources", "reports", "is_restoring")

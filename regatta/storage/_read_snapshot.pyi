@@ -64,6 +64,7 @@ class RestoreState(NamedTuple):
     table_id: int = 0  # of the staged keys
     purpose: int = 0  # a Command.Restore.Purpose
     revision_floor: int = 0  # to which the swap raises the table's revision
+    byte_count: int = 0
 
 def stored_table(key: bytes, record: bytes) -> TableState:
     """Return the TableState in a group's record. Raises DataLoss if there is none."""
@@ -144,6 +145,8 @@ class ReadSnapshot:
         """Return the marks of an applied log entry, empty if all are MARK_DONE."""
     def restoring(self, group_id: int, slot: int = 0) -> RestoreState | None:
         """Return the progress of the restore of a group's table, None if there is none."""
+    def staged_state(self, group_id: int) -> bytes:
+        """Return the records of the restore in progress, as a snapshot carries them."""
     def last_restored_key(self, group_id: int) -> bytes:
         """Return the greatest key of the restore in progress; empty if it has no keys."""
     def deleted_keys(self, group_id: int, first: int, last: int) -> dict[int, bytes]:

@@ -788,7 +788,8 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
     cdef Table old = group.table
     cdef uint64_t last = group_revision(group), end
     cdef int cause = end_cause(group, command)
-    cdef int code = positions_compare(txn, run.tables.meta, group.id, message, status)
+    cdef int code = positions_compare(txn, run.tables.meta, group.id, message, command.compares_all_positions,
+                                      status)
     cdef bint is_rewind = group.meta.upstream.needs_copy and group.meta.upstream.has_diverged
     if 0 < command.meta.upstream.revision < group.meta.upstream.revision and not is_rewind:
         status.code, status.text = ABORTED, b"the table's upstream revision is newer than the copy"

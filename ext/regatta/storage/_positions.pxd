@@ -42,8 +42,8 @@ cdef int positions_drop(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nog
 # Replace all positions of a group by those that the encoded *command* lists.
 cdef int positions_replace(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice command) noexcept nogil
 # Set *status* to ABORTED if a stored position is past the start of its source in *command*. A
-# source that starts at 0 always matches.
-cdef int positions_compare(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice command,
+# source that starts at 0 always matches, unless *compares_all* is set.
+cdef int positions_compare(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice command, bint compares_all,
                            CommandStatus *status) noexcept nogil
 # Move a cursor to the first position of *group*, or to the next record if it has none.
 cdef int positions_first(MDB_cursor *cursor, uint64_t group, MDB_val *key,

@@ -3,7 +3,6 @@ from libc.stdint cimport uint16_t
 from libc.string cimport memcpy, memset
 
 from regatta.base.wire._command cimport next_position
-from regatta.base.wire._reader cimport KIND_VARINT, Field, field_next
 from regatta.storage._catalogue cimport CATALOGUE_DAMAGED
 from regatta.storage._env cimport cursor_close, cursor_delete, cursor_get, cursor_open, get, put
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE
@@ -16,7 +15,6 @@ cdef int DATA_LOSS = Code.DATA_LOSS
 cdef int INTERNAL = Code.INTERNAL
 
 cdef enum:
-    COMPARES_ALL_FIELD = 124    # of a Command
     GROUP_KEY_SIZE = 9          # a letter and the group's id
     HEAD_KEY_SIZE = 13          # including the partition; the topic follows
     KEY_SIZE_MAX = HEAD_KEY_SIZE + TOPIC_SIZE_MAX
@@ -100,11 +98,10 @@ cdef int positions_replace(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice com
     return code
 
 
-cdef int positions_compare(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice command,
+cdef int positions_compare(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice command, bint compares_all,
                            CommandStatus *status) noexcept nogil:
     cdef Source source
     cdef SourcePosition position
-    cdef bint compares_all = _compares_all(command)
     cdef int code = 0
     while code == 0 and next_source(&command, &source):
         code = _load(txn, meta, group, &source, &position)
@@ -114,14 +111,6 @@ cdef int positions_compare(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice com
             status.code, status.text = ABORTED, b"the table has already imported more of a topic"
             return 0
     return code
-
-
-cdef bint _compares_all(Slice command) noexcept nogil:
-    cdef Field field
-    while field_next(&command, &field) > 0:
-        if field.kind == KIND_VARINT and field.number == COMPARES_ALL_FIELD:
-            return field.value != 0
-    return False
 
 
 cdef bint next_source(Slice *command, Source *source) noexcept nogil:

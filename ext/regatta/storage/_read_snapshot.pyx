@@ -28,6 +28,7 @@ from regatta.storage._scan cimport (
     SCAN_DAMAGED, SCAN_END, SCAN_FAILED, SCAN_PAGE, SCAN_PAUSED, Query, Scan, scan_begin, scan_end,
     scan_look_back, scan_next_page, scan_step,
 )
+from regatta.storage._staging cimport staging_encode
 from regatta.storage._undo cimport UNDO_DAMAGED, Past, user_key
 from regatta.storage._undo_points cimport undo_points_key
 
@@ -101,6 +102,7 @@ class RestoreState(NamedTuple):
     table_id: int = 0
     purpose: int = 0
     revision_floor: int = 0
+    byte_count: int = 0
 
 
 class HistoryState(NamedTuple):
@@ -279,7 +281,16 @@ cdef class ReadSnapshot:
             return None
         check(code)
         return RestoreState(found.id[:RESTORE_ID_SIZE], found.position, found.table.key_count, found.table.id,
-                            found.purpose, found.revision_floor)
+                            found.purpose, found.revision_floor, found.table.byte_count)
+
+    def staged_state(self, uint64_t group_id):
+        cdef Buffer state = [NULL, 0, 0]
+        self.check_open()
+        try:
+            check(staging_encode(self.txn, self.environment.meta, group_id, &state))
+            return PyBytes_FromStringAndSize(<char *>state.data, state.size)
+        finally:
+            buffer_free(&state)
 
     def last_restored_key(self, uint64_t group_id):
         cdef uint8_t[TABLE_ID_SIZE] room

@@ -11,6 +11,7 @@ from regatta.storage._pairs cimport Table
 
 cdef enum:
     RESTORE_ID_SIZE = 16
+    RESTORING_HEAD_SIZE = 32    # of the fields of Restoring before its table
     SLOT_MAX = 4                # slot 0 has the restore; the others have dry runs
     SLOT_SHIFT = 56
 

@@ -9,11 +9,10 @@ from regatta.storage._record cimport number_write, stored_checksum, checksum_mat
 
 cdef enum:
     KEY_SIZE = 9
-    HEAD_SIZE = 32              # of the fields of Restoring before its table
     FLOOR_SIZE = 8
 
 cdef struct RestoreRecord:
-    uint8_t[HEAD_SIZE] head
+    uint8_t[RESTORING_HEAD_SIZE] head
     StoredTable table
     uint64_t revision_floor     # since format 8
     uint8_t[LOGICAL_FIELD_SIZE] logical     # optional
@@ -41,7 +40,7 @@ cdef int restoring_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, Restoring *f
         return CATALOGUE_DAMAGED
     stored.revision_floor = 0
     memcpy(&stored, value.mv_data, value.mv_size)
-    memcpy(found, stored.head, HEAD_SIZE)
+    memcpy(found, stored.head, RESTORING_HEAD_SIZE)
     found.table = table_read(stored.table, &stored.logical[0] if value.mv_size > usual_size else NULL)
     found.revision_floor = stored.revision_floor
     return 0
@@ -51,7 +50,7 @@ cdef int restoring_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Resto
     cdef uint8_t[KEY_SIZE] room
     cdef MDB_val key, value
     cdef RestoreRecord stored
-    memcpy(stored.head, restoring, HEAD_SIZE)
+    memcpy(stored.head, restoring, RESTORING_HEAD_SIZE)
     stored.table, stored.revision_floor = table_head(&restoring.table), restoring.revision_floor
     _key(room, group, &key)
     value.mv_data, value.mv_size = &stored, usual_size + logical_field_write(&restoring.table, stored.logical)

@@ -79,6 +79,10 @@ cdef bint catalogue_has(const uint8_t *at, size_t size, uint64_t group) noexcept
 cdef int copy_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, Copy *copy) noexcept nogil
 cdef int copy_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Copy *copy) noexcept nogil
 cdef int copy_remove(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil
+
+cdef inline bint copy_is_complete(const Copy *copy, uint64_t index) noexcept nogil:
+    return copy.state == COPY_COMPLETE and copy.index == index
+
 # Return whether a chunk is the first of a transfer.
 cdef bint piece_is_first(Slice piece) noexcept nogil
 # Add a chunk to a snapshot; the caller stores *copy* afterwards.

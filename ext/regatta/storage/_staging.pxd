@@ -12,10 +12,12 @@ CATALOGUE_DAMAGED.
 """
 from libc.stdint cimport uint64_t
 
+from regatta.base.wire._buffer cimport Buffer
 from regatta.base.wire._command cimport Command
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._catalogue cimport Group
 from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
+from regatta.storage._pairs cimport Table
 from regatta.storage._restoring cimport Restoring
 
 # Prepare for a new restore with a purpose. A copy begins with its first STAGE_KEYS command.
@@ -31,6 +33,11 @@ cdef int staging_check(MDB_txn *txn, MDB_dbi meta, const Group *group, const Res
 cdef int staging_follow(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Group *group, Slice message,
                         uint64_t revision, Slice marks, Slice deletions) noexcept nogil
 cdef int staging_end(MDB_txn *txn, MDB_dbi meta, Group *group) noexcept nogil
+# Append the records of a group's restore to *state*, for a snapshot.
+cdef int staging_encode(MDB_txn *txn, MDB_dbi meta, uint64_t group, Buffer *state) noexcept nogil
+cdef bint staging_is_valid(Slice state) noexcept nogil
+# Store such records, which must be valid, for the staged table *staged*.
+cdef int staging_install(MDB_txn *txn, MDB_dbi meta, Group *group, Slice state, const Table *staged) noexcept nogil
 # Stage the puts and single deletes of a client's transaction.
 cdef int staging_write(MDB_txn *txn, MDB_dbi data, const Group *group, Restoring *restoring,
                        const Command *command, uint64_t revision) noexcept nogil

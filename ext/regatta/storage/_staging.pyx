@@ -3,7 +3,7 @@ from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint16_t, uint32_t
 from libc.string cimport memcmp, memcpy, memset
 
-from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
+from regatta.base.wire._buffer cimport buffer_append, buffer_free
 from regatta.base.wire._command cimport (
     COMMAND_BATCH_FIELD, OP_DELETE, OP_PUT, PURPOSE_REPLACEMENT, PURPOSE_ROLLBACK, PURPOSE_UNSTATED,
     TXN_SUCCESS_FIELD, Operation, Pair, next_message, operation_decode, pair_decode, pair_of,
@@ -13,7 +13,7 @@ from regatta.storage._env cimport cursor_get, cursor_put, delete, get, put
 from regatta.storage._leases cimport lease_find, lease_of, lease_release
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_val
 from regatta.storage._lock_keys cimport is_lock, is_stored_lock, named_lease
-from regatta.storage._pairs cimport Step, Table, count_added, pair_index, pair_put_at, step_weight
+from regatta.storage._pairs cimport Step, count_added, pair_index, pair_put_at, step_weight
 from regatta.storage._rebase cimport (
     Rebase, rebase_close, rebase_delete, rebase_find, rebase_load, rebase_open, rebase_put, rebase_range,
 )
@@ -23,12 +23,15 @@ from regatta.storage._record cimport (
     stored_key,
 )
 from regatta.storage._replay cimport MARKS_DAMAGED, Part, is_end, is_less, replay
-from regatta.storage._restoring cimport RESTORE_ID_SIZE, restoring_drop, restoring_load, restoring_store
+from regatta.storage._restoring cimport (
+    RESTORE_ID_SIZE, RESTORING_HEAD_SIZE, restoring_drop, restoring_load, restoring_store,
+)
 from regatta.storage._undo cimport user_key
 
 cdef enum:
     KEY_SIZE = 9
     HEAD_SIZE = 26              # of a Staging, before the keys
+    STATE_HEAD_SIZE = RESTORING_HEAD_SIZE + 8   # in a snapshot, with the revision floor
     REBASED_KEYS_MAX = 10_000   # in the ranges of one entry; the rest is left to STAGE_KEYS
 
 cdef struct Staging:            # stored up to the end of its keys, little-endian
@@ -100,14 +103,21 @@ cdef int _load(MDB_txn *txn, MDB_dbi meta, uint64_t group, const uint8_t *id,
     cdef int code = get(txn, meta, &key, &value)
     if code != 0:
         return code
-    if not HEAD_SIZE <= value.mv_size <= HEAD_SIZE + sizeof(staging.keys) or not checksum_matches(&key, &value):
+    if not (_parse(Slice(<uint8_t *>value.mv_data, value.mv_size), staging) and checksum_matches(&key, &value)):
         return CATALOGUE_DAMAGED
-    memcpy(staging, value.mv_data, value.mv_size)
-    cdef size_t size = _fixed_size(staging)
-    if not size <= value.mv_size <= size + USER_KEY_MAX:
-        return CATALOGUE_DAMAGED
-    _set_outdated(staging, <uint8_t *>value.mv_data + size, value.mv_size - size)
     return MDB_NOTFOUND if memcmp(staging.id, id, RESTORE_ID_SIZE) else 0
+
+
+cdef bint _parse(Slice record, Staging *staging) noexcept nogil:
+    if not HEAD_SIZE <= record.size <= HEAD_SIZE + sizeof(staging.keys):
+        return False
+    memcpy(staging, record.data, record.size)
+    cdef size_t size = _fixed_size(staging)
+    if (max(staging.key_size, staging.range_end_size, staging.rest_size) > USER_KEY_MAX
+            or not size <= record.size <= size + USER_KEY_MAX):
+        return False
+    _set_outdated(staging, record.data + size, record.size - size)
+    return True
 
 
 cdef int _store(MDB_txn *txn, MDB_dbi meta, uint64_t group, Staging *staging) noexcept nogil:
@@ -212,6 +222,47 @@ cdef int _drop_without_ttl(Rebase *rebase, Slice key) noexcept nogil:
     if code == 0 and record.deadline_ms == 0:
         return rebase_delete(rebase, key)
     return 0 if code == MDB_NOTFOUND else code
+
+
+# Snapshots.
+
+cdef int staging_encode(MDB_txn *txn, MDB_dbi meta, uint64_t group, Buffer *state) noexcept nogil:
+    cdef uint8_t[KEY_SIZE] room
+    cdef MDB_val key, value
+    cdef Restoring restoring
+    cdef int code = restoring_load(txn, meta, group, &restoring)
+    if code != 0:
+        return code
+    if (buffer_append(state, &restoring, RESTORING_HEAD_SIZE) < 0
+            or buffer_append(state, &restoring.revision_floor, sizeof(uint64_t)) < 0):
+        return ENOMEM
+    _key(room, group, &key)
+    code = get(txn, meta, &key, &value)
+    if code != 0:
+        return 0 if code == MDB_NOTFOUND else code
+    if not checksum_matches(&key, &value):
+        return CATALOGUE_DAMAGED
+    return ENOMEM if buffer_append(state, value.mv_data, value.mv_size) < 0 else 0
+
+
+cdef bint staging_is_valid(Slice state) noexcept nogil:
+    cdef Staging staging
+    return state.size == STATE_HEAD_SIZE or state.size > STATE_HEAD_SIZE and _parse(_after_head(state), &staging)
+
+
+cdef int staging_install(MDB_txn *txn, MDB_dbi meta, Group *group, Slice state, const Table *staged) noexcept nogil:
+    cdef Restoring restoring
+    cdef Staging staging
+    memcpy(&restoring, state.data, RESTORING_HEAD_SIZE)
+    memcpy(&restoring.revision_floor, state.data + RESTORING_HEAD_SIZE, sizeof(uint64_t))
+    restoring.table = staged[0]
+    cdef int code = restoring_store(txn, meta, group.id, &restoring)
+    group.local.is_staging = _parse(_after_head(state), &staging)
+    return code or (_store(txn, meta, group.id, &staging) if group.local.is_staging else 0)
+
+
+cdef inline Slice _after_head(Slice state) noexcept nogil:
+    return Slice(state.data + STATE_HEAD_SIZE, state.size - STATE_HEAD_SIZE)
 
 
 # Copying.

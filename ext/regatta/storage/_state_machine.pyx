@@ -10,8 +10,8 @@ from cpython.bytes cimport PyBytes_FromStringAndSize
 from regatta.base.measure._histogram cimport now_ns
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffer_reserve
 from regatta.base.wire._command cimport (
-    COMMAND_PUT, COMMAND_REVOKE_LEASE, COMMAND_TXN, RESULT_REVISION_FIELD, Command, command_decode,
-    copied_state_decode,
+    COMMAND_PUT, COMMAND_REVOKE_LEASE, COMMAND_STAGED_STATE_FIELD, COMMAND_TXN, RESULT_REVISION_FIELD,
+    Command, command_decode, copied_state_decode, next_message,
 )
 from regatta.base.wire._format6 cimport incarnation_upgrade
 from regatta.base.wire._reader cimport Slice
@@ -61,10 +61,10 @@ from regatta.storage._recorder cimport recorder_free, recorder_reset, wall_ms
 from regatta.storage._replay cimport COMMAND_UNKNOWN
 from regatta.storage._restoring cimport restoring_drop_all
 from regatta.storage._snapshot_transfer cimport (
-    COPY_COMPLETE, COPY_INSTALLED, PIECE_MALFORMED, PIECE_SHORT, PIECE_UNEXPECTED, Copy, copy_add,
+    COPY_INSTALLED, PIECE_MALFORMED, PIECE_SHORT, PIECE_UNEXPECTED, Copy, copy_add, copy_is_complete,
     copy_load, copy_remove, copy_store, piece_is_first,
 )
-from regatta.storage._staging cimport staging_end, staging_follow
+from regatta.storage._staging cimport staging_end, staging_follow, staging_install, staging_is_valid
 from regatta.storage._tables cimport Tables
 from regatta.storage._writer_thread cimport ITEM_UNDONE, BatchWriter, load_acquire, store_release
 
@@ -91,6 +91,8 @@ cdef enum:
 
 cdef uint64_t COPY_OF = <uint64_t>1 << 62       # OR with a group id: snapshot transfer results
 copy_of = COPY_OF
+cdef uint64_t STAGED_OF = <uint64_t>1 << 61     # likewise: the transfer of the group's staged table
+staged_of = STAGED_OF
 cdef uint64_t STOPPED = <uint64_t>1 << 63       # OR with a group id: results after unknown commands
 stopped = STOPPED
 cdef uint64_t TRIMS_OF = <uint64_t>1 << 61      # OR with a group id: the lane that trims its history
@@ -685,9 +687,9 @@ cdef class StateMachine(BatchWriter):
         """Replace a group's table with its complete snapshot."""
         cdef CachedGroup *slot = NULL
         cdef size_t all_of_them = <size_t>-1
-        cdef Copy copy
+        cdef Copy copy, staged
         cdef Command state
-        cdef Slice sources
+        cdef Slice sources, rest, staged_state
         cdef int code
         if item.group == META_GROUP:
             return catalogue_replace(&self.tables, txn, item, status)
@@ -696,9 +698,13 @@ cdef class StateMachine(BatchWriter):
         code = copy_load(txn, self.environment.meta, item.group, &copy)
         if code == 0:
             code = group_find(&self.tables.groups, txn, self.environment.meta, item.group, &slot)
+        rest = sources
+        cdef bint is_restoring = next_message(&rest, COMMAND_STAGED_STATE_FIELD, &staged_state) > 0
+        if code == 0 and is_restoring:
+            code = copy_load(txn, self.environment.meta, STAGED_OF | item.group, &staged)
         if code == MDB_NOTFOUND or code == 0 and (
-                copy.state != COPY_COMPLETE or copy.index != item.index
-                or copied_state_decode(sources, &state) < 0):
+                not copy_is_complete(&copy, item.index) or copied_state_decode(sources, &state) < 0
+                or is_restoring and not (copy_is_complete(&staged, item.index) and staging_is_valid(staged_state))):
             status.code, status.text = INTERNAL, b"there is no complete snapshot to install"
             return 0
         if code == 0:
@@ -717,6 +723,9 @@ cdef class StateMachine(BatchWriter):
             code = positions_replace(txn, self.environment.meta, item.group, sources)
         if code == 0:
             code = restoring_drop_all(txn, self.environment.meta, item.group)
+        if code == 0 and is_restoring:
+            code = (staging_install(txn, self.environment.meta, &slot.group, staged_state, &staged.table)
+                    or copy_remove(txn, self.environment.meta, STAGED_OF | item.group))
         if code != 0:
             return code
         # The snapshot's table id is not a new one. This counter tells readers to reload their
@@ -739,9 +748,11 @@ cdef class StateMachine(BatchWriter):
         return copy_store(txn, self.environment.meta, item.group, &copy) if code == 0 else code
 
     cdef int _end_copy(self, MDB_txn *txn, uint64_t group) noexcept nogil:
-        """Delete the record of a snapshot transfer, and its keys unless it was installed."""
+        """Delete the records of a snapshot transfer, and its keys unless it was installed."""
         cdef Copy copy
-        cdef int code = copy_load(txn, self.environment.meta, group, &copy)
+        cdef int code = 0 if group & STAGED_OF else self._end_copy(txn, STAGED_OF | group)
+        if code == 0:
+            code = copy_load(txn, self.environment.meta, group, &copy)
         if code == 0 and copy.state != COPY_INSTALLED:
             code = garbage_add(txn, self.environment.meta, copy.table.id)
             self.tables.has_garbage = True

@@ -6,6 +6,7 @@ from regatta.base import clock, limits
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.replica import Replica, Result
 from regatta.raft import Message, MessageType, Snapshot
+from regatta.storage._state_machine import staged_of
 
 poll_s = 0.02  # polling interval for all waits in this module
 
@@ -20,11 +21,12 @@ class CopyWriter:
         self._pieces: dict[int, asyncio.Future[Result]] = {}
         driver.handler.on_piece = self._on_stored
 
-    async def add(self, replica: Replica, piece: bytes) -> Result:
+    async def add(self, replica: Replica, piece: bytes, *, is_staged: bool) -> Result:
         """Add a chunk to a group's incoming snapshot, and return the transfer's progress."""
+        group = replica.id | staged_of if is_staged else replica.id
         waiter: asyncio.Future[Result] = asyncio.get_running_loop().create_future()
-        self._pieces[replica.id] = waiter
-        self._storage.machine.add_piece(replica.id, piece)
+        self._pieces[group] = waiter
+        self._storage.machine.add_piece(group, piece)
         self._storage.machine.flush()
         return await waiter
 

@@ -3,6 +3,10 @@
 Each chunk is read from a new read snapshot. It begins with the log entries since the previous
 chunk, which update the keys copied so far, and continues with more keys. No read snapshot is held
 between chunks, and any node that has the table can build the next chunk.
+
+Later entries need the staged table of an unfinished restore, so a transfer waits for the restore to
+end. But ending it takes a quorum, which may depend on the receiver. So a stalled restore's staged
+table is sent after the table. No entries update it: without a quorum, none are applied.
 """
 
 import struct
@@ -14,9 +18,9 @@ from regatta.cluster.replica.replica import Replica
 from regatta.cluster.replica.table_commands import meta_message, sources_of
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
-from regatta.raft import Entry
 from regatta.storage import META_GROUP, ReadSnapshot, TableState
 from regatta.storage._raftlog import RaftLog
+from regatta.storage._read_snapshot import RestoreState
 from regatta.tables.history import ReadCursor, chunk_after, next_part
 from regatta.tables.history.continuation import IndexPosition, open_log
 from regatta.tables.history.log_reader import LogReader
@@ -34,24 +38,31 @@ MEMBERS_FOLLOW = 1  # in place of a group: the membership record follows
 ROLE_FOLLOWS = 2  # likewise for the record of the cluster's role
 LAST_BACKUP_FOLLOWS = 3  # likewise for the record of the last backup
 UNDO_POINTS_FOLLOW = 4  # likewise for the record of the undo points
-# A snapshot would lack the staged keys of an unfinished restore, which later entries need.
 IS_RESTORED = "the table is being restored"
 
 
 def make_piece(
-    snapshot: ReadSnapshot, log: RaftLog, replica: Replica, request: PieceRequest
+    snapshot: ReadSnapshot,
+    log: RaftLog,
+    replica: Replica,
+    request: PieceRequest,
+    stalled: RestoreState | None,
 ) -> PieceAnswer:
-    """Return the next chunk of the transfer that *request* describes. Runs in a thread."""
+    """Return the next chunk of the transfer that *request* describes. Runs in a thread.
+
+    *stalled* is the state in which the table's restore has stalled, if it has.
+    """
     try:
         table = snapshot.find(request.table, hidden=not request.for_backup)
         if table is None or table.group != request.group:
             return PieceAnswer(problem="the table does not exist on this node")
         if not request.reads_table_meta:
             table = format6.marked(table)
-        if (staged := snapshot.restoring(table.group)) and not (
-            request.for_backup or is_restore_cancelled(log, table, staged.id)
-        ):
+        staged = None if request.for_backup else snapshot.restoring(table.group)
+        if staged and not (staged == stalled and request.reads_staged_table):
             return PieceAnswer(problem=IS_RESTORED, is_restoring=True)
+        if request.for_staged_table:
+            return make_staged_piece(snapshot, table, staged, request)
         if request.index > table.applied_index and not request.for_backup:
             return PieceAnswer(problem="this node is also behind")
         position = IndexPosition(request.incarnation, request.index)
@@ -70,15 +81,33 @@ def make_piece(
         if part.revision == request.index:
             return PieceAnswer(problem="the log entries are not readable yet")
         end = table._replace(applied_index=part.revision, applied_term=term)
-        return PieceAnswer(piece=encode_head(request, end, 0, entries) + entries)
-    answer = PieceAnswer(is_last=not part.has_more)
-    head = encode_head(request, table, IS_LAST * answer.is_last, entries)
+        return PieceAnswer(piece=encode_head(request.index, end, 0, entries) + entries)
+    answer = PieceAnswer(is_last=not part.has_more, is_restoring=bool(staged))
+    head = encode_head(request.index, table, IS_LAST * answer.is_last, entries)
     answer.piece = head + entries + part.pairs
     if answer.is_last:
         answer.index, answer.term = table.applied_index, table.applied_term
         answer.membership = table.membership
         answer.sources = encode_state(snapshot, table, request)
+        if staged:
+            state = Command(staged_state=snapshot.staged_state(table.group))
+            answer.sources += state.SerializeToString()
     return answer
+
+
+def make_staged_piece(
+    snapshot: ReadSnapshot, table: TableState, staged: RestoreState | None, request: PieceRequest
+) -> PieceAnswer:
+    """Return the next chunk of a staged table."""
+    if staged is None or table.applied_index != request.index:
+        return PieceAnswer(problem="the table has changed since its last chunk")
+    table = table._replace(
+        table_id=staged.table_id, key_count=staged.key_count, byte_count=staged.byte_count
+    )
+    pairs, has_more = next_pairs(snapshot, table, request)
+    previous = request.index if request.last_key else 0
+    head = encode_head(previous, table, IS_LAST * (not has_more), b"")
+    return PieceAnswer(piece=head + pairs, is_last=not has_more, is_restoring=True)
 
 
 def next_pairs(
@@ -151,32 +180,10 @@ def is_catalogue(content: bytes) -> bool:
     return at == len(content)
 
 
-def is_command(entry: Entry) -> bool:
-    """Return whether an entry may have changed keys."""
-    return bool(entry.data) and not entry.kind
-
-
-def is_restore_cancelled(log: RaftLog, table: TableState, restore_id: bytes) -> bool:
-    """Return whether an entry that is not applied yet cancels the restore.
-
-    The table can then be copied, even while there is no quorum to commit that entry.
-    """
-    first, end = table.applied_index + 1, log.last_index(table.group) + 1
-    for entry in log.read(table.group, first, end, limits.commit_batch_bytes_max):
-        command = Command.FromString(entry.data) if is_command(entry) else Command()
-        is_format6_cancel = command.HasField("restore") and not command.restore.id
-        is_cancel = command.type == Command.CANCEL_RESTORE or is_format6_cancel
-        if is_cancel and command.restore.id in (b"", restore_id):
-            return True
-        if command.restore.incarnation:
-            return False
-    return False
-
-
-def encode_head(request: PieceRequest, table: TableState, flags: int, entries: bytes) -> bytes:
-    """Return the header of a chunk that brings the receiver to the state *table*."""
+def encode_head(previous: int, table: TableState, flags: int, entries: bytes) -> bytes:
+    """Return the header of a chunk that brings the receiver from index *previous* to *table*."""
     return HEAD.pack(
-        *(request.index, table.applied_index, table.applied_term, table.closed_index),
+        *(previous, table.applied_index, table.applied_term, table.closed_index),
         *(table.key_count, table.byte_count, table.incarnation, flags, len(entries)),
     )
 

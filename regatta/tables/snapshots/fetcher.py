@@ -36,6 +36,7 @@ class CopyProgress:
     incarnation: bytes = b""
     copied_bytes: int = 0  # size of the key-value pairs received
     table_bytes: int = 0  # size of all key-value pairs in the table, as of the last chunk
+    is_staged: bool = False  # the table is complete, and these chunks are of its staged table
 
 
 def source_for(replica: Replica, nodes: list[int], failed_count: int) -> int:
@@ -195,6 +196,11 @@ class Fetcher:
                 break
             if answer is not None and replica.id != META_GROUP:
                 progress = await self._add(replica, answer)
+                needs_staged = progress.index and answer.is_last and answer.is_restoring
+                if needs_staged and not await self._copy_staged(
+                    replica, source, answer.index, deadline_s
+                ):
+                    answer = None
             if answer is None or not (progress.index or replica.id == META_GROUP):
                 if deadline_s is not None:
                     break
@@ -208,6 +214,24 @@ class Fetcher:
                 members = decode_conf_state(answer.membership)
                 return Snapshot(answer.index, answer.term, members, answer.sources), progress
         return Snapshot(0, 0, replica.core.conf_state), progress
+
+    async def _copy_staged(
+        self, replica: Replica, source: int, index: int, deadline_s: float | None
+    ) -> bool:
+        """Fetch the staged table as of *index*, and return whether it is complete."""
+        progress = CopyProgress(index, is_staged=True)
+        while progress.index and not self._is_futile(replica):
+            try:
+                async with asyncio.timeout_at(deadline_s):
+                    answer = await self._next_piece(replica, source, progress)
+            except TimeoutError:
+                break
+            if answer is None:
+                break
+            progress = await self._add(replica, answer, is_staged=True)
+            if answer.is_last:
+                return bool(progress.index)
+        return False
 
     @contextlib.asynccontextmanager
     async def _without_slot(self, replica: Replica) -> AsyncIterator[None]:
@@ -241,14 +265,14 @@ class Fetcher:
             last_key=progress.last,
             incarnation=progress.incarnation,
             reads_table_meta=True,
+            reads_staged_table=True,
+            for_staged_table=progress.is_staged,
         )
         try:
             answer = PieceAnswer.FromString(await self._ask(source, request.SerializeToString()))
             if answer.is_too_old:
                 logger.info("restarting the snapshot transfer of group %d", replica.id)
-                request = PieceRequest(
-                    group=request.group, table=request.table, reads_table_meta=True
-                )
+                request.index, request.last_key, request.incarnation = 0, b"", b""
                 answer = PieceAnswer.FromString(
                     await self._ask(source, request.SerializeToString())
                 )
@@ -263,9 +287,11 @@ class Fetcher:
             return None
         return answer
 
-    async def _add(self, replica: Replica, answer: PieceAnswer) -> CopyProgress:
+    async def _add(
+        self, replica: Replica, answer: PieceAnswer, *, is_staged: bool = False
+    ) -> CopyProgress:
         """Store a chunk and return the new progress, which is empty if the chunk was rejected."""
-        code, _, payload = await self._writer.add(replica, answer.piece)
+        code, _, payload = await self._writer.add(replica, answer.piece, is_staged=is_staged)
         if code:
             logger.warning(
                 "restarting the snapshot transfer of group %d: %s", replica.id, payload.decode()
@@ -274,6 +300,6 @@ class Fetcher:
         index, copied_bytes = PROGRESS.unpack_from(payload)
         _, _, _, _, _, table_bytes, incarnation, _, _ = HEAD.unpack_from(answer.piece)
         last = payload[PROGRESS.size :]
-        progress = CopyProgress(index, last, incarnation, copied_bytes, table_bytes)
+        progress = CopyProgress(index, last, incarnation, copied_bytes, table_bytes, is_staged)
         self._progress[replica] = progress
         return progress

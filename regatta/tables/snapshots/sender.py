@@ -31,6 +31,7 @@ class Sender:
         self._free_s = 0.0  # when the next chunk may be sent
         # By group: the progress of a restore that blocks transfers, and when it last changed.
         self._restores: dict[int, tuple[RestoreState | None, float]] = {}
+        self._stalled: dict[int, RestoreState] = {}  # by group: where its last restore stalled
         self._making: set[asyncio.Future[PieceAnswer]] = set()
         self._is_closed = False
         self.sent_count = 0  # chunks sent
@@ -77,7 +78,7 @@ class Sender:
         return answer
 
     def _cancel_idle_restore(self, replica: Replica) -> None:
-        """Cancel a stalled restore, since the table cannot be copied until the restore ends."""
+        """Cancel a stalled restore, and offer its staged table in case there is no quorum."""
         with ReadSnapshot(self._data) as snapshot:
             state = snapshot.restoring(replica.id)
         before, since_s = self._restores.get(replica.id, (None, 0.0))
@@ -87,6 +88,7 @@ class Sender:
         elif state is not None and now_s - since_s > limits.restore_idle_s_max:
             logger.warning("cancelling a stalled restore of group %d", replica.id)
             self._restores.pop(replica.id)
+            self._stalled[replica.id] = state
             with suppress(RegattaError):  # too many writes may be pending
                 command = self._encode(Command(type=Command.CANCEL_RESTORE))
                 applied = self._driver.propose(replica, command, work_us=0, adds_data=False)
@@ -107,7 +109,8 @@ class Sender:
     def _read(self, snapshot: ReadSnapshot, replica: Replica, request: PieceRequest) -> PieceAnswer:
         if request.group == META_GROUP:
             return make_catalogue(snapshot, request)
-        return make_piece(snapshot, self._driver.storage.log, replica, request)
+        stalled = self._stalled.get(replica.id)
+        return make_piece(snapshot, self._driver.storage.log, replica, request, stalled)
 
     async def _pace(self, size: int) -> None:
         """Wait so that the total rate of all transfers stays within `copy_bytes_per_second`."""

@@ -62,6 +62,7 @@ cdef enum:
     COMMAND_COMPACT_FIELD = 118
     COMMAND_ETCD_TXN_FIELD = 119
     COMMAND_CHANGE_ID_FIELD = 123
+    COMMAND_STAGED_STATE_FIELD = 131
     RESULT_REVISION_FIELD = 2
     RESULT_MORE_FIELD = 100
     RESULT_NUMBER_FIELD = 101
@@ -146,6 +147,7 @@ cdef struct Command:
     bint has_leases
     bint is_replacement
     bint drops_positions
+    bint compares_all_positions
     bint counts_versions        # not encoded: set by whoever applies it to a key space
     size_t answer_bytes_max     # limit for a transaction's responses; 0 for the default
     uint64_t time_ms            # start time of TTLs; for EXPIRE, the latest expiry time to delete

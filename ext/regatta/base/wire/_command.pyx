@@ -99,6 +99,8 @@ cdef int _fields_decode(Slice message, Command *command) noexcept nogil:
                 command.drops_positions = field.value != 0
             elif field.number == COMMAND_CHANGE_ID_FIELD:
                 command.change_id = field.value
+            elif field.number == 124:
+                command.compares_all_positions = field.value != 0
         elif field.kind == KIND_BYTES:
             if field.number == 3:
                 if _pair_merge(field.bytes, &command.kv) < 0:

@@ -37,7 +37,7 @@ cdef class Replica:
     cdef public list held_appends
     cdef readonly list listeners
     cdef public object on_members
-    cdef public tuple last_write, copied_write
+    cdef public tuple last_write
     cdef public uint64_t dropped_proposal_count
     cdef public uint64_t rejected_append_count
 
