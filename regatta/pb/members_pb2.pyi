@@ -29,6 +29,7 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ROLE_STATES: _ClassVar[Feature]
     STAGING_PURPOSES: _ClassVar[Feature]
     EMPTY_PARTITIONS: _ClassVar[Feature]
+    REPLACED_PROMOTIONS: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -49,6 +50,7 @@ COPIED_WRITES: Feature
 ROLE_STATES: Feature
 STAGING_PURPOSES: Feature
 EMPTY_PARTITIONS: Feature
+REPLACED_PROMOTIONS: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained", "etcd_url", "etcd_table")

@@ -83,7 +83,12 @@ cdef void _require_copy(Upstream *upstream, const Command *command, CommandStatu
 
 cdef void _hand_over(Group *group, const Command *command, CommandStatus *status) noexcept nogil:
     cdef uint64_t last = group.applied_index - 1, revision = last + group.meta.revision_offset
-    if group.meta.role == ROLE_FOLLOWED:
+    if command.meta.upstream.was_own:
+        if not group.meta.upstream.was_own:
+            status.code, status.text = ABORTED, b"the table's role has changed"
+            return
+        group.meta.upstream.was_own = False
+    elif group.meta.role == ROLE_FOLLOWED:
         status.code, status.text = ABORTED, b"the table already follows a leader cluster"
         return
     group.meta.role, group.meta.upstream.revision = ROLE_FOLLOWED, revision

@@ -25,6 +25,7 @@ from regatta.pb.members_pb2 import (
     LAST_BACKUP,
     MEMBERS,
     QUOTAS,
+    REPLACED_PROMOTIONS,
     REPLACEMENTS,
     REVISION_FLOORS,
     ROLE_STATES,
@@ -41,7 +42,7 @@ protocol_version = 1
 features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING | TABLE_META
 features |= ADDED_TTLS | REVISION_FLOORS | HISTORY | KEY_SPACES | SWITCHOVERS
 features |= DECODED_TOPICS | QUOTAS | REPLACEMENTS | LAST_BACKUP | COPIED_WRITES | ROLE_STATES
-features |= STAGING_PURPOSES | EMPTY_PARTITIONS
+features |= STAGING_PURPOSES | EMPTY_PARTITIONS | REPLACED_PROMOTIONS
 id_bytes = 16  # length of directory ids and run ids
 # Version 0.6 sends no rejection kind, so its rejections are recognized by these phrases.
 old_refusals = {

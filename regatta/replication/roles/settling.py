@@ -14,13 +14,14 @@ from regatta.base.errors import Aborted, DataLoss, Reason, RegattaError
 from regatta.base.printable import table_name
 from regatta.cluster.replica.format6 import promotion_steps
 from regatta.cluster.replica.table_commands import upstream_command
-from regatta.pb.members_pb2 import ROLE_STATES
+from regatta.pb.members_pb2 import REPLACED_PROMOTIONS, ROLE_STATES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.roles.role import ReplicationRole, RoleCause, RoleState
 from regatta.storage import TableState
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine
 from regatta.tables.history.epochs import log_base, replaces
+from regatta.tables.history.revisions import newest_revision
 
 log = logging.getLogger("regatta.following")
 
@@ -73,7 +74,7 @@ async def latest_states(engine: Engine, names: Sequence[bytes]) -> list[TableSta
 
 
 async def settle_table(engine: Engine, role: ReplicationRole, table: TableState) -> bool:
-    """Give a table a role. Return False if it has changed since it was read."""
+    """Give a table a role. Return False if the table must be read again for that."""
     tables, name = engine.tables, table.name
     replica = tables.intact.get(name) or tables.damaged.get(name)
     if replica is None or replica.id != table.group:
@@ -82,6 +83,9 @@ async def settle_table(engine: Engine, role: ReplicationRole, table: TableState)
         if table.closed_index or (table.meta.is_awaited and role.leads):
             await tables.delete(name, "a change of the cluster's role")
             return True
+        if command := end_own_revisions(engine, role, table):
+            await engine.change(replica, command)
+            return False
         for command in commands_for(engine, role, table):
             await engine.change(replica, command)
     except RegattaError as error:
@@ -93,6 +97,19 @@ async def settle_table(engine: Engine, role: ReplicationRole, table: TableState)
         log.error("table %s no longer accepts writes: another cluster was promoted", name_text)
     tables.note_origin(name)
     return True
+
+
+def end_own_revisions(engine: Engine, role: ReplicationRole, table: TableState) -> Command | None:
+    """Return the command that lets a table that has stepped down be promoted like a copy.
+
+    Its revisions then jump above those of the cluster that had replaced this one.
+    """
+    was_own = table.meta.upstream is not None and table.meta.upstream.was_own
+    if not (role.leads and was_own and engine.peers.all_have(REPLACED_PROMOTIONS)):
+        return None
+    command = upstream_command(Command.HAND_OVER, Upstream(role.generation.origin, 0, was_own=True))
+    command.revision_floor = table.local_revision
+    return command
 
 
 def commands_for(engine: Engine, role: ReplicationRole, table: TableState) -> list[Command]:
@@ -141,8 +158,7 @@ def has_changed_elsewhere(table: TableState) -> bool:
 
 def floor_of(engine: Engine, table: TableState) -> int:
     """Return the revision above which a followed table continues once it is promoted."""
-    assert table.meta.upstream is not None
-    block = max(log_base(table.meta.upstream.revision, 1), log_base(table.first_index, 0))
+    block = max(log_base(newest_revision(table), 1), log_base(table.first_index, 0))
     # Adding the time separates the revisions of followers that are promoted in succession.
     return block + engine.time_ms()
 

@@ -13,6 +13,10 @@ if TYPE_CHECKING:
     from regatta.replication.follower_node import Follower
 
 first_pause_s, pause_s_max = 0.005, 0.2  # between checks; the pause doubles each time
+IF_PROMOTED_CLUSTER_IS_LOST = (
+    ". That revision is from a promoted cluster; if its writes are lost, raise the table's "
+    "revision above it in the cluster that accepts writes"
+)
 
 
 class Resuming:
@@ -40,9 +44,10 @@ class Resuming:
                     await self._engine.catch_up(request.table)
         except TimeoutError:
             problem = self._lack(request.table, position) or "the table's leader did not respond"
-            raise Unavailable(
-                f"{problem}: retry, or resume the watch at another node", reason=Reason.STALE_NODE
-            ) from None
+            remedy = "retry, or resume the watch at another node"
+            if self._is_superseded(request.table, position):
+                remedy += IF_PROMOTED_CLUSTER_IS_LOST
+            raise Unavailable(f"{problem}: {remedy}", reason=Reason.STALE_NODE) from None
 
     def _lack(self, name: bytes, position: WatchPosition) -> str:
         """Return why this node does not have a position, or "" if it does."""

@@ -9,7 +9,7 @@ from tests.faults.system import runbook
 from tests.faults.system.invariants import Invariant
 from tests.faults.system.ledger import Version, now_ms
 from tests.faults.system.machines import TOPIC
-from tests.faults.system.operations import backups, writes
+from tests.faults.system.operations import backups, tables, writes
 from tests.faults.system.operations.members import repair_members
 from tests.faults.system.operations.readers import Readers
 from tests.faults.system.operations.registry import Place
@@ -36,9 +36,7 @@ async def settle(world: World) -> None:
     await world.until(
         Invariant.EFFECTS, "a key does not expire", partial(overdue_keys, world, now_ms() - 30_000)
     )
-    await world.until(
-        Invariant.HEALTH, "a reader does not catch up", partial(lagging_readers, world)
-    )
+    await wait_for_readers(world)
     check_nothing_lost(world)
     check_saved_files(world)
     for point in world.part(backups.Backups).points:
@@ -57,6 +55,33 @@ async def write_probe(world: World, cluster: Cluster) -> None:
     except RegattaError:  # below a relay, a table takes some seconds to notice that it has diverged
         await runbook.repair_roles(world)
         raise
+
+
+async def wait_for_readers(world: World) -> None:
+    """Wait until all readers have caught up, and apply the remedy that their errors name."""
+    raised = set()
+    while True:
+        await world.until(
+            Invariant.HEALTH,
+            "a reader does not catch up",
+            lambda: not stranded_tables(world) - raised and lagging_readers(world),
+        )
+        if not (names := stranded_tables(world) - raised):
+            return
+        raised.add(name := min(names))
+        place = Place(world, world.cluster("leader", name), 0, name)
+        highest = max(one.state.revision for one in world.ledger.versions[name])
+        by = highest - place.head().state.revision + 1
+        await world.retry("the remedies do not work", partial(tables.raise_revision, place, by))
+
+
+def stranded_tables(world: World) -> set[str]:
+    """Return the tables whose readers have a revision of a promoted cluster that was abandoned."""
+    return {
+        reader.place.table
+        for reader in world.part(Readers)
+        if reader.lag() and "raise the table's revision" in str(reader.error)
+    }
 
 
 def closed_tables(world: World) -> list[tuple[str, str]]:

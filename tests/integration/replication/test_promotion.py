@@ -111,6 +111,29 @@ def test_first_leader_is_not_given_the_revision_of_a_later_promotion(site: Site)
     wait_for_state(site.client(core), "table", "until another cluster was promoted: run")
 
 
+def test_old_leader_continues_above_the_revisions_of_its_lost_successor(site: Site) -> None:
+    core = site.node("core")
+    site.start(core, region := site.node("region", leaders=(core,)))
+    there, here = site.client(core), site.client(region)
+    there.table("table").put("shared", "1")
+    wait_until_equal(there, here, "table")
+    region.kill_9()
+    own = there.table("table").put("own", "1").revision
+    core.kill_9()
+    region.start()
+    (here := site.client(region)).promote(force=True)
+    lost = here.table("table").put("lost", "1").revision
+    core.start()
+    wait_for_state(there := site.client(core), "table", "until another cluster was promoted")
+    region.kill_9()
+
+    there.promote(force=True)
+    assert there.table("table").put("new", "1").revision > lost
+    assert keys_since(there, own, 1) == [b"new"]
+    with pytest.raises(OutOfRange, match="are lost"):
+        keys_since(there, lost, 1)
+
+
 def test_old_leader_detects_promotion_steps_down_and_takes_over_again(site: Site) -> None:
     core = site.node("core")
     region = site.node("region", leaders=(core,))

@@ -20,7 +20,6 @@ from regatta.kafka._topic_batch import Cursor, encode
 from regatta.pb import regatta_pb2 as pb
 from regatta.pb.members_pb2 import ClusterRole, Member, Members
 from regatta.pb.mvcc_pb2 import Command, KeyValue, StoredKeyValue
-from regatta.pb.peer_pb2 import PieceRequest
 from regatta.raft import (
     ConfChange,
     ConfState,
@@ -216,6 +215,7 @@ def followed_log(upstream_entries: bytes) -> Log:
 def promoted_log() -> Log:
     fenced = upstream_command(Command.HAND_OVER, Upstream(CLUSTER, 0))
     fenced.revision_floor = 10**14 + 3
+    own = Upstream(CLUSTER, 1, has_diverged=True, was_own=True)
     return {
         "finish its copy": copy_end(),
         "hold it": Command(type=Command.HOLD),
@@ -227,6 +227,8 @@ def promoted_log() -> Log:
         ),
         "hand over again": fenced,
         "require a copy": Command(type=Command.REQUIRE_COPY, previous_revision=10**14 + 3),
+        "step down": upstream_command(Command.SET_UPSTREAM, own, 10**14 + 3),
+        "end its own revisions": upstream_command(Command.HAND_OVER, own),
     }
 
 
@@ -422,7 +424,7 @@ def data_lines(path: Path) -> list[str]:
         apply(machine, GROUP + 9, {"close a hidden table": close}, lines)
         apply(machine, GROUP + 10, undeleted_log(), lines)
         apply(machine, META_GROUP, role_log(len(catalogue_log()) + 1), lines)
-        machine.add_piece(GROUP, encode_head(PieceRequest(), table, 0, b""))
+        machine.add_piece(GROUP, encode_head(0, table, 0, b""))
         settle(machine)
     return lines + record_lines("data", path, ("data", "meta", "history"))
 

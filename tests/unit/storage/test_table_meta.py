@@ -265,7 +265,7 @@ def test_snapshot_transfer_carries_the_metadata(
     encoded = encode_state(ReadSnapshot(machine.environment), table, request)
     with running(StateMachine, tmp_path / "target") as receiver:
         target = Applier(receiver)
-        receiver.add_piece(GROUP, encode_head(request, sent, 1, b""))
+        receiver.add_piece(GROUP, encode_head(request.index, sent, 1, b""))
         settle(receiver)
         receiver.install(GROUP, table.applied_index, 1, b"members", encoded)
         settle(receiver)
@@ -347,6 +347,16 @@ def test_command_of_an_earlier_role_does_not_stop_a_table(machine, kind):
     assert codes(applier, stop(kind, seen)) == [Code.ABORTED]
     assert codes(applier, stop(kind, revision_of_put(applier))) == [0]
     assert applier.state().meta.role == TableRole.FOLLOWED
+
+
+def test_hand_over_of_own_revisions_applies_only_after_stepping_down(machine):
+    applier = created(machine, table_creation(b"table", INCARNATION))
+    ending = upstream_command(Command.HAND_OVER, Upstream(CLUSTER, 0, was_own=True))
+    stepping_down = upstream_command(Command.SET_UPSTREAM, Upstream(CLUSTER, 1, was_own=True))
+    assert codes(applier, ending, stepping_down) == [Code.ABORTED, 0]
+    last = applier.state().local_revision
+    assert codes(applier, ending, ending) == [0, Code.ABORTED]
+    assert applier.state().meta.upstream == Upstream(CLUSTER, last)
 
 
 def test_role_is_not_changed_if_a_table_was_created_meanwhile(machine):
