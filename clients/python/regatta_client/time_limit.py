@@ -17,14 +17,15 @@ def time_limit(call: Any, seconds: float) -> Iterator[None]:
 
     timer = threading.Timer(seconds, expire)
     timer.daemon = True
-    timer.start()
     try:
+        timer.start()  # it waits for the thread, so a greenlet can be killed here
         yield
     except Exception:
         if not expired.is_set():
             raise
     finally:
         timer.cancel()
-        timer.join()  # the call must not be cancelled after the block has succeeded
+        if timer.is_alive():
+            timer.join()  # the call must not be cancelled after the block has succeeded
     if expired.is_set():
         raise TimeoutError

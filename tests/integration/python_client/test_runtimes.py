@@ -96,8 +96,11 @@ def scan():
     next(table.scan())
 
 def killed_scan():
+    wait_until(lambda: not calls(), "the end of the last scan")
     reader = gevent.spawn(list, table.scan())
-    gevent.sleep(0.001)
+    while not calls():
+        assert not reader.dead
+        gevent.sleep(0)
     reader.kill()
 
 def watch():
