@@ -40,9 +40,12 @@ def same_revisions(revisions: Mapping[bytes, int]) -> list[RevisionCheck]:
 
 
 def complete_guard(
-    ranges: Iterable[tuple[bytes, bytes]], revisions: Mapping[bytes, int]
+    ranges: Iterable[tuple[bytes, bytes]], revisions: Mapping[bytes, int], other_count: int = 0
 ) -> list[RevisionCheck] | None:
-    """Return checks that also detect deletes in the *ranges*, or None for too many keys."""
-    if len(revisions) > keys_max:
+    """Return checks that also detect deletes in the *ranges*, or None for too many keys.
+
+    The transaction has *other_count* further comparisons of one key each.
+    """
+    if other_count + 2 * len(revisions) > limits.txn_compare_pairs_max:
         return None
     return no_later_write(ranges, revisions) + same_revisions(revisions)

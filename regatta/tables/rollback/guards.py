@@ -46,9 +46,9 @@ async def with_all_keys_compared(plan: RollbackPlan, encoded: bytes) -> bytes:
     if not plan.keys.range_end:  # the transaction compares the only key
         return encoded
     command, revisions = Command.FromString(encoded), await key_revisions(plan)
-    checks = key_guards.complete_guard([(plan.keys.key, plan.keys.range_end)], revisions)
-    pair_count = len(command.txn.compare) + 2 * len(revisions)
-    if checks is None or pair_count >= limits.txn_compare_pairs_max:
+    ranges = [(plan.keys.key, plan.keys.range_end)]
+    checks = key_guards.complete_guard(ranges, revisions, len(command.txn.compare) + 1)
+    if checks is None:
         return b""
     for check in checks:
         command.txn.compare.add(**check.fields())
