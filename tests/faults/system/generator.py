@@ -82,6 +82,7 @@ GROUPS = (
     ),
 )
 WIDE_PERIOD = 4  # one of this many seeds is wide, and takes about as long as the others together
+REPEAT_PERIOD = 3  # in one of this many seeds, a long operation first runs once undisturbed
 PAIRS_PER_SEED = 3  # of a wide one, so that any 4,004 consecutive seeds try each pair
 SHARES = {Actor.APPLICATION: 1, Actor.OPERATOR: 3, Actor.FAULT: 3}  # in a seed's operations
 PLAIN_ARGUMENTS = "at", "node", "ttl", "prefix", "table", "keep", "into", "one_table"
@@ -143,7 +144,8 @@ def generate(
         flags["raft.compare-interval"] = "30s"  # or its entries outrun a snapshot transfer
     if "recover" in chosen:  # it needs a node to lose
         setup[draw.choice([name for name in CLUSTERS if name in setup])] = 3
-    steps = StepChooser(draw, style, chosen, setup, backgrounds).steps(pairs)
+    repeats = not pairs and seed % REPEAT_PERIOD == 0
+    steps = StepChooser(draw, style, chosen, setup, backgrounds, repeats).steps(pairs)
     setup = {
         name: value for name, value in {"seed": seed, **setup, "release": release}.items() if value
     }
@@ -190,8 +192,15 @@ def choose_setup(draw: Random, style: Style, needs: set[str]) -> dict:
 
 class StepChooser:
     def __init__(
-        self, draw: Random, style: Style, names: list[str], setup: dict, backgrounds: list[str]
+        self,
+        draw: Random,
+        style: Style,
+        names: list[str],
+        setup: dict,
+        backgrounds: list[str],
+        repeats: bool,
     ) -> None:
+        self._repeats = repeats
         self._draw, self._names, self._backgrounds = draw, names, backgrounds
         self._style = SimpleNamespace(**{k: draw.choice(v) for k, v in style._asdict().items()})
         others = {"u": draw.randrange(2), LOCAL_TABLE: setup["local"], TOPIC: setup["kafka"]}
@@ -228,7 +237,9 @@ class StepChooser:
             given = place | first.arguments
             if OPERATIONS[first.name].choices["at"] is FOLLOWER:
                 given["at"] = FOLLOWER[0]
-            yield self._timed(first.name, self._arguments(first.name, given), 0.5)
+            given = self._arguments(first.name, given)
+            yield from [step_of(first.name, given)] * self._repeats
+            yield self._timed(first.name, given, 0.5)
         lasts = "s" in arguments and name != "wait"
         yield self._timed(name, arguments, 0.7 if lasts else self._style.overlap)
         yield from [Step("wait")] * self._chance(self._style.pause)
