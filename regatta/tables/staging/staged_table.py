@@ -292,7 +292,10 @@ class StagedTable:
                     raise
                 if retries and error.outcome is not Outcome.NOT_APPLIED:
                     doubt = error
-                position = (await self.stored()).position
+                try:
+                    position = (await self.stored()).position
+                except RegattaError as failed_read:  # its outcome says nothing about the swap
+                    raise doubt or failed_read from None
                 if doubt and (revision := self._swapped_revision(incarnation, offset, fields)):
                     return revision
                 if position != self.position:

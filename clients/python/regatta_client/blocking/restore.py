@@ -29,6 +29,7 @@ from regatta_client.restore_stream import id_of, messages
 from regatta_client.settings import endless_s
 
 METHOD = "/maintenance.v1.Maintenance/Restore"
+GIVEN_UP = "An earlier attempt may still replace the table. Run the restore again to resume it."
 retry_s = 1.0
 dry_run_timeout_s = 10.0
 patience_s = 60.0  # give up after this long without progress
@@ -111,7 +112,7 @@ class Restore:
                 now_s = clock.monotonic()
                 until_s = min(until_s, now_s + patience_s)
                 if now_s >= until_s:
-                    error.remedy = error.remedy or "Run the restore again to resume it."
+                    error.remedy = error.remedy or GIVEN_UP
                     raise
                 self._listener.note(f"{name}: {error.text}; retrying")
                 clock.sleep(retry_s)
