@@ -151,9 +151,11 @@ cdef int install(RaftState state, Snapshot snapshot) except -1:
 
 cdef bint restore(RaftState state, Snapshot snapshot) except -1:
     cdef Membership membership
-    if snapshot.index <= state.log.committed:
+    cdef bint has_members = bool(state.membership.configuration.voters)
+    # Without members, even a snapshot of the empty log is news. Its first entry may need this vote.
+    if snapshot.index < state.log.committed + has_members:
         return False
-    if state.log.has(snapshot.index, snapshot.term) and state.membership.configuration.voters:
+    if has_members and state.log.has(snapshot.index, snapshot.term):
         # The log has all entries up to the snapshot.
         if state.logger is not None:
             say_snapshot(state, "fast-forwarded commit to", snapshot)

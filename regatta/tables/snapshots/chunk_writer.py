@@ -11,6 +11,12 @@ from regatta.storage._state_machine import staged_of
 poll_s = 0.02  # polling interval for all waits in this module
 
 
+def is_incomplete(replica: Replica, copied: Snapshot) -> bool:
+    """Return whether a replica has yet to apply a snapshot, or the entries that it includes."""
+    awaits_members = bool(replica.core.conf_state.voters) and not replica.has_members
+    return replica.applied < copied.index or replica.is_installing or awaits_members
+
+
 class CopyWriter:
     """Stores incoming snapshots through the node's storage threads."""
 
@@ -50,7 +56,7 @@ class CopyWriter:
             )
             self._driver.handler.step(replica, message)
             self._driver.schedule(replica)
-        while (replica.applied < copied.index or replica.is_installing) and not replica.failure:
+        while is_incomplete(replica, copied) and not replica.failure:
             await asyncio.sleep(poll_s)
         self.discard(replica)
 

@@ -195,13 +195,12 @@ class Fetcher:
             except TimeoutError:
                 break
             if answer is not None and replica.id != META_GROUP:
-                progress = await self._add(replica, answer)
-                needs_staged = progress.index and answer.is_last and answer.is_restoring
-                if needs_staged and not await self._copy_staged(
-                    replica, source, answer.index, deadline_s
-                ):
-                    answer = None
-            if answer is None or not (progress.index or replica.id == META_GROUP):
+                added = await self._add(replica, answer)
+                progress = added or CopyProgress()
+                if added and answer.is_last and answer.is_restoring:
+                    added = await self._copy_staged(replica, source, answer.index, deadline_s)
+                answer = answer if added else None
+            if answer is None:
                 if deadline_s is not None:
                     break
                 async with self._without_slot(replica):
@@ -217,10 +216,10 @@ class Fetcher:
 
     async def _copy_staged(
         self, replica: Replica, source: int, index: int, deadline_s: float | None
-    ) -> bool:
-        """Fetch the staged table as of *index*, and return whether it is complete."""
-        progress = CopyProgress(index, is_staged=True)
-        while progress.index and not self._is_futile(replica):
+    ) -> CopyProgress | None:
+        """Fetch the whole staged table as of *index*. Returns None if that fails."""
+        progress: CopyProgress | None = CopyProgress(index, is_staged=True)
+        while progress and not self._is_futile(replica):
             try:
                 async with asyncio.timeout_at(deadline_s):
                     answer = await self._next_piece(replica, source, progress)
@@ -230,8 +229,8 @@ class Fetcher:
                 break
             progress = await self._add(replica, answer, is_staged=True)
             if answer.is_last:
-                return bool(progress.index)
-        return False
+                return progress
+        return None
 
     @contextlib.asynccontextmanager
     async def _without_slot(self, replica: Replica) -> AsyncIterator[None]:
@@ -289,14 +288,14 @@ class Fetcher:
 
     async def _add(
         self, replica: Replica, answer: PieceAnswer, *, is_staged: bool = False
-    ) -> CopyProgress:
-        """Store a chunk and return the new progress, which is empty if the chunk was rejected."""
+    ) -> CopyProgress | None:
+        """Store a chunk and return the new progress, or None if the transfer must start over."""
         code, _, payload = await self._writer.add(replica, answer.piece, is_staged=is_staged)
         if code:
             logger.warning(
                 "restarting the snapshot transfer of group %d: %s", replica.id, payload.decode()
             )
-            return CopyProgress()
+            return None
         index, copied_bytes = PROGRESS.unpack_from(payload)
         _, _, _, _, _, table_bytes, incarnation, _, _ = HEAD.unpack_from(answer.piece)
         last = payload[PROGRESS.size :]
