@@ -83,7 +83,7 @@ class WatchHub:
             while watchers.count:
                 if watch.is_current and not watch.replica.failure:
                     await wait_for_revision(watch.replica, watch.replica.done + 1)
-                await self._step(watch, watchers)
+                await self._step(watch, watchers, is_shared=True)
                 self._notify()
         except RegattaError:  # each watcher finds out by itself whether it can continue
             await asyncio.sleep(failure_pause_s)
@@ -110,15 +110,17 @@ class WatchHub:
         watch.begin()
         return watch
 
-    async def _step(self, watch: TableWatch, watchers: EtcdWatchers) -> bool:
+    async def _step(self, watch: TableWatch, watchers: EtcdWatchers, *, is_shared: bool) -> bool:
         """Send the events of the next revisions. Returns False if they were too large to hold."""
-        space, is_held = self._space, True
+        space, is_held, previous = self._space, True, watchers.revision
         while True:
             for response in await watch.next():
                 is_held = watchers.take(response)
             if watch.complete_index is not None:
                 break
             await asyncio.sleep(0)
+        if is_shared and block_of(previous) < block_of(watch.revision):
+            raise OutOfRange("a promotion has skipped revisions, at which watchers may wait")
         watchers.seal(watch.revision)
         while True:
             watchers.send(
@@ -162,7 +164,7 @@ class WatchHub:
                     is_running=watcher.is_running,
                 )
                 alone.add(watcher)
-                if not await self._step(watch, alone):
+                if not await self._step(watch, alone, is_shared=False):
                     raise EventsLost(alone.revision + 1)
         except OutOfRange:
             start = changed + 1 if is_doubtful else max(self._oldest_start(), watcher.revision + 2)

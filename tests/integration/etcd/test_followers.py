@@ -317,6 +317,22 @@ def test_watch_that_has_seen_a_lost_write_is_cancelled(site: EtcdSite) -> None:
         assert resumed.receive().compact_revision
 
 
+def test_watch_that_waits_for_a_lost_write_is_cancelled_by_the_promotion(site: EtcdSite) -> None:
+    core = site.started("core")
+    region = site.started("region", leaders=(core,))
+    there = site.etcd(core)
+    there.put(key=b"shared", value=b"1")
+    assert once_available(state_of, site.etcd(region)) == state_of(there)
+    region.kill_9()
+    lost = [there.put(key=b"lost", value=b"1") for _ in range(3)][-1].header.revision
+    core.kill_9()
+    region.start()
+    with watching(here := site.etcd(region), **EVERYTHING, start_revision=lost + 1) as resumed:
+        site.client(region).promote()
+        here.put(key=b"new", value=b"1")
+        assert resumed.receive().compact_revision
+
+
 def test_follower_gets_leases_of_restored_table(site: EtcdSite) -> None:
     core = site.started("core")
     there, here = site.etcd(core), site.etcd(site.started("region", leaders=(core,)))
