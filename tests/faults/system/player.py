@@ -11,10 +11,10 @@ from tests.faults.system.invariants import Invariant, Violation
 from tests.faults.system.machines import TOPIC, Machines
 from tests.faults.system.operations import OPERATIONS
 from tests.faults.system.operations.members import repair_members
-from tests.faults.system.operations.registry import Actor, Place
+from tests.faults.system.operations.registry import ANYWHERE, FOLLOWER, Actor, Place, keys_in
 from tests.faults.system.operations.writes import produce
 from tests.faults.system.reports import Report
-from tests.faults.system.script import SETTLE, Script, Step
+from tests.faults.system.script import SETTLE, Script, Step, Value
 from tests.faults.system.settling import settle, unread_records
 from tests.faults.system.tree import Setup
 from tests.faults.system.world import Refused, World
@@ -24,9 +24,12 @@ END_S_MAX = 200  # for all operations to end, once faults have stopped
 
 
 def check_script(script: Script) -> None:
-    """Raise ValueError for a name that does not exist, or an operation that cannot run."""
-    known = {name: {*one.choices, "next", "abandon"} for name, one in OPERATIONS.items()}
-    known |= {"setup": vars(Setup()), "limits": vars(limits), SETTLE.name: ()}
+    """Raise ValueError for an unknown name, an invalid value, or an operation that cannot run."""
+    known = {
+        name: {"next": 0, "abandon": 0} | {key: values[0] for key, values in one.choices.items()}
+        for name, one in OPERATIONS.items()
+    }
+    known |= {"setup": vars(Setup()), "limits": vars(limits), SETTLE.name: {}}
     for name, arguments in (
         Step("setup", script.setup),
         Step("limits", script.limits),
@@ -38,6 +41,17 @@ def check_script(script: Script) -> None:
             raise ValueError(f"{name} has no argument {unknown[0]}")
         if name in OPERATIONS and (needs := OPERATIONS[name].needs) and not script.setup.get(needs):
             raise ValueError(f"{name} needs {needs} in the setup")
+        for key, value in arguments.items():
+            if not is_valid(key, value, known[name][key]):
+                raise ValueError(f"{name} cannot have {key}={value}")
+
+
+def is_valid(key: str, value: Value, default: object) -> bool:
+    if isinstance(default, int | float):
+        return not isinstance(value, str)
+    if key == "keys":
+        return bool(keys_in(str(value)))
+    return key != "at" or value in (*ANYWHERE, *FOLLOWER)
 
 
 class Player:

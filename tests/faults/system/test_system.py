@@ -143,6 +143,10 @@ def test_failure_shrinks_to_its_cause(tmp_path):
         ("put key", "expected NAME=VALUE"),
         ("setup hubs=3", "setup has no argument hubs"),
         ("limits key_bytes=3", "limits has no argument key_bytes"),
+        ("put at=regoin", "put cannot have at=regoin"),
+        ("put next=4ms", "put cannot have next=4ms"),
+        ("put_many keys=a0..b9", "put_many cannot have keys=a0..b9"),
+        ("limits staging_step_keys=one", "limits cannot have staging_step_keys=one"),
         ("etcd_put", "etcd_put needs etcd in the setup"),
     ],
 )
