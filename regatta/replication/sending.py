@@ -14,7 +14,7 @@ from regatta.base import clock, limits
 from regatta.base.errors import OutOfRange, Reason, RegattaError
 from regatta.pb.following_pb2 import FollowRequest, FollowResponse, TablePosition
 from regatta.replication.downgrade import CannotAddTtl, CannotHaveKeySpace, without_added_ttls
-from regatta.replication.lag import Shortfall, relative_ms
+from regatta.replication.lag import UNKNOWN, Shortfall, relative_ms
 from regatta.replication.offers import Offer, Offers
 from regatta.replication.selection import TablePatterns
 from regatta.replication.swap_copies import pending_swap
@@ -40,6 +40,11 @@ class Subscription:
         self.cursor: BatchCursor | None = None  # set once this node has reached the position
         self.confirming: asyncio.Task[bool] | None = None  # checks that this node is up to date
         self.locating: asyncio.Task[bool] | None = None  # asks the origin for the position
+
+    def is_ahead_of(self, offer: Offer) -> bool:
+        """Return whether the position cannot be checked yet, since a table has not reached it."""
+        is_same = offer.table.incarnation == self.position.incarnation
+        return self.cursor is None and offer.revision < self.position.revision + (not is_same)
 
 
 class ChangeStream:
@@ -150,7 +155,7 @@ class ChangeStream:
                         options = offer.table.meta.options
                         told.history_retention_ms, told.quota_bytes, told.quota_keys = options
                         told.oldest_revision = offers.oldest_revision(snapshot, name)
-                    self._add_shortfall(told)
+                    self._add_shortfall(told, offer)
                     if response.path and offer:
                         told.promoted_revision = self._offers.promoted_revision(snapshot, offer)
                         told.is_empty = not offer.table.key_count
@@ -175,8 +180,12 @@ class ChangeStream:
             if self._offers.shortfall(name) != self._shortfalls.get(name):
                 self._changed.add(name)
 
-    def _add_shortfall(self, told: FollowResponse.Table) -> None:
-        shortfall = self._offers.shortfall(told.name)
+    def _add_shortfall(self, told: FollowResponse.Table, offer: Offer | None) -> None:
+        name = told.name
+        shortfall, wanted = self._offers.shortfall(name), self.wanted.get(name)
+        if offer and wanted and wanted.is_ahead_of(offer) and not self._offers.is_origin(name):
+            shortfall = shortfall._replace(as_of_s=UNKNOWN)  # the follower may have lost writes
+            self._due[name] = None  # checks all such tables together, with each heartbeat
         told.problem, told.delay_ms = shortfall.problem, round(shortfall.delay_s * 1000)
         if shortfall.as_of_s < math.inf:
             told.as_of_ms = relative_ms(shortfall.as_of_s, self._begun_s)
@@ -291,8 +300,7 @@ class ChangeStream:
     def _begin(self, snapshot: ReadSnapshot, offer: Offer, wanted: Subscription) -> bool:
         """Check a follower's position against the table; return False while this node lags."""
         position = wanted.position
-        is_same = offer.table.incarnation == position.incarnation
-        if offer.revision < position.revision + (not is_same):
+        if wanted.is_ahead_of(offer):
             if self._is_confirmed(wanted) or self._is_lost_upstream(wanted):
                 raise Diverged(f"the leader has only revision {offer.revision}")
             return False
@@ -318,22 +326,20 @@ class ChangeStream:
     def _is_lost_upstream(self, wanted: Subscription) -> bool:
         """Return whether the origin is known to lack the position; if not, start a check."""
         name = wanted.position.table
-        if wanted.locating is None and not self._offers.is_origin(name):
+        if self._offers.is_origin(name):
+            return False
+        if wanted.locating is None:
             wanted.locating = asyncio.create_task(self._locate(wanted))
             wanted.locating.add_done_callback(partial(self._note_change, name))
-        return bool(wanted.locating and wanted.locating.done() and wanted.locating.result())
+        # The origin cannot locate a position in another incarnation. But this node would have
+        # reached any of its positions by now.
+        is_overdue = self._offers.table_as_of_s(name) > self._begun_s + limits.leader_wait_s
+        return is_overdue or (wanted.locating.done() and wanted.locating.result())
 
     async def _locate(self, wanted: Subscription) -> bool:
-        has_answer, position = False, wanted.position
         while wanted.cursor is None:
             with suppress(RegattaError):
-                if not has_answer and await self._offers.is_lost_upstream(position):
-                    return True
-                has_answer = True
-            # The origin cannot locate a position in another incarnation. But this node would have
-            # reached any of its positions by now.
-            if self._offers.table_as_of_s(position.table) > self._begun_s + limits.leader_wait_s:
-                return True
+                return await self._offers.is_lost_upstream(wanted.position)
             await asyncio.sleep(limits.follower_retry_s)
         return False
 
