@@ -93,6 +93,8 @@ def note_listed(
         follower.has_work.set()
     if listed.revision != table.lag.leader_revision or not listed.revision:
         follower.newest_revision = max(follower.newest_revision, listed.revision)
+        heard = follower.roles.heard_revisions
+        heard[listed.name] = max(heard.get(listed.name, 0), listed.revision)
         table.hear(listed.revision, before_s)
     as_of_s = absolute_s(listed.as_of_ms, begun_s) if listed.HasField("as_of_ms") else math.inf
     problem = printable(listed.problem[:problem_characters_max])

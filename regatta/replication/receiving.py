@@ -190,6 +190,7 @@ class Receiver:
             table.advance(self._copier.copy, may_delete=may_delete, log_base=base)
             if table.gone_s is not None and table.name not in self._engine.tables.followed:
                 follower.lagging.discard(follower.tables.pop(table.name))
+                follower.roles.heard_revisions.pop(table.name, None)
 
     # Responses.
 

@@ -32,6 +32,8 @@ class RoleKeeper(WritePolicy):
         self.listeners: list[Callable[[ReplicationRole], None]] = []  # get the previous role
         self.resume: Callable[[], None] = lambda: None  # continues a takeover
         self.local_names: frozenset[bytes] = frozenset()  # may include deleted tables
+        # By table: the highest revision that a leader has reported to this node.
+        self.heard_revisions: dict[bytes, int] = {}
         self._states: list[TableState] = []  # as last read for a record of the older form
         self.role = self._load()
         self.changed_s = clock.monotonic()  # when this node saw the state change
@@ -91,7 +93,9 @@ class RoleKeeper(WritePolicy):
             if role.state is RoleState.HANDING_OVER and not engine.peers.is_alone:
                 await asyncio.sleep(limits.switchover_drain_s)
             names = sorted(tables.groups().keys() - self.local_names)
-            is_done = await settle_tables(engine, role, names, lambda: self.role is role)
+            is_done = await settle_tables(
+                engine, role, names, lambda: self.role is role, self.heard_revisions
+            )
             if is_done and self.role is role:
                 await self.handle(Settled(role))
 

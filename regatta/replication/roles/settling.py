@@ -6,7 +6,7 @@ still current, and proposes a command that has no effect if a later role has cha
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
 from regatta.base import limits
@@ -30,9 +30,16 @@ UNKNOWN_REVISION = 1  # as the last revision that a replaced table shares with i
 
 
 async def settle_tables(
-    engine: Engine, role: ReplicationRole, names: Sequence[bytes], is_current: Callable[[], bool]
+    engine: Engine,
+    role: ReplicationRole,
+    names: Sequence[bytes],
+    is_current: Callable[[], bool],
+    heard_revisions: Mapping[bytes, int],
 ) -> bool:
-    """Give tables a role. Return False if it has ended meanwhile. Raises RegattaError."""
+    """Give tables a role. Return False if it has ended meanwhile. Raises RegattaError.
+
+    A promoted table continues above its entry in *heard_revisions*.
+    """
     for first in range(0, len(names), limits.reset_tables_together_max):
         pending = names[first : first + limits.reset_tables_together_max]
         while pending:
@@ -40,7 +47,12 @@ async def settle_tables(
             await engine.tables.refresh()
             if not is_current():
                 return False
-            done = await asyncio.gather(*(settle_table(engine, role, table) for table in tables))
+            done = await asyncio.gather(
+                *(
+                    settle_table(engine, role, table, heard_revisions.get(table.name, 0))
+                    for table in tables
+                )
+            )
             pending = [table.name for table, ok in zip(tables, done, strict=True) if not ok]
     return True
 
@@ -73,7 +85,9 @@ async def latest_states(engine: Engine, names: Sequence[bytes]) -> list[TableSta
             return [table for table in snapshot.groups() if table.name in wanted]
 
 
-async def settle_table(engine: Engine, role: ReplicationRole, table: TableState) -> bool:
+async def settle_table(
+    engine: Engine, role: ReplicationRole, table: TableState, heard_revision: int = 0
+) -> bool:
     """Give a table a role. Return False if the table must be read again for that."""
     tables, name = engine.tables, table.name
     replica = tables.intact.get(name) or tables.damaged.get(name)
@@ -86,7 +100,7 @@ async def settle_table(engine: Engine, role: ReplicationRole, table: TableState)
         if command := end_own_revisions(engine, role, table):
             await engine.change(replica, command)
             return False
-        for command in commands_for(engine, role, table):
+        for command in commands_for(engine, role, table, heard_revision):
             await engine.change(replica, command)
     except RegattaError as error:
         if isinstance(error, Aborted) or error.reason in DELETED:
@@ -112,11 +126,14 @@ def end_own_revisions(engine: Engine, role: ReplicationRole, table: TableState) 
     return command
 
 
-def commands_for(engine: Engine, role: ReplicationRole, table: TableState) -> list[Command]:
+def commands_for(
+    engine: Engine, role: ReplicationRole, table: TableState, heard_revision: int
+) -> list[Command]:
     """Return the commands that give a table a role."""
     upstream, origin = table.meta.upstream, role.generation.origin
     if role.leads:
-        return [] if upstream is None else start_writes(engine, role, table, upstream.revision)
+        floor = floor_of(engine, table, heard_revision)
+        return start_writes(engine, role, table, upstream.revision, floor) if upstream else []
     if upstream is None:
         if role.state is RoleState.REPLACED:
             command = upstream_command(Command.SET_UPSTREAM, replaced_by(origin, UNKNOWN_REVISION))
@@ -133,13 +150,13 @@ def commands_for(engine: Engine, role: ReplicationRole, table: TableState) -> li
 
 
 def start_writes(
-    engine: Engine, role: ReplicationRole, table: TableState, revision: int
+    engine: Engine, role: ReplicationRole, table: TableState, revision: int, floor: int
 ) -> list[Command]:
     """Return the commands that make a followed table accept writes after *revision*."""
     if role.cause is RoleCause.SWITCHOVER:
         command = Command(type=Command.TAKE_OVER)
     elif engine.has_table_meta:
-        command = Command(type=Command.PROMOTE, revision_floor=floor_of(engine, table))
+        command = Command(type=Command.PROMOTE, revision_floor=floor)
     else:
         return promotion_steps(table)
     command.previous_revision = revision
@@ -156,9 +173,13 @@ def has_changed_elsewhere(table: TableState) -> bool:
     return table.era.changed > hand_over.revision
 
 
-def floor_of(engine: Engine, table: TableState) -> int:
-    """Return the revision above which a followed table continues once it is promoted."""
-    block = max(log_base(newest_revision(table), 1), log_base(table.first_index, 0))
+def floor_of(engine: Engine, table: TableState, heard_revision: int) -> int:
+    """Return the revision above which a followed table continues once it is promoted.
+
+    The leader's *heard_revision* may be far ahead, after a restore or a promotion.
+    """
+    highest = max(newest_revision(table), heard_revision)
+    block = max(log_base(highest, 1), log_base(table.first_index, 0))
     # Adding the time separates the revisions of followers that are promoted in succession.
     return block + engine.time_ms()
 

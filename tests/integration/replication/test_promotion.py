@@ -2,6 +2,7 @@
 
 import subprocess
 from itertools import islice
+from pathlib import Path
 
 import pytest
 
@@ -132,6 +133,23 @@ def test_old_leader_continues_above_the_revisions_of_its_lost_successor(site: Si
     assert keys_since(there, own, 1) == [b"new"]
     with pytest.raises(OutOfRange, match="are lost"):
         keys_since(there, lost, 1)
+
+
+def test_held_table_continues_above_a_restore_that_it_lacks(site: Site, tmp_path: Path) -> None:
+    core = site.node("core")
+    site.start(core, region := site.node("region", leaders=(core,)))
+    there, here = site.client(core), site.client(region)
+    there.table("table").put("key", "1")
+    wait_until_equal(there, here, "table")
+    here.hold("table")
+    there.backup(tmp_path / "backup")
+    there.restore(tmp_path / "backup")
+    lost = there.table("table").put("lost", "1").revision
+    wait_until(lambda: here.replication().tables[0].leader_revision >= lost, "the heartbeat")
+    core.kill_9()
+    promote(here)
+    assert here.table("table").put("new", "1").revision > lost
+    assert here.table("later").put("new", "1").revision > lost
 
 
 def test_old_leader_detects_promotion_steps_down_and_takes_over_again(site: Site) -> None:
