@@ -110,7 +110,9 @@ def play_on_daemons(player: Any, parts: tuple) -> Report:
     async def play() -> Report:
         machines = RealMachines(*parts)
         try:
-            return await player.play(machines)
+            if (report := await player.play(machines)).summary:
+                await machines.dump_stacks()
+            return report
         finally:
             machines.close()
 

@@ -8,7 +8,7 @@ from functools import cached_property, partial
 from typing import Any
 
 from regatta.pb import maintenance_pb2, regatta_pb2  # noqa: F401 - operations call their methods
-from tests.faults.system.daemons.launcher import die_with_parent
+from tests.faults.system.daemons.launcher import DUMP_STACKS, die_with_parent
 from tests.faults.system.daemons.network import Network
 from tests.faults.system.daemons.processes import Process
 from tests.faults.system.machines import CLIENTS, TOPIC, Exit, Machines, Port, Route
@@ -81,6 +81,12 @@ class RealMachines(Machines):
 
     async def produce(self, partition: int, key: bytes, value: bytes | None) -> None:
         self._broker.produce(TOPIC, [(key, value)], partition)
+
+    async def dump_stacks(self) -> None:
+        """Make each node write its stacks, which the trace shows at its exit."""
+        for node in self._nodes.values():
+            node.send_signal(DUMP_STACKS)
+        await asyncio.sleep(0.5)
 
     def close(self) -> None:
         for process in [*self._nodes.values(), *self._commands]:

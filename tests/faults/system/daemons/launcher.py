@@ -4,6 +4,7 @@ It also runs with the package `regatta` of a release, so it can only use what bo
 """
 
 import ctypes
+import faulthandler
 import json
 import logging
 import os
@@ -18,6 +19,8 @@ from functools import partial
 
 from regatta.base import limits
 from regatta.cli.processes.tree import PR_SET_PDEATHSIG, prctl
+
+DUMP_STACKS = signal.SIGPROF
 
 
 def die_with_parent(parent: int) -> None:
@@ -123,6 +126,7 @@ def instrument_node(reporter: Reporter) -> None:
 
 def main(parent: str, descriptor: str, new_limits: str, *arguments: str) -> None:
     die_with_parent(int(parent))
+    faulthandler.register(DUMP_STACKS)
     vars(limits).update(json.loads(new_limits))  # before the compiled modules read them
     reporter = Reporter(socket.socket(fileno=int(descriptor)))
     reporter.channel.set_inheritable(False)
