@@ -45,6 +45,8 @@ class Lag:
         # Each missing revision, with the last time at which the origin did not have it yet.
         self._missing: deque[tuple[int, float]] = deque()
         self._stopped_s: float | None = None
+        # The table's revision when the leader may have lost some; None until it is measured.
+        self._doubtful_revision: int | None = 0
 
     @property
     def as_of_s(self) -> float | None:
@@ -56,6 +58,7 @@ class Lag:
         """Record a revision that the origin reached after *before_s*."""
         if revision and not 0 < self.leader_revision <= revision:  # it may have lost revisions
             self._missing = deque((min(mark, revision), at_s) for mark, at_s in self._missing)
+            self._doubtful_revision = None
         self.leader_revision = revision
         missing = self._missing
         missing.append((revision, before_s))
@@ -65,7 +68,13 @@ class Lag:
             del missing[at]
 
     def have(self, revision: int, now_s: float, *, is_stopped: bool) -> None:
-        """Record the table's revision. The lag of a stopped table grows from then on."""
+        """Record the table's revision. The lag of a stopped table grows from then on.
+
+        So does that of a table that may have lost writes, until the leader has reached them.
+        """
+        doubtful = revision if self._doubtful_revision is None else self._doubtful_revision
+        self._doubtful_revision = doubtful if self.leader_revision < doubtful <= revision else 0
+        is_stopped |= bool(self._doubtful_revision)
         if is_stopped and self._stopped_s is None:
             self._stopped_s = now_s if (as_of_s := self.as_of_s) is None else as_of_s
         elif not is_stopped and self._stopped_s is not None:

@@ -3,6 +3,7 @@
 import json
 import subprocess
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -21,6 +22,7 @@ from tests.integration.replication.clusters import (
     wait_until_equal,
     wait_until_followed,
 )
+from tests.integration.replication.directories import copy_directories, put_back
 
 pytestmark = pytest.mark.long
 
@@ -245,3 +247,31 @@ def test_swap_after_a_promotion_keeps_the_shared_history(site, retention_s):
     writes = [one for one in split.rewind(split.hub) if one["key"]]
     assert summary(writes) == [("deleted", "deleted", None)]
     wait_until_equal(split.here, split.there, "table")
+
+
+def test_lost_writes_below_a_rewound_relay_never_count_as_current(site, tmp_path):
+    hub = site.member("hub")
+    eu = site.member("eu", leaders=(hub,))
+    site.start(hub, eu, edge := site.member("edge", leaders=(eu,)))
+    there, here, below = map(site.client, (hub, eu, edge))
+    names = [f"table-{number}" for number in range(8)]
+    for name in names:
+        there.table(name).put("key", "shared")
+    there.backup(tmp_path / "backup")
+    copy_directories(hub, tmp_path / "copy")
+    site.client(hub).restore(tmp_path / "backup")
+    for name in names:
+        there.table(name).put("key", "lost")
+        wait_until_equal(there, below, name)
+    put_back(hub, tmp_path / "copy")
+    wait_until(lambda: all(one.has_diverged for one in here.replication().tables), "the relay")
+    rewound_s = time.monotonic()
+    for name in names:
+        here.rewind(name)
+
+    def has_noticed():
+        since_s, tables = time.monotonic() - rewound_s, below.replication().tables
+        assert all(one.has_diverged or one.lag_s >= since_s for one in tables), tables
+        return all(one.has_diverged for one in tables)
+
+    wait_until(has_noticed, "the edge")

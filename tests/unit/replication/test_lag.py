@@ -58,3 +58,16 @@ def test_times_are_rounded_down_in_a_stream_and_unknown_stays_unknown() -> None:
     assert absolute_s(relative_ms(100.0019, 100.0), 7.0) == 7.001
     assert absolute_s(relative_ms(99.9991, 100.0), 7.0) == 6.999
     assert absolute_s(relative_ms(UNKNOWN, 100.0), 7.0) == UNKNOWN
+
+
+def test_table_that_is_ahead_of_a_rewound_leader_lags_until_it_is_replaced():
+    lag = Lag()
+    lag.hear(9, 1.0)
+    lag.have(9, 2.0, is_stopped=False)
+    lag.hear(5, 3.0)
+    for now_s in 4.0, 5.0:
+        lag.have(9, now_s, is_stopped=False)
+        assert lag.as_of_s <= 4.0
+    lag.have(5, 6.0, is_stopped=False)
+    lag.have(6, 7.0, is_stopped=False)  # entries may arrive before their heartbeat
+    assert lag.as_of_s is None
