@@ -18,6 +18,7 @@ from regatta.pb.regatta_pb2 import HistoryChange
 from regatta.storage import ReadSnapshot
 from regatta.storage._history_reads import era_before, era_from, history_usage, revision_at
 from regatta.storage.eras import EndedEra, Era
+from regatta.tables.history.epochs import block_of
 from regatta.tables.history.revisions import newest_revision, readable
 
 clock_error_ms_max = 60_000  # a later time than the present is accepted by this much
@@ -123,6 +124,7 @@ class Timeline:
                 f"revision {revision} is in the future: the table's revision is {self.newest}",
                 reason=Reason.FUTURE_REVISION,
             )
+        self._check_not_lost(revision)
         if self.current is not None and revision >= self.current.era.floor:
             return View.of(revision, self.current.table_id, self.current.era)
         ended = era_from(self.snapshot, self.name, revision, or_detached=True)
@@ -200,6 +202,19 @@ class Timeline:
                 f"{TABLE_NOT_FOUND}: it was deleted, and only an earlier state is kept: run "
                 "`regatta tables create` before rolling back to it",
                 reason=Reason.TABLE_NOT_FOUND,
+            )
+
+    def _check_not_lost(self, revision: int) -> None:
+        gap = self.current and self.current.meta.promotion
+        if (
+            gap
+            and gap.revision < revision < gap.floor
+            and block_of(gap.revision) < block_of(gap.floor)
+        ):
+            raise OutOfRange(
+                f"revision {revision} was skipped by a promotion or a recovery: the table has no "
+                f"writes between revisions {gap.revision} and {gap.floor}, so use one of those",
+                reason=Reason.DIVERGED,
             )
 
     def _check_has_passed(self, time_ms: int) -> None:

@@ -133,6 +133,9 @@ def test_old_leader_continues_above_the_revisions_of_its_lost_successor(site: Si
     assert keys_since(there, own, 1) == [b"new"]
     with pytest.raises(OutOfRange, match="are lost"):
         keys_since(there, lost, 1)
+    with pytest.raises(OutOfRange, match="was skipped by a promotion"):
+        there.table("table").get("lost", at=lost)
+    assert there.table("table").exists("own", at=own)
 
 
 def test_held_table_continues_above_a_restore_that_it_lacks(site: Site, tmp_path: Path) -> None:
