@@ -98,6 +98,7 @@ class Process(asyncio.BaseEventLoop):
         self.readers: dict[int, Callable[[], None]] = {}  # only eventfds
         self.stdout = io.TextIOWrapper(io.BytesIO(), "utf-8", write_through=True)
         self.stderr = io.TextIOWrapper(io.BytesIO(), "utf-8", write_through=True)
+        self._resume_count = 0
         self._tasks: set[asyncio.Task] = set()
 
     def kill(self) -> None:
@@ -107,7 +108,7 @@ class Process(asyncio.BaseEventLoop):
 
     def resume(self) -> None:
         if not self.is_dead:
-            self.is_paused = False
+            self.is_paused, self._resume_count = False, self._resume_count + 1
             self.scheduler.ready.extend(self.postponed)
             self.postponed.clear()
 
@@ -146,10 +147,12 @@ class Process(asyncio.BaseEventLoop):
     def _end_task(self, task: asyncio.Task) -> None:
         self._tasks.discard(task)
         if task._log_traceback:  # without the garbage collector, asyncio may never report it
-            self.call_later(5.0, self._check_retrieved, task)
+            self.call_later(5.0, self._check_retrieved, task, self._resume_count)
 
-    def _check_retrieved(self, task: asyncio.Task) -> None:
-        if task._log_traceback:
+    def _check_retrieved(self, task: asyncio.Task, resume_count: int) -> None:
+        if resume_count != self._resume_count:  # a paused process could not retrieve it
+            self._end_task(task)
+        elif task._log_traceback:
             self.crash("a task has failed", task.exception())
 
     def default_exception_handler(self, context: dict[str, Any]) -> None:
