@@ -84,7 +84,8 @@ def test_snapshots_keep_a_table_hidden_and_other_nodes_can_undelete_it(tmp_path:
         nodes[0].channel() as channel,
     ):
         lagging.table("table").put("old", "1")
-        lagging.tables.delete("table")
+        client.tables.delete("table")  # a node that misses the table's last entry cannot undelete
+        wait_until(lambda: not lagging.tables.list(), "the deletion")
         nodes[2].stop()
         restore = channel.stream_unary(METHOD, RestoreMessage.SerializeToString)
         stalled = restore.future(iter(requests.get, None))

@@ -173,7 +173,12 @@ def test_oldest_retained_revision_can_be_watched_in_full(forgetful: Daemon) -> N
             ):
                 if watch.first_error() != ("", ""):
                     return False
-                assert watch.changes(written[-1][0]) == [one for one in written if one[0] >= first]
+                try:
+                    changes = watch.changes(written[-1][0])
+                except grpc.RpcError:
+                    assert first_known(channel, table) > first
+                    return False
+                assert changes == [one for one in written if one[0] >= first]
                 assert late.end()[0] == "OUT_OF_RANGE"
             return True
 
