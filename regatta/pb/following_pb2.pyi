@@ -130,18 +130,20 @@ class FollowResponse(_message.Message):
         is_empty: bool
         def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., is_deleted: _Optional[bool] = ..., promoted_revision: _Optional[int] = ..., history_retention_ms: _Optional[int] = ..., as_of_ms: _Optional[int] = ..., problem: _Optional[str] = ..., delay_ms: _Optional[int] = ..., quota_bytes: _Optional[int] = ..., quota_keys: _Optional[int] = ..., oldest_revision: _Optional[int] = ..., is_empty: _Optional[bool] = ...) -> None: ...
     class Batch(_message.Message):
-        __slots__ = ("table", "previous", "revision", "checksum", "entries")
+        __slots__ = ("table", "previous", "revision", "checksum", "entries", "origin")
         TABLE_FIELD_NUMBER: _ClassVar[int]
         PREVIOUS_FIELD_NUMBER: _ClassVar[int]
         REVISION_FIELD_NUMBER: _ClassVar[int]
         CHECKSUM_FIELD_NUMBER: _ClassVar[int]
         ENTRIES_FIELD_NUMBER: _ClassVar[int]
+        ORIGIN_FIELD_NUMBER: _ClassVar[int]
         table: bytes
         previous: int
         revision: int
         checksum: int
         entries: bytes
-        def __init__(self, table: _Optional[bytes] = ..., previous: _Optional[int] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., entries: _Optional[bytes] = ...) -> None: ...
+        origin: bytes
+        def __init__(self, table: _Optional[bytes] = ..., previous: _Optional[int] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., entries: _Optional[bytes] = ..., origin: _Optional[bytes] = ...) -> None: ...
     class End(_message.Message):
         __slots__ = ("table", "has_diverged", "reason")
         TABLE_FIELD_NUMBER: _ClassVar[int]

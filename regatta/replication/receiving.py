@@ -216,7 +216,7 @@ class Receiver:
                     self._logged.clear()
                 for batch in response.batches:
                     if table := follower.tables.get(batch.table):
-                        table.apply(batch, self._cluster_of(table), self._proposals)
+                        table.apply(batch, self._cluster_of(table, batch), self._proposals)
                 if response.HasField("as_of_ms"):
                     note_beat(follower, response, begun_s)
                 if response.undo_points:
@@ -227,11 +227,13 @@ class Receiver:
                         follower.lagging.add(table)
                 await self._proposals.wait()
 
-    def _cluster_of(self, table: FollowedTable) -> bytes:
+    def _cluster_of(self, table: FollowedTable, batch: FollowResponse.Batch) -> bytes:
         """Return the ID of the cluster that a table's next batch is known to come from.
 
         After a promotion, a relay may still send writes that only the replaced leader had.
         """
-        if table.upstream is None or self._follower.leader_as_of(table) > UNKNOWN:
-            return self._follower.path[0]
+        origin = self._follower.path[0]
+        is_confirmed = batch.origin == origin or self._follower.leader_as_of(table) > UNKNOWN
+        if table.upstream is None or is_confirmed:
+            return origin
         return table.upstream.cluster

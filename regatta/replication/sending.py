@@ -289,8 +289,10 @@ class ChangeStream:
         batches = wanted.cursor.read(snapshot, offer.table, offer.replica.done, until_ms=until_ms)
         if not self._knows_added_ttls:
             batches = [one._replace(entries=without_added_ttls(one.entries)) for one in batches]
+        upstream = offer.table.meta.upstream
+        origin = upstream.cluster if upstream and not pending else b""
         for batch in batches:
-            response.batches.add(table=name, **batch._asdict())
+            response.batches.add(table=name, origin=origin, **batch._asdict())
         if wanted.cursor.withheld_ms:
             self._withheld[name] = wanted.cursor.withheld_ms
         elif wanted.cursor.index < offer.replica.done:
