@@ -122,7 +122,9 @@ class Location:
         )
         unsaved = [Options()] * bool(self._world.setup.release)
         options = [one.state.options for one in found] + unsaved
-        return Point(self, chain, revision, taken_ms, found[-1].version, options)
+        # A cluster that goes back to a copy of its directories may use the revision again.
+        taken = [one for one in found if one.version.time_ms <= taken_ms] or found
+        return Point(self, chain, revision, taken_ms, taken[-1].version, options)
 
     def _note_removals(self, cluster: str, keep: int) -> None:
         """A chain may only give way to *keep* newer backups or chains of the same cluster."""
