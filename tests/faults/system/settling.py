@@ -148,6 +148,9 @@ def check_nothing_lost(world: World) -> None:
     saved = saved_values(world)
     for table, versions in world.ledger.versions.items():
         head = world.ledger.head(world.cluster("leader", table).name, table).version
+        newest = world.ledger.newest.get(table, head)
+        if not (head.parent or newest.state.exists):  # it has removed its copy of a deleted table
+            head = newest
         kept, remaining = set(head.lineage()), [one for one in versions if not one.is_forfeited]
         parents = {one.parent for one in remaining}
         # A recovery applies entries again, and continues from its own versions of them.
