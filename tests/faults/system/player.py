@@ -11,7 +11,14 @@ from tests.faults.system.invariants import Invariant, Violation
 from tests.faults.system.machines import TOPIC, Machines
 from tests.faults.system.operations import OPERATIONS
 from tests.faults.system.operations.members import repair_members
-from tests.faults.system.operations.registry import ANYWHERE, FOLLOWER, Actor, Place, keys_in
+from tests.faults.system.operations.registry import (
+    ANYWHERE,
+    FOLLOWER,
+    KEY_SPAN,
+    Actor,
+    Place,
+    keys_in,
+)
 from tests.faults.system.operations.writes import produce
 from tests.faults.system.reports import Report
 from tests.faults.system.script import SETTLE, Script, Step, Value
@@ -42,14 +49,15 @@ def check_script(script: Script) -> None:
         if name in OPERATIONS and (needs := OPERATIONS[name].needs) and not script.setup.get(needs):
             raise ValueError(f"{name} needs {needs} in the setup")
         for key, value in arguments.items():
-            if not is_valid(key, value, known[name][key]):
+            usual = OPERATIONS[name].choices.get(key, ()) if name in OPERATIONS else ()
+            if not (value in usual or is_valid(key, value, known[name][key])):
                 raise ValueError(f"{name} cannot have {key}={value}")
 
 
 def is_valid(key: str, value: Value, default: object) -> bool:
     if isinstance(default, int | float):
         return not isinstance(value, str)
-    if key == "keys":
+    if default in KEY_SPAN:
         return bool(keys_in(str(value)))
     return key != "at" or value in (*ANYWHERE, *FOLLOWER)
 
