@@ -2,7 +2,8 @@
 
 import asyncio
 from contextlib import suppress
-from itertools import groupby, product, starmap
+from dataclasses import replace
+from itertools import cycle, groupby, product, starmap
 
 from regatta_client import AsyncClient, NoConnection, NotFound, RegattaError, Snapshot
 from tests.faults.system.invariants import Invariant
@@ -253,24 +254,27 @@ async def mirror(place, prefix, roams):
     await place.world.part(Readers).add(reader, follow)
 
 
-@etcd.etcd_operation(prefix=PREFIX)
-async def etcd_watch(place, prefix):
-    """List and watch as Kubernetes does: resume after an error, and list again if compacted."""
+@etcd.etcd_operation(prefix=PREFIX, roams=RARELY)
+async def etcd_watch(place, prefix, roams):
+    """List and watch as Kubernetes does: resume after an error, and list again if compacted.
+
+    If it *roams*, it resumes in the next cluster, also after each response with events.
+    """
     reader, keys = Reader(place, "an etcd watch", prefix), etcd.range_of(prefix.encode())
     revision, lost_disks = 0, 0
+    clusters = cycle(place.world.clusters.values() if roams else [place.cluster])
 
     async def follow():
         nonlocal revision, lost_disks
+        address = etcd.address(replace(place, cluster=next(clusters)))
         if not revision or lost_disks != place.world.ledger.lost_disk_count:
             lost_disks, revision = place.world.ledger.lost_disk_count, 0
-            listed = await rpc.call(
-                etcd.address(place), f"{etcd.KV}/Range", serializable=True, **keys
-            )
+            listed = await rpc.call(address, f"{etcd.KV}/Range", serializable=True, **keys)
             reader.start_over({one.key: one.value for one in listed.kvs})
             reader.reach(revision := listed.header.revision)
         request = {"start_revision": revision + 1, **keys}
         async with rpc.calling(
-            etcd.address(place), "etcdserverpb.Watch/Watch", None, create_request=request
+            address, "etcdserverpb.Watch/Watch", None, create_request=request
         ) as responses:
             async for response in responses:
                 is_ahead = response.created and response.header.revision < revision
@@ -282,5 +286,7 @@ async def etcd_watch(place, prefix):
                     for event in events:
                         reader.apply(event.kv.key, None if event.type else event.kv.value)
                     reader.reach(revision)
+                if roams and response.events:
+                    return
 
     await place.world.part(Readers).add(reader, follow)
