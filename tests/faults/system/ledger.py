@@ -104,6 +104,12 @@ class Ledger:
     def head(self, cluster: str, table: str) -> Entry:
         return next(reversed(self.logs[cluster].get(table, {}).values()), NO_ENTRY)
 
+    def last_version(self, cluster: str, table: str) -> Version:
+        """Return a cluster's version of a table; its deletion if only a copy was removed here."""
+        head = self.head(cluster, table).version
+        newest = self.newest.get(table, head)
+        return head if head.parent or newest.state.exists else newest
+
     def at(self, table: str, revision: int) -> list[Version]:
         """Return the versions that were current at a revision: one for each line of history."""
         versions = self.versions[table]
@@ -214,7 +220,10 @@ class Ledger:
 
     def _new_version(self, cluster: str, head: Entry, sighting: Sighting) -> Version:
         table, before, state = sighting.table, head.state, sighting.state
-        version = Version(cluster, state, head.version, sighting.time_ms)
+        parent = self.last_version(cluster, table)
+        if state.revision < parent.before.revision:  # a lost disk has made the table start over
+            parent = head.version
+        version = Version(cluster, state, parent, sighting.time_ms)
         self.versions[table].append(version)
         is_change = before[:3] != state[:3] or (before.offsets != state.offsets and state.offsets)
         if (is_change or before.is_followed) and not self._is_local(cluster, table):

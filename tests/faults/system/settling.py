@@ -46,14 +46,7 @@ async def settle(world: World) -> None:
     ledger.forks.clear()
     ledger.replaying.clear()
     ledger.dropped.clear()
-    ledger.newest = {table: last_version(world, world.leader, table) for table in world.tables}
-
-
-def last_version(world: World, leader: Cluster, table: str) -> Version:
-    """Return a leader's version of a table; its deletion if the leader has only removed a copy."""
-    head = world.ledger.head(leader.name, table).version
-    newest = world.ledger.newest.get(table, head)
-    return head if head.parent or newest.state.exists else newest
+    ledger.newest = {table: ledger.last_version(world.leader.name, table) for table in world.tables}
 
 
 async def write_probe(world: World, cluster: Cluster) -> None:
@@ -154,7 +147,7 @@ def check_nothing_lost(world: World) -> None:
     """The last values of each abandoned line of history must be in a saved file."""
     saved = saved_values(world)
     for table, versions in world.ledger.versions.items():
-        head = last_version(world, world.cluster("leader", table), table)
+        head = world.ledger.last_version(world.cluster("leader", table).name, table)
         kept, remaining = set(head.lineage()), [one for one in versions if not one.is_forfeited]
         parents = {one.parent for one in remaining}
         # A recovery applies entries again, and continues from its own versions of them.
