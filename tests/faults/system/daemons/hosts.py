@@ -82,11 +82,11 @@ class RealMachines(Machines):
     async def produce(self, partition: int, key: bytes, value: bytes | None) -> None:
         self._broker.produce(TOPIC, [(key, value)], partition)
 
-    async def dump_stacks(self) -> None:
-        """Make each node write its stacks, which the trace shows at its exit."""
-        for node in self._nodes.values():
+    def dump_stacks(self) -> None:
+        """Make each node exit with its stacks, which the trace shows."""
+        for node in list(self._nodes.values()):
+            node.send_signal(signal.SIGCONT)
             node.send_signal(DUMP_STACKS)
-        await asyncio.sleep(0.5)
 
     def close(self) -> None:
         for process in [*self._nodes.values(), *self._commands]:

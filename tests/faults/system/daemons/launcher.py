@@ -20,7 +20,7 @@ from functools import partial
 from regatta.base import limits
 from regatta.cli.processes.tree import PR_SET_PDEATHSIG, prctl
 
-DUMP_STACKS = signal.SIGPROF
+DUMP_STACKS = signal.SIGPROF  # also ends the process
 
 
 def die_with_parent(parent: int) -> None:
@@ -126,7 +126,7 @@ def instrument_node(reporter: Reporter) -> None:
 
 def main(parent: str, descriptor: str, new_limits: str, *arguments: str) -> None:
     die_with_parent(int(parent))
-    faulthandler.register(DUMP_STACKS)
+    faulthandler.register(DUMP_STACKS, chain=True)
     vars(limits).update(json.loads(new_limits))  # before the compiled modules read them
     reporter = Reporter(socket.socket(fileno=int(descriptor)))
     reporter.channel.set_inheritable(False)

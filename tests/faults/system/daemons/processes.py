@@ -15,6 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from tests.faults.system.daemons.launcher import DUMP_STACKS
 from tests.faults.system.machines import Exit, Machines
 
 ROOT = Path(__file__).parents[4]
@@ -64,9 +65,9 @@ class Process:
         self._loop.add_reader(self._channel, self.receive)
 
     def send_signal(self, number: int) -> None:
-        """After SIGKILL, the process has ended and all its messages are delivered."""
+        """After a fatal signal, the process has ended and all its messages are delivered."""
         self._child.send_signal(number)
-        if number == signal.SIGKILL:
+        if number in (signal.SIGKILL, DUMP_STACKS):
             self._child.wait()
             self.receive()
 
