@@ -220,7 +220,8 @@ def manual_remedies(survey: Survey):
         return
     heads = (world.ledger.head(one, table) for one in world.clusters for table in world.tables)
     if leader is None and not any(one.state.exists and one.state.is_followed for one in heads):
-        yield start_over, Place(world, world.clusters["hub"], 0, "")  # nothing can be promoted
+        world.leader = world.clusters["hub"]  # nothing can be promoted
+        yield rebuild, Place(world, world.leader, 0, "")
     if leader is None or "`regatta replication promote`" in survey.complaints(leader):
         for cluster in [leader] if leader else [world.leader, *survey.statuses]:
             yield promote, Place(world, cluster, 0, "")
@@ -263,14 +264,9 @@ async def follow_leader(place: Place) -> None:
 
 
 async def rebuild(place: Place) -> None:
-    place.cluster.leader_urls = place.world.leader.urls
-    await disasters.lose_volume(place)
-    await repair_members(place.world, place.cluster)
-
-
-async def start_over(place: Place) -> None:
-    """Make a cluster lead from empty directories."""
-    place.cluster.leader_urls, place.world.leader = [], place.cluster
+    """Start a cluster from empty directories, as the leader or as its follower."""
+    leader = place.world.leader
+    place.cluster.leader_urls = [] if place.cluster is leader else leader.urls
     await disasters.lose_volume(place)
     await repair_members(place.world, place.cluster)
 
