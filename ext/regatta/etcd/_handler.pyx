@@ -34,7 +34,7 @@ from regatta.etcd._requests cimport Permit, WriteShape, identify, is_plain_range
 from regatta.storage._batch_reader cimport BatchReader
 from regatta.storage._etcd_range cimport ETCD_KVS_FIELD, etcd_range_begin, etcd_range_end, etcd_range_step
 from regatta.storage._lmdb_h cimport MDB_cursor
-from regatta.storage._names cimport Named
+from regatta.storage._names cimport Named, is_in_era
 from regatta.storage._scan cimport Scan, Work, scan_end, scan_look_back
 from regatta.storage._undo cimport Past
 from regatta.tables.kv._permissions cimport Access, Rights
@@ -350,7 +350,7 @@ cdef class EtcdHandler(NativeHandler):
         cdef MDB_cursor *cursor = NULL
         cdef Scan scan
         cdef int code
-        if (not table.key_space.compacted <= revision <= changed or 0 < past.revision < table.floor
+        if (not table.key_space.compacted <= revision <= changed or (past.revision and not is_in_era(table, past.revision))
                 or self.view.pairs(&cursor) != 0 or self.append_header(out, changed) < 0):
             return False
         etcd_range_begin(&scan, request, table.table_id, cursor)

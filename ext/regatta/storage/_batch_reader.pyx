@@ -106,9 +106,8 @@ cdef class BatchReader:
         if code != 0:
             return CATALOGUE_DAMAGED if code == MDB_NOTFOUND else code
         found.transaction, found.revision = self.transaction, group_revision(&group)
-        # Reads before a promotion take the slow path, which rejects the revisions that it has skipped.
-        found.floor = max(group.local.era.floor, group.meta.promotion.floor)
-        found.changed = group.local.era.changed
+        found.floor, found.changed = group.local.era.floor, group.local.era.changed
+        found.promotion = group.meta.promotion
         found.key_space, found.is_followed = group.meta.key_space, group.meta.role == ROLE_FOLLOWED
         return 0
 

@@ -7,7 +7,7 @@ from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint64_t
 from libc.string cimport memcmp
 
-from regatta.base.wire._table_meta cimport KeySpace
+from regatta.base.wire._table_meta cimport KeySpace, Promotion
 from regatta.storage._catalogue cimport Group
 
 cdef extern from *:
@@ -84,10 +84,15 @@ cdef struct Named:              # one table
     uint64_t revision
     uint64_t floor              # as in the table's Era
     uint64_t changed
+    Promotion promotion
     KeySpace key_space
     bint is_followed
     size_t name_size
     # The name follows.
+
+cdef inline bint is_in_era(const Named *table, uint64_t revision) noexcept nogil:
+    """Return whether a revision belongs to the present era, and no promotion has skipped it."""
+    return table.floor <= revision <= table.revision and not table.promotion.revision < revision < table.promotion.floor
 
 cdef struct Names:              # when empty, all zeroes except for the key
     uint64_t[2] key             # random

@@ -28,7 +28,7 @@ from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
 from regatta.storage._lookup cimport (
     LOOKUP_STEPS, Lookup, lookup_advance, lookup_begin, lookup_finish,
 )
-from regatta.storage._names cimport Named
+from regatta.storage._names cimport Named, is_in_era
 from regatta.storage._record cimport STORED_KEY_MAX, TABLE_ID_SIZE, Record, record_open, stored_key
 from regatta.storage._scan cimport (
     SCAN_END, Query, Scan, Work, passes, scan_begin, scan_end, scan_look_back, scan_step,
@@ -260,7 +260,7 @@ cdef class ReadHandler(NativeHandler):
         if code != 0:
             return FALLBACK
         if request.revision:
-            if not table.floor <= request.revision <= table.revision:
+            if not is_in_era(table, request.revision):
                 return FALLBACK     # the router looks in former tables, or waits
         elif request.linearizable and self.may_lag(table.id):
             if self.confirm is None or iterates or request.query.range_end.size or reply.timeout_ns == 0:
