@@ -112,7 +112,8 @@ class Restore:
                 now_s = clock.monotonic()
                 until_s = min(until_s, now_s + patience_s)
                 if now_s >= until_s:
-                    error.remedy = error.remedy or GIVEN_UP
+                    if position >= 0:  # an upload has begun
+                        error.remedy = error.remedy or GIVEN_UP
                     raise
                 self._listener.note(f"{name}: {error.text}; retrying")
                 clock.sleep(retry_s)
