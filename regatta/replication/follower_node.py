@@ -59,7 +59,6 @@ class Follower:
         self.heard_generation = Generation()
         self.heard_s = UNKNOWN  # when the revisions that the leader reported were current
         self.origin_offset_s: float | None = None  # the origin's time minus the monotonic clock
-        self.newest_revision = 0  # among all tables of the leader
 
         self.problem = NO_RESPONSE  # empty while connected
         self.has_lost_leader = False  # a connection has failed, and not because of a hand-over

@@ -92,7 +92,6 @@ def note_listed(
     if not table.lag.leader_revision:
         follower.has_work.set()
     if listed.revision != table.lag.leader_revision or not listed.revision:
-        follower.newest_revision = max(follower.newest_revision, listed.revision)
         heard = follower.roles.heard_revisions
         heard[listed.name] = max(heard.get(listed.name, 0), listed.revision)
         table.hear(listed.revision, before_s)

@@ -59,7 +59,7 @@ async def promote(engine: Engine, follower: Follower, *, force: bool) -> dict[by
         known = followed if role.leads else role.origin_given(followed)
         origin = follower.origin if replaces(follower.origin, known) else known
         if upstreams and engine.peers.all_have(REVISION_FLOORS):  # for the leader's other tables
-            heard = max(roles.heard_revisions.values(), default=0)
+            heard = roles.highest_heard_revision
             floors = [floor_of(engine, table, heard) for table in tables if table.meta.upstream]
             await raise_new_tables(engine, max(floors))
         await begin_epoch(roles, origin)

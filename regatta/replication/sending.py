@@ -155,7 +155,9 @@ class ChangeStream:
                         options = offer.table.meta.options
                         told.history_retention_ms, told.quota_bytes, told.quota_keys = options
                         told.oldest_revision = offers.oldest_revision(snapshot, name)
-                    self._add_shortfall(told, offer)
+                    if is_doubtful := self._may_have_lost_writes(name, offer):
+                        self._due[name] = None  # checks all such tables with each heartbeat
+                    self._add_shortfall(told, is_doubtful=is_doubtful)
                     if response.path and offer:
                         told.promoted_revision = self._offers.promoted_revision(snapshot, offer)
                         told.is_empty = not offer.table.key_count
@@ -180,12 +182,16 @@ class ChangeStream:
             if self._offers.shortfall(name) != self._shortfalls.get(name):
                 self._changed.add(name)
 
-    def _add_shortfall(self, told: FollowResponse.Table, offer: Offer | None) -> None:
-        name = told.name
-        shortfall, wanted = self._offers.shortfall(name), self.wanted.get(name)
-        if offer and wanted and wanted.is_ahead_of(offer) and not self._offers.is_origin(name):
-            shortfall = shortfall._replace(as_of_s=UNKNOWN)  # the follower may have lost writes
-            self._due[name] = None  # checks all such tables together, with each heartbeat
+    def _may_have_lost_writes(self, name: bytes, offer: Offer | None) -> bool:
+        """Return whether the follower is ahead of this relay, which may have been rewound."""
+        wanted = self.wanted.get(name)
+        is_ahead = offer is not None and wanted is not None and wanted.is_ahead_of(offer)
+        return is_ahead and not self._offers.is_origin(name)
+
+    def _add_shortfall(self, told: FollowResponse.Table, *, is_doubtful: bool) -> None:
+        shortfall = self._offers.shortfall(told.name)
+        if is_doubtful:
+            shortfall = shortfall._replace(as_of_s=UNKNOWN)
         told.problem, told.delay_ms = shortfall.problem, round(shortfall.delay_s * 1000)
         if shortfall.as_of_s < math.inf:
             told.as_of_ms = relative_ms(shortfall.as_of_s, self._begun_s)

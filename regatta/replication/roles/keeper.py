@@ -42,6 +42,11 @@ class RoleKeeper(WritePolicy):
         engine.tables.set_policy(self)
         self._task = asyncio.create_task(self._run())
 
+    @property
+    def highest_heard_revision(self) -> int:
+        """The highest revision that a leader has reported for any table."""
+        return max(self.heard_revisions.values(), default=0)
+
     async def close(self) -> None:
         """Stop. Another node, or this one after its restart, completes a change of role."""
         self._task.cancel()

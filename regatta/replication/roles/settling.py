@@ -86,7 +86,7 @@ async def latest_states(engine: Engine, names: Sequence[bytes]) -> list[TableSta
 
 
 async def settle_table(
-    engine: Engine, role: ReplicationRole, table: TableState, heard_revision: int = 0
+    engine: Engine, role: ReplicationRole, table: TableState, heard_revision: int
 ) -> bool:
     """Give a table a role. Return False if the table must be read again for that."""
     tables, name = engine.tables, table.name
@@ -132,8 +132,7 @@ def commands_for(
     """Return the commands that give a table a role."""
     upstream, origin = table.meta.upstream, role.generation.origin
     if role.leads:
-        floor = floor_of(engine, table, heard_revision)
-        return start_writes(engine, role, table, upstream.revision, floor) if upstream else []
+        return start_writes(engine, role, table, upstream, heard_revision) if upstream else []
     if upstream is None:
         if role.state is RoleState.REPLACED:
             command = upstream_command(Command.SET_UPSTREAM, replaced_by(origin, UNKNOWN_REVISION))
@@ -150,16 +149,22 @@ def commands_for(
 
 
 def start_writes(
-    engine: Engine, role: ReplicationRole, table: TableState, revision: int, floor: int
+    engine: Engine,
+    role: ReplicationRole,
+    table: TableState,
+    upstream: Upstream,
+    heard_revision: int,
 ) -> list[Command]:
-    """Return the commands that make a followed table accept writes after *revision*."""
+    """Return the commands that make a followed table accept writes."""
     if role.cause is RoleCause.SWITCHOVER:
         command = Command(type=Command.TAKE_OVER)
     elif engine.has_table_meta:
-        command = Command(type=Command.PROMOTE, revision_floor=floor)
+        command = Command(
+            type=Command.PROMOTE, revision_floor=floor_of(engine, table, heard_revision)
+        )
     else:
         return promotion_steps(table)
-    command.previous_revision = revision
+    command.previous_revision = upstream.revision
     # Another cluster may have read only part of the topic again, and left older values behind.
     command.drops_positions = has_changed_elsewhere(table) and engine.peers.all_have(ROLE_STATES)
     return [command]

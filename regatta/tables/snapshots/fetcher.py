@@ -189,11 +189,7 @@ class Fetcher:
         failed_count, pause_s = 0, retry_s
         while not self._is_futile(replica):
             source = source_for(replica, self._driver.other_nodes, failed_count)
-            try:
-                async with asyncio.timeout_at(deadline_s):
-                    answer = await self._next_piece(replica, source, progress)
-            except TimeoutError:
-                break
+            answer = await self._next_piece(replica, source, progress, deadline_s)
             if answer is not None and replica.id != META_GROUP:
                 added = await self._add(replica, answer)
                 progress = added or CopyProgress()
@@ -220,11 +216,7 @@ class Fetcher:
         """Fetch the whole staged table as of *index*. Returns None if that fails."""
         progress: CopyProgress | None = CopyProgress(index, is_staged=True)
         while progress and not self._is_futile(replica):
-            try:
-                async with asyncio.timeout_at(deadline_s):
-                    answer = await self._next_piece(replica, source, progress)
-            except TimeoutError:
-                break
+            answer = await self._next_piece(replica, source, progress, deadline_s)
             if answer is None:
                 break
             progress = await self._add(replica, answer, is_staged=True)
@@ -254,9 +246,17 @@ class Fetcher:
         return CopyProgress()
 
     async def _next_piece(
+        self, replica: Replica, source: int, progress: CopyProgress, deadline_s: float | None
+    ) -> PieceAnswer | None:
+        """Return the chunk after *progress*, or None if the node cannot send it in time."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout_at(deadline_s):
+                return await self._request_piece(replica, source, progress)
+        return None
+
+    async def _request_piece(
         self, replica: Replica, source: int, progress: CopyProgress
     ) -> PieceAnswer | None:
-        """Return the chunk after *progress*, or None if the node cannot send it now."""
         request = PieceRequest(
             group=replica.id,
             table=self._name_of(replica.id),

@@ -19,7 +19,7 @@ def test_table_that_is_being_deleted_is_read_again(tmp_path):
         await engine.change(replica, Command(type=Command.CLOSE_TABLE))
         generation = Generation(origin=b"o" * 16, number=1)
         role = ReplicationRole(RoleState.HANDING_OVER, RoleCause.SWITCHOVER, b"i" * 16, generation)
-        assert not await settle_table(engine, role, table)
+        assert not await settle_table(engine, role, table, 0)
         assert await settle_tables(engine, role, [TABLE], lambda: True, {})
         assert not engine.tables.has(TABLE)
         await nodes.close()
