@@ -101,7 +101,8 @@ class Selection:
         elif self._covers(chain):
             earlier = [one for one in lineage if one.state.revision <= self._revision]
             taken_ms = [one.taken_ms for one in chain.points if one.revision <= self._revision]
-            written_ms = next(filter(None, map(asked_ms, earlier)))
+            writes = [one for one in earlier if one.state[:2] != one.before[:2]]  # not of options
+            written_ms = next(filter(None, map(asked_ms, writes)))
             yield earlier[0], (written_ms, max(earlier[0].time_ms, *taken_ms))
 
     def effect(self, change: model.Change) -> bool:
