@@ -143,6 +143,10 @@ def is_repeated(version: Version, versions: list[Version]) -> bool:
     return any(one.state[:4] == version.state[:4] for one in later)
 
 
+def last_change(version: Version) -> Version:
+    return next((one for one in version.lineage() if one.causes), version)
+
+
 def check_nothing_lost(world: World) -> None:
     """The last values of each abandoned line of history must be in a saved file."""
     saved = saved_values(world)
@@ -152,6 +156,9 @@ def check_nothing_lost(world: World) -> None:
         parents = {one.parent for one in remaining}
         # A recovery applies entries again, and continues from its own versions of them.
         parents |= {one for one in remaining if one not in parents and is_repeated(one, versions)}
+        # A table that has only changed its role has no values but those of the line that continues.
+        continued = {last_change(one.parent) for one in remaining if one.causes}
+        parents |= {one for one in remaining if last_change(one) in continued}
         survivors = saved[table] | {pair for one in kept for pair in one.state.values().items()}
         for tip in (one for one in remaining if one not in kept and one not in parents):
             missing = tip.state.values().items() - survivors
