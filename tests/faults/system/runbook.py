@@ -6,6 +6,7 @@ Unless a promotion or a lost disk has forked the history, the clusters must heal
 import asyncio
 import random
 from collections import defaultdict
+from collections.abc import Callable
 from contextlib import suppress
 
 from regatta_client import RegattaError, ReplicationStatus
@@ -139,11 +140,13 @@ async def repair_roles(world: World) -> None:
     loop, done = asyncio.get_running_loop(), []
     quiet_at_s = loop.time() + QUIET_S
     problems = defaultdict(dict)  # a node reports one address after the other
+    # A status names both remedies. Trying one after the other would hide that the first has failed.
+    join = random.choice((roles.adopt, delete_copies))
     while not (survey := await Survey.take(world, problems)).is_healthy:
         is_quiet = loop.time() > quiet_at_s
         if is_quiet:
             check_reported(survey)
-        remedies = [*named_remedies(survey), *(manual_remedies(survey) if is_quiet else ())]
+        remedies = [*named_remedies(survey, join), *(manual_remedies(survey) if is_quiet else ())]
         named = [
             ((run.__name__, place.cluster.name, place.table), run, place) for run, place in remedies
         ]
@@ -183,8 +186,8 @@ def check_reported(survey: Survey) -> None:
         )
 
 
-def named_remedies(survey: Survey):
-    """Yield the commands that the clusters ask for."""
+def named_remedies(survey: Survey, join: Callable):
+    """Yield the commands that the clusters ask for. *join* makes one follow an unrelated leader."""
     world = survey.world
     for cluster, statuses in survey.statuses.items():
         text, place = survey.complaints(cluster), Place(world, cluster, 0, "")
@@ -199,8 +202,8 @@ def named_remedies(survey: Survey):
                 yield tables.drop, Place(world, cluster, 0, name)
         if "`regatta replication rewind`" in text:
             yield roles.rewind, place
-        if "`regatta replication adopt`" in text:  # the status names both remedies
-            yield random.choice((roles.adopt, delete_copies)), place
+        if "`regatta replication adopt`" in text:
+            yield join, place
         for name in survey.orphans(cluster) * (not text):
             yield tables.drop, Place(world, cluster, 0, name)
         for table in (table for status in statuses for table in status.tables):
