@@ -703,7 +703,7 @@ class Consumer:
         for topic in self._topics.values():
             topic.lag = lag_of(client, topic)
             line = topic.progress.line(now_s, topic.record_count, topic.lag)
-            if line:
+            if line and not topic.is_waiting:  # the node that reads the backlog reports on it
                 log.getChild(topic.name).info("topic %s: %s", topic.name, line)
         self.metrics = measure(self._topics.values(), self._statistics, self._rebalance_count)
         if self.metrics.broker_count:
