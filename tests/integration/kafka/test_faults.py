@@ -516,7 +516,10 @@ def test_cluster_nodes_killed_during_catch_up_apply_each_record_once(
         killed = chance.choice(sharing)
         killed.kill_9()
         kills_on_the_way += positions_of(killed, topic) != account.ends(topic)
-    killed.start()
+    for node in sharing:  # read the rest at full speed
+        node.kill_9()
+        node.flags = tuple(flag for flag in node.flags if flag not in READS_SLOWLY)
+        node.start()
     scenes = [Scene(broker, node, account) for node in sharing]
     scenes[0].wait_until_consumed(topic)
     for scene in scenes:
