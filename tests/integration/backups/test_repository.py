@@ -15,7 +15,7 @@ from regatta_client.restore_stream import id_of
 from testing.daemon import Daemon, free_port
 from testing.waiting import wait_until
 from tests.integration.auth import files
-from tests.integration.backups.sites import BackupSite, ReplacingListener, now_flag
+from tests.integration.backups.sites import BackupSite, ReplacingListener, needs_weed, now_flag
 from tests.integration.cli.user import failure
 from tests.integration.daemon.backup_commands import LAST_BACKUP, fill
 from tests.integration.daemon.node_calls import metrics
@@ -33,7 +33,11 @@ def at(node: Daemon) -> str:
     return f"--address=127.0.0.1:{node.port}"
 
 
-@pytest.mark.smoke
+@pytest.mark.parametrize(
+    "site",
+    [pytest.param("directory", marks=pytest.mark.smoke), pytest.param("s3", marks=needs_weed)],
+    indirect=True,
+)
 def test_first_run_creates_what_is_missing(site: BackupSite) -> None:
     table = site.db.table("users")
     table.put("ada", "1")

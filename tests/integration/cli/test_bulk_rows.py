@@ -66,6 +66,7 @@ def test_usual_rows_are_converted_in_bulk(head, row, flags):
     assert in_bulk >= 799  # up to 200 rows are read ahead to detect the format
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("form", [b'{"key": "%s", "value": "%s"}\n', b"%s,%s\n"])
 def test_limits_apply_to_scanned_rows(form):
     head = (b"" if b"{" in form else b"key,value\n") + form % (b"a", b"1")

@@ -121,6 +121,7 @@ def test_invalid_arguments_are_reported_and_create_nothing(
     assert sorted(made.rglob("*")) == before
 
 
+@pytest.mark.long
 def test_node_does_not_start_with_certificate_that_peers_would_reject(
     made: Path, tmp_path: Path
 ) -> None:

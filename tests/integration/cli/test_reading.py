@@ -181,6 +181,7 @@ def test_explicit_format_overrides_detection() -> None:
     assert read(b'{"a": "\xff\\u0000"}', "redis") == [(b"a", b"\xff\0")]
 
 
+@pytest.mark.long
 @given(
     some.lists(some.tuples(some.text(min_size=1), some.text())),
     some.integers(1, 50),

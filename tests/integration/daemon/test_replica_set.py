@@ -45,7 +45,6 @@ def assert_kept(replicas: Replicas, count: int) -> None:
             assert client.table("t")["key"] == b"value"
 
 
-@pytest.mark.smoke
 def test_cluster_grows_and_replaces_its_first_node(replicas: Replicas) -> None:
     replicas.create(1)
     put(replicas)

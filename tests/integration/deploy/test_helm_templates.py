@@ -141,6 +141,7 @@ def test_commands_of_jobs_parse() -> None:
         assert module_of(command).parser().parse_known_args(arguments)[1] == []
 
 
+@pytest.mark.long
 @needs_helm
 def test_pods_do_not_depend_on_replicas() -> None:
     one, five = (rendered({**NAMED, "replicas": count}, "StatefulSet")[0] for count in (1, 5))
@@ -175,6 +176,7 @@ def test_network_policy_admits_only_named_pods() -> None:
     assert admitted == {(port, "regatta", "hub", component) for port, component in pairs}
 
 
+@pytest.mark.long
 @needs_helm
 def test_cert_manager_issues_mounted_secrets_and_never_shares_peer_ca() -> None:
     values = {"certManager": {"enabled": True, "issuerRef": {"kind": "ClusterIssuer", "name": "x"}}}
@@ -190,6 +192,7 @@ def test_cert_manager_issues_mounted_secrets_and_never_shares_peer_ca() -> None:
     assert [one["metadata"]["name"] for one in rendered(values, "Secret")] == ["hub-regatta-acl"]
 
 
+@pytest.mark.long
 @needs_helm
 @needs_promtool
 def test_alerts_are_valid_and_select_only_this_release(tmp_path: Path) -> None:

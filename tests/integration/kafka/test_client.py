@@ -176,6 +176,7 @@ def test_secrets_are_not_in_errors(name: str) -> None:
     assert "***" in str(caught.value)
 
 
+@pytest.mark.long
 def test_validation_prints_nothing_and_contacts_no_broker() -> None:
     code = (
         "from regatta.kafka import client\n"

@@ -101,6 +101,7 @@ def assignments(draw: st.DrawFn) -> list[Cursor]:
     return found
 
 
+@pytest.mark.long
 @given(polls, assignments(), st.sampled_from([0, 1, 1_700_000_000_000, 1_700_000_000_001]))
 def test_poll_yields_one_command_per_topic(messages, assignment, now_ms):
     model = model_of(assignment, now_ms)
@@ -370,6 +371,7 @@ def test_encode_is_safe_when_another_thread_clears_list():
 # Applying the batches to the state machine.
 
 
+@pytest.mark.long
 @given(st.lists(polls, max_size=4), st.sampled_from([100, 1000, UNBOUNDED]))
 def test_state_machine_applies_each_batch_once(several, bytes_max):
     assignment = [

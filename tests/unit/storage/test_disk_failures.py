@@ -137,6 +137,7 @@ def under_strace(*arguments: str | Path, failing_from: int) -> list[str | Path]:
     ]
 
 
+@pytest.mark.long
 def test_nothing_is_committed_after_failed_sync(tmp_path: Path) -> None:
     with running(RaftLog, tmp_path / "log"):
         pass  # creates the environment, which needs syncs of its own
@@ -148,6 +149,7 @@ def test_nothing_is_committed_after_failed_sync(tmp_path: Path) -> None:
 
 
 # Startup needs three syncs. The fourth is that of data.mdb, the fifth that of the checkpoint file.
+@pytest.mark.long
 @pytest.mark.parametrize("failing_from", [4, 5])
 def test_no_checkpoint_succeeds_after_failed_sync(tmp_path: Path, failing_from: int) -> None:
     with running(StateMachine, tmp_path / "data") as machine:

@@ -65,6 +65,7 @@ def check_faults(path: Path) -> list[str]:
     return offline.table_faults(data, offline.tables_of(data))[GROUP]
 
 
+@pytest.mark.long
 @settings(max_examples=examples(100), deadline=None)
 @given(st.lists(sequences | st.just(RAISE), max_size=12))
 def test_size_is_exact_after_any_command(tmp_path_factory, commands: list[Command]) -> None:

@@ -98,6 +98,7 @@ def test_padding_does_not_exhaust_window() -> None:
         assert granted >= 261_000 - window_bytes
 
 
+@pytest.mark.long
 def test_many_large_uploads_use_limited_memory_and_all_arrive() -> None:
     message = b"v" * (1 * MIB)
     with peer() as p:

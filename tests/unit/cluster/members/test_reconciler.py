@@ -37,6 +37,7 @@ async def begin_to_leave(nodes: Neighbours) -> None:
     await serving
 
 
+@pytest.mark.long
 def test_groups_remove_node_after_it_stops_serving(tmp_path: Path) -> None:
     async def run() -> None:
         nodes = Neighbours(tmp_path, (1, 2, 3))
@@ -64,6 +65,7 @@ def test_node_must_restart_if_removal_is_cancelled_late(tmp_path: Path) -> None:
     virtual_time.run(run())
 
 
+@pytest.mark.long
 def test_late_step_of_cancelled_change_is_undone(tmp_path: Path) -> None:
     async def run() -> None:
         nodes = Neighbours(tmp_path, (1, 2, 3))
@@ -110,6 +112,7 @@ async def remove_leader(nodes: Neighbours, group: int) -> None:
         await wait_until_async(lambda: first.core.leader in (1, 2))
 
 
+@pytest.mark.long
 def test_catalogue_replaces_leader_that_was_removed(tmp_path: Path) -> None:
     async def run() -> None:
         nodes = Neighbours(tmp_path, (1, 2, 3))

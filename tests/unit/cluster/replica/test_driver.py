@@ -227,6 +227,7 @@ def test_older_data_is_recovered_from_log(tmp_path: Path) -> None:
     assert content(*dump(tmp_path / "data")) == newest
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("small_journal")
 def test_log_older_than_data_is_rejected(tmp_path: Path) -> None:
     asyncio.run(write_numbered(tmp_path, 0, 100))
@@ -276,6 +277,7 @@ async def until_compacted(engine: Engine, index: int) -> int:
 few = LogBounds(kept_bytes=0)  # retain entries only by count
 
 
+@pytest.mark.long
 def test_node_continues_after_log_compaction(tmp_path: Path) -> None:
     kept = few.entries_kept
 
@@ -593,6 +595,7 @@ def test_invalid_membership_change_is_ignored(tmp_path: Path, kind: EntryKind, d
     asyncio.run(run())
 
 
+@pytest.mark.long
 def test_directories_of_another_node_are_rejected(tmp_path: Path) -> None:
     asyncio.run(write_numbered(tmp_path, 0, 1))
     expected = "these directories do not belong to node 2: their cluster's members are 1\n"

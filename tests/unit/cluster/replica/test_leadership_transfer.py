@@ -150,6 +150,7 @@ def test_leader_that_receives_nothing_triggers_election(tmp_path: Path, write_co
     virtual_time.run(run())
 
 
+@pytest.mark.long
 def test_node_with_full_disk_does_not_lead_until_space_is_freed(tmp_path: Path) -> None:
     async def run() -> None:
         nodes = Neighbours(tmp_path, (1, 2, 3))

@@ -150,6 +150,7 @@ def test_ticks_continue_when_one_group_has_damaged_log(
     virtual_time.run(run())
 
 
+@pytest.mark.long
 def test_failed_membership_change_is_retried(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

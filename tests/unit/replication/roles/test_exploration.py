@@ -44,6 +44,7 @@ def test_other_trees_promotions_and_older_records_end_with_one_writer(bounds):
     assert last == (bounds.changes, bounds.promotions)
 
 
+@pytest.mark.long
 def test_successor_of_an_earlier_hand_over_blocks_the_switch_back(monkeypatch):
     """Remember the successor forever, and follow only streams that show a running leader."""
 

@@ -90,6 +90,7 @@ messages = st.one_of(
 )
 
 
+@pytest.mark.long
 @settings(max_examples=examples(1000))
 @given(messages)
 def test_reason_is_found_exactly_when_protobuf_rejects_message(data):

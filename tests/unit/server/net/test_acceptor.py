@@ -113,6 +113,7 @@ def test_displaced_http2_connection_gets_goaway() -> None:
     run(scenario)
 
 
+@pytest.mark.long
 def test_displaced_handshake_leaks_nothing(
     monkeypatch: pytest.MonkeyPatch,
     certificate: tuple[Path, Path],
@@ -149,6 +150,7 @@ def few_descriptors() -> Iterator[int]:
     resource.setrlimit(resource.RLIMIT_NOFILE, before)
 
 
+@pytest.mark.long
 def test_accepting_pauses_without_descriptors(
     few_descriptors: int, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -142,6 +142,7 @@ def test_pipelined_requests_are_served_in_order_after_half_close() -> None:
     run_without_timeouts(scenario())
 
 
+@pytest.mark.long
 def test_client_that_does_not_read_is_not_read_from() -> None:
     count, body, calls = 400, bytes(100 * KIB), list[Call]()
 

@@ -279,6 +279,7 @@ def test_unreadable_files_keep_previous_certificate(
     run(scenario)
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("checked_always")
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
 def test_certificate_with_another_key_type_replaces_old_one(

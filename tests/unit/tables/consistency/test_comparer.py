@@ -56,6 +56,7 @@ def reasons(engines: list[Engine]) -> list[list[str]]:
     return [list(engine.peers.comparer.differences.values()) for engine in engines]
 
 
+@pytest.mark.long
 def test_difference_in_any_part_is_detected_and_cleared_after_repair(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -116,6 +117,7 @@ def test_sleeping_table_sleeps_again_after_comparison(
     run(tmp_path, work)
 
 
+@pytest.mark.long
 def test_invalid_comparison_entries_are_ignored(tmp_path: Path) -> None:
     """It does not matter which node proposed them."""
     malformed = Command(type=Command.DUMMY).SerializeToString() + b"\xd2\x06\x02\x0a\x7f"

@@ -87,6 +87,7 @@ def test_key_survives_outage_that_prevented_renewal(tmp_path: Path) -> None:
     virtual_time.run(run())
 
 
+@pytest.mark.long
 def test_key_expires_on_all_replicas_after_leader_change(tmp_path: Path) -> None:
     async def run() -> None:
         nodes = Neighbours(tmp_path, (1, 2, 3))

@@ -212,6 +212,7 @@ async def test_only_the_changed_keys_must_fit(engine: Engine) -> None:
     assert is_readable(engine, revision)
 
 
+@pytest.mark.long
 @with_small_budget
 async def test_frequent_and_concurrent_changes_are_all_protected(engine: Engine) -> None:
     await fill(engine, b"a", 1)

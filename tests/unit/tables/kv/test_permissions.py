@@ -51,6 +51,7 @@ def is_allowed(
     return all(any(one.startswith(start) for start in starts) for one in selected(key, end))
 
 
+@pytest.mark.long
 @settings(max_examples=examples(1000))
 @given(st.lists(grants, max_size=5), st.sampled_from([READ, WRITE, ADMIN]), tables, keys, ends)
 def test_range_is_allowed_if_all_its_keys_are(
@@ -114,6 +115,7 @@ def test_transaction_is_allowed_if_all_its_parts_are(given_: list[Grant], txn: T
     assert rights.allows_txn(txn.table, txn.SerializeToString()) == expected
 
 
+@pytest.mark.long
 @settings(max_examples=examples(500))
 @given(st.lists(grants, max_size=4), txns)
 def test_only_counts_of_unreadable_ranges_are_cleared(given_: list[Grant], txn: TxnRequest) -> None:

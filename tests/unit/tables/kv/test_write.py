@@ -249,6 +249,7 @@ def test_commands_and_responses_match_python_handlers(node: Node, request: Reque
     assert only_writes(request)
 
 
+@pytest.mark.long
 @settings(max_examples=examples(500))
 @given(tail=st.one_of(st.binary(max_size=40), requests_encoded), deletes=st.booleans())
 def test_bytes_after_request_are_decoded_as_protobuf_decodes_them(
@@ -270,6 +271,7 @@ def test_bytes_after_request_are_decoded_as_protobuf_decodes_them(
     assert command == like(expected, command)
 
 
+@pytest.mark.long
 @settings(max_examples=examples(500))
 @given(
     request=txns,

@@ -78,6 +78,7 @@ async def test_swap_follows_other_writes(engine, seed, monkeypatch):
         check_like_writes(before, observe(engine))
 
 
+@pytest.mark.long
 @on_engine
 async def test_keys_are_new_after_a_delete_that_one_entry_cannot_follow(engine, monkeypatch):
     monkeypatch.setattr(limits, "staging_step_keys", 700)
