@@ -111,7 +111,7 @@ def play_on_daemons(player: Any, parts: tuple) -> Report:
         machines = RealMachines(*parts)
         try:
             if (report := await player.play(machines)).summary:
-                machines.dump_stacks()
+                report.details += machines.dump_stacks()
             return report
         finally:
             machines.close()

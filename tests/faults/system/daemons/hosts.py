@@ -82,11 +82,13 @@ class RealMachines(Machines):
     async def produce(self, partition: int, key: bytes, value: bytes | None) -> None:
         self._broker.produce(TOPIC, [(key, value)], partition)
 
-    def dump_stacks(self) -> None:
-        """Make each node exit with its stacks, which the trace shows."""
-        for node in list(self._nodes.values()):
+    def dump_stacks(self) -> str:
+        """End all nodes, and return the stacks of their threads."""
+        nodes = dict(self._nodes)
+        for node in nodes.values():
             node.send_signal(signal.SIGCONT)
             node.send_signal(DUMP_STACKS)
+        return "".join(f"\n{host}: {node.exit.errors}" for host, node in nodes.items() if node.exit)
 
     def close(self) -> None:
         for process in [*self._nodes.values(), *self._commands]:
