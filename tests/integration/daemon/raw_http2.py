@@ -24,6 +24,7 @@ class H2:
         self.client = ngh2.Connection(ngh2.Role.CLIENT, ngh2.Configuration())
         self.client.initiate_connection({})
         self._responses: dict[int, Answer] = {}
+        self._flush()  # a node closes a connection that sends no preface
 
     def begin(self, path: str, body: bytes, *headers: tuple[bytes, bytes]) -> Answer:
         """Queue a request, and return the object that collects its response."""

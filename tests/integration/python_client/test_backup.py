@@ -7,6 +7,7 @@ import re
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from types import SimpleNamespace
 from typing import ClassVar
 
 import cramjam
@@ -202,8 +203,8 @@ def test_damaged_backup_changes_nothing(db: Client, filled: Table, tmp_path: Pat
 def test_restore_retry_period_starts_at_interruption(
     db: Client, node: Daemon, table: Table, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    patience_s = 10.0
-    monkeypatch.setattr(restore, "patience_s", patience_s)
+    clock = SimpleNamespace(monotonic=time.monotonic, sleep=time.sleep)
+    monkeypatch.setattr(restore, "clock", clock)
     with table.batch() as batch:
         for number in range(500):
             batch.put(str(number), random.randbytes(20_000))
@@ -213,7 +214,7 @@ def test_restore_retry_period_starts_at_interruption(
     class Breaking(Notes):
         def progress(self, table: str, done_bytes: int, all_bytes: int) -> None:
             if not self.sizes:
-                time.sleep(patience_s + 1)
+                clock.monotonic = lambda: time.monotonic() + restore.patience_s + 1
                 node.kill_9()
                 node.start()
             super().progress(table, done_bytes, all_bytes)

@@ -185,8 +185,10 @@ def test_clients_survive_node_and_proxy_failures(
             load.wait_for_progress(check)
             restarted.restart()
             load.wait_for_progress(check)
-            # So far a read may only have failed by timing out on a busy machine.
-            assert all(took_s > CALL_S / 2 for took_s in list(load.read_errors.values()))
+            # So far a read may only have failed on a busy machine: it has timed out, or HAProxy's
+            # health checks of all nodes have.
+            quick = [one for one in list(load.read_errors.items()) if one[1] <= CALL_S / 2]
+            assert not quick or "has no server available" in proxy.stderr
             with stopped(hanging):
                 load.wait_for_progress(check)
             proxy.kill_9()

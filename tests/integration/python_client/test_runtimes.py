@@ -95,12 +95,16 @@ from testing.waiting import wait_until
 def scan():
     next(table.scan())
 
+def scan_forever():
+    while True:
+        list(table.scan())
+
 def killed_scan():
     wait_until(lambda: not calls(), "the end of the last scan")
-    reader = gevent.spawn(list, table.scan())
+    reader = gevent.spawn(scan_forever)  # one scan may end without ever waiting
     while not calls():
         assert not reader.dead
-        gevent.sleep(0)
+        gevent.sleep(0.001)  # 0 would rarely let the event loop poll
     reader.kill()
 
 def watch():
@@ -201,7 +205,7 @@ def test_greenlet_keeps_scanning_in_parent_and_child(variables) -> None:
 
 def test_abandoned_streams_are_freed_under_gevent(variables) -> None:
     done = run(variables, PATCHES["gevent"], "import gevent", CONNECT, ABANDON)
-    assert (done.returncode, done.stderr) == (0, "")
+    assert (done.returncode, done.stderr) == (0, ""), done.stderr
 
 
 def test_watch_under_eventlet_survives_failed_handshake(variables) -> None:
