@@ -30,8 +30,8 @@ retry_s = (0.05, 1.0)  # initial and maximum delay between requests to one membe
 poll_s = 0.25  # between checks of the responses
 # How long a node with unchanged directories waits for slow members.
 patience_s = 1.0
-# How long a node waits before it bootstraps a cluster. Members missing from its flags may connect
-# in that time, because they have replaced the listed ones.
+# How long a node waits before it bootstraps a cluster, or runs alone on copied directories. Members
+# that it does not know may connect in that time.
 unknown_s = 3.0
 
 
@@ -96,7 +96,8 @@ class PermissionCheck:
         """Return whether the node can stop waiting for responses."""
         if self._state is Directories.KEPT and waited_s > patience_s:
             return True
-        if self._begins_cluster and any(self._problems.values()) and waited_s <= unknown_s:
+        is_unconfirmed = self._begins_cluster and any(self._problems.values())
+        if (is_unconfirmed or self._is_lone_copy) and waited_s <= unknown_s:
             return False
         return self._have_all_answered
 
@@ -108,6 +109,11 @@ class PermissionCheck:
     def _begins_cluster(self) -> bool:
         """Whether this node would bootstrap a cluster, given the responses so far."""
         return self._state is Directories.EMPTY and not self.cluster_exists
+
+    @property
+    def _is_lone_copy(self) -> bool:
+        """Whether the directories are copies, and name no member that could confirm them."""
+        return self._state is Directories.COPIED and not self._known.directories
 
     def _objection(self) -> str:
         """Return the known reason why the node must not join, or "" if there is none."""
@@ -122,6 +128,12 @@ class PermissionCheck:
                 f"{self._known.newer_caller} treats this node as a member of its cluster, but is "
                 "not in --raft.initial-members: add it there. To start a separate cluster, "
                 "set another --raft.cluster-id"
+            )
+        if self._is_lone_copy and self._known.newer_caller:
+            return (
+                f"the directories were copied before {self._known.newer_caller} joined the "
+                f"cluster: {replacement_remedy(self._own.node_id)}. To take the whole cluster "
+                "back to the copy, stop all other nodes, and restart this one"
             )
         members = self._known.directories
         missing = {node: one for node, one in self._problems.items() if one and node in members}

@@ -1,6 +1,7 @@
 """Nodes join, leave and change address while the cluster keeps serving."""
 
 import re
+import shutil
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -265,6 +266,31 @@ def test_single_node_grows_to_three(tmp_path: Path) -> None:
         first.kill_9()
         put(nodes[2], b"without it")
         assert keys(nodes[1], linearizable=True) == [b"key", b"more", b"without it"]
+
+
+@pytest.mark.long
+def test_copy_from_before_the_second_member_does_not_start_beside_it(tmp_path: Path) -> None:
+    with cluster(tmp_path, 1) as nodes:
+        first, copy = nodes[0], tmp_path / "copy"
+        put(first, b"key")
+        wait_until(lambda: is_known(nodes), "all members to be registered")
+        first.stop()
+        shutil.copytree(first.directory, copy)
+        first.start()
+        nodes.append(make_joining_node(nodes, 2))
+        nodes[1].launch()
+        change(first, "add", 2, f"127.0.0.1:{nodes[1].raft_port}")
+        nodes[1].wait_until_serving()
+        put(first, b"later")
+        first.kill_9()
+        shutil.rmtree(first.directory)
+        copy.rename(first.directory)
+        first.launch()
+        first.wait_for_line("the directories were copied before node 2")
+        nodes[1].kill_9()
+        first.kill_9()
+        first.start()
+        assert keys(first, linearizable=True) == [b"key"]
 
 
 @pytest.mark.long

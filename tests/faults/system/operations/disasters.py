@@ -92,7 +92,8 @@ async def revert(place):
     async with cluster.maintenance:
         copy, node = copies[cluster.name], cluster.node(place.node)
         has_copy = copy.id == cluster.id and any(one.id == node.id for one in copy.nodes)
-        if can_lose_one(place) and has_copy:
+        # A copy that has a majority by itself cannot be told from a return of the whole cluster.
+        if can_lose_one(place) and has_copy and sum(one.is_voter for one in copy.nodes) > 1:
             node.is_broken, nodes = True, [node]
             cluster.kill(node)
             node.is_foreign = copy.is_foreign
