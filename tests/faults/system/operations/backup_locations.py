@@ -94,12 +94,14 @@ class Location:
                 self._run = None
                 self.ended_count += 1
 
+    def _manifests(self, pattern: str) -> list[dict]:
+        return [json.loads(path.read_text()) for path in self.path.glob(pattern)]
+
     def _listed(self, pattern: str, *, or_ended: bool = False) -> dict[tuple, dict]:
         """Return the entries of some manifests, by what identifies their chains."""
-        manifests = [json.loads(path.read_text()) for path in self.path.glob(pattern)]
         return {
             (manifest["name"], entry["name"], entry["ends"][0]["taken_ms"]): entry
-            for manifest in manifests
+            for manifest in self._manifests(pattern)
             for entry in manifest["tables"] + [one["table"] for one in manifest["ended"]] * or_ended
         }
 
@@ -129,11 +131,15 @@ class Location:
     def _note_removals(self, cluster: str, keep: int) -> None:
         """A chain may only give way to *keep* newer backups or chains of the same cluster."""
         listed, newer = self._listed("**/manifest.json", or_ended=True), []
+        manifests = self._manifests("**/manifest.json")
+        without_tables = {one["name"] for one in manifests if not one["tables"]}
         for key, chain in reversed(list(self.chains.items())):
             if key in listed:
                 newer += [chain] * (chain.cluster == cluster)
                 continue
             backups = {one.backup for one in newer} - {chain.backup}
+            if not chain.points[-1].version.state.records:  # backups without tables count, too
+                backups |= {name for name in without_tables if name > chain.backup}
             count = max(len(backups), sum(one.table == chain.table for one in newer))
             Invariant.BACKUPS.check(
                 chain.cluster == cluster and 0 < keep <= count,
