@@ -227,17 +227,19 @@ class TableWatch:
 
     def _open(self, snapshot: ReadSnapshot, table: TableState) -> LogReader:
         """Return a reader of the unsent changes. Raises OutOfRange."""
+        request = self._request
+        verifies = request.verify_written or bool(request.state and request.written_ms)
         position = RevisionPosition(
             self.incarnation,
             self._revision,
             last_write=self._last_write,
-            needs_proof=self._request.verify_written and self._index is None,
+            needs_proof=verifies and self._index is None,
             is_partial=self._resumed[0] > self._revision,
             log_index=self._index,
             line=self.line,
         )
         clearance = Clearance.IN_FLIGHT if self.is_running else Clearance.NONE
-        keys = self._request.key, self._request.range_end
+        keys = request.key, request.range_end
         try:
             reader = open_log(snapshot, self.replica, table, position, clearance, keys)
         except TableReplaced as error:
