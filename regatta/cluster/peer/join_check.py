@@ -96,8 +96,10 @@ class PermissionCheck:
         """Return whether the node can stop waiting for responses."""
         if self._state is Directories.KEPT and waited_s > patience_s:
             return True
-        is_unconfirmed = self._begins_cluster and any(self._problems.values())
-        if (is_unconfirmed or self._is_lone_copy) and waited_s <= unknown_s:
+        is_unconfirmed = not self._tasks or any(self._problems.values())
+        if waited_s <= unknown_s and (
+            (self._begins_cluster and is_unconfirmed) or self._is_lone_copy
+        ):
             return False
         return self._have_all_answered
 

@@ -269,7 +269,8 @@ def test_single_node_grows_to_three(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_copy_from_before_the_second_member_does_not_start_beside_it(tmp_path: Path) -> None:
+@pytest.mark.parametrize("has_copy", [True, False], ids=["copy", "empty"])
+def test_first_node_does_not_start_over_beside_a_later_member(tmp_path: Path, has_copy) -> None:
     with cluster(tmp_path, 1) as nodes:
         first, copy = nodes[0], tmp_path / "copy"
         put(first, b"key")
@@ -284,13 +285,14 @@ def test_copy_from_before_the_second_member_does_not_start_beside_it(tmp_path: P
         put(first, b"later")
         first.kill_9()
         shutil.rmtree(first.directory)
-        copy.rename(first.directory)
+        copy.rename(first.directory) if has_copy else first.directory.mkdir()
         first.launch()
-        first.wait_for_line("the directories were copied before node 2")
+        first.wait_for_line("were copied before node 2" if has_copy else "treats this node as a")
         nodes[1].kill_9()
         first.kill_9()
         first.start()
-        assert keys(first, linearizable=True) == [b"key"]
+        put(first, b"new")
+        assert keys(first, linearizable=True) == [b"key"] * has_copy + [b"new"]
 
 
 @pytest.mark.long

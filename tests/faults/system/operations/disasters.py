@@ -57,6 +57,9 @@ async def lose_volume(place):
         if can_lose_one(place):
             node = cluster.node(place.node)
             node.is_broken = True
+            if node.initial_members == f"{node.id}={node.host.raft.public}":  # as the manual says
+                members = (f"{one.id}={one.host.raft.public}" for one in cluster.nodes)
+                node.initial_members = ",".join(members)
             cluster.wipe(node)
             cluster.start(node)
         else:
