@@ -57,6 +57,11 @@ class Node:
     is_foreign: bool = False  # its directories belong to an earlier cluster of this name
 
 
+def members_flag(hosts: Mapping[int, Host]) -> str:
+    """Return the value of --raft.initial-members for hosts by their node IDs."""
+    return ",".join(f"{node_id}={host.raft.public}" for node_id, host in hosts.items())
+
+
 class Cluster:
     def __init__(self, machines: Machines, name: str, setup: Setup, flags: Mapping) -> None:
         self.name, self._machines, self._setup, self._flags = name, machines, setup, flags
@@ -82,8 +87,8 @@ class Cluster:
     def create(self) -> None:
         """Start the cluster from empty directories."""
         hosts = self.hosts[: self.size]
-        members = ",".join(f"{number}={host.raft.public}" for number, host in enumerate(hosts, 1))
-        members = "" if len(hosts) == 1 and self._setup.standalone else members
+        is_standalone = len(hosts) == 1 and self._setup.standalone
+        members = "" if is_standalone else members_flag(dict(enumerate(hosts, 1)))
         release = min((one.release for one in self.nodes), default=self._setup.release)
         self.nodes = [
             Node(host, number, members, release, is_voter=True)
@@ -95,9 +100,7 @@ class Cluster:
     def new_node(self, host: Host) -> Node:
         """Return a node that can join the present ones."""
         self.last_node_id += 1
-        members = ",".join(
-            f"{one.id}={one.host.raft.public}" for one in self.nodes if one.host is not host
-        )
+        members = members_flag({one.id: one.host for one in self.nodes if one.host is not host})
         self.membership.assume(self.last_node_id)
         return Node(host, self.last_node_id, members)
 

@@ -7,7 +7,7 @@ from tests.faults.system.invariants import Invariant
 from tests.faults.system.ledger import Log
 from tests.faults.system.operations.locks import Tokens
 from tests.faults.system.operations.registry import RARELY, Actor, operation
-from tests.faults.system.tree import Node, copy_directory
+from tests.faults.system.tree import Node, copy_directory, members_flag
 from tests.faults.system.world import Refused
 
 RECOVERY_MARK = "regatta.recovery"
@@ -57,9 +57,8 @@ async def lose_volume(place):
         if can_lose_one(place):
             node = cluster.node(place.node)
             node.is_broken = True
-            if node.initial_members == f"{node.id}={node.host.raft.public}":  # as the manual says
-                members = (f"{one.id}={one.host.raft.public}" for one in cluster.nodes)
-                node.initial_members = ",".join(members)
+            if node.initial_members == members_flag({node.id: node.host}):  # as the manual says
+                node.initial_members = members_flag({one.id: one.host for one in cluster.nodes})
             cluster.wipe(node)
             cluster.start(node)
         else:
@@ -153,7 +152,7 @@ async def force_new_cluster(place, survivor, new_id, interrupted):
         done = await run_recovery(place, survivor, new_id)
         Invariant.HEALTH.check(not done.code, "a recovery fails", *done)
     del ledger.recovered[cluster.name]
-    survivor.initial_members = f"{survivor.id}={survivor.host.raft.public}"
+    survivor.initial_members = members_flag({survivor.id: survivor.host})
     cluster.discard(*(one for one in cluster.nodes if one is not survivor))  # added meanwhile
 
 
