@@ -1,6 +1,7 @@
 """Fixtures shared by the daemon tests and the benchmark tests; conftest files import them."""
 
 from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
@@ -8,6 +9,9 @@ import pytest
 from testing.broker import Broker, class_path, missing_programs
 from testing.daemon import Certificate, Daemon
 from testing.program import ProgramError
+from testing.selection import has_only_quick_tests
+
+DIRECTORY_DAEMONS = pytest.StashKey[dict[Path, Daemon]]()
 
 
 @pytest.fixture(scope="session")
@@ -31,6 +35,24 @@ def daemon(stopped_daemon: Daemon) -> Daemon:
     return stopped_daemon
 
 
+@contextmanager
+def module_daemon(request: pytest.FixtureRequest, *flags: str) -> Iterator[Daemon]:
+    """Run the daemon for the fixture ``node`` of a directory's conftest.py.
+
+    In `make test`, where each module has only a few tests, the directory's modules share one.
+    """
+    daemons = request.config.stash.setdefault(DIRECTORY_DAEMONS, {})
+    with ExitStack() as stack:
+        if (daemon := daemons.get(request.path.parent)) is None:
+            place = request.getfixturevalue("tmp_path_factory").mktemp("node")
+            daemon = Daemon(place, request.getfixturevalue("certificate"), *flags)
+            stack.enter_context(daemon)
+            if has_only_quick_tests(request.config):
+                daemons[request.path.parent] = daemon
+                request.session.addfinalizer(stack.pop_all().close)
+        yield daemon
+
+
 def share_fixtures(items: Iterable[pytest.Item]) -> None:
     """Run all tests that share an expensive fixture in one process, in order.
 
@@ -48,6 +70,8 @@ def _shared_by(item: pytest.Function) -> str:
     for name in ("broker", "shared_daemon"):
         if name in item.fixturenames:
             return name
+    if "node" in item.fixturenames and has_only_quick_tests(item.config):
+        return item.path.parent.name
     fixtures = item._fixtureinfo.name2fixturedefs.values()
     return item.module.__name__ if any(found[-1].scope == "module" for found in fixtures) else ""
 

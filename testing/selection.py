@@ -32,6 +32,11 @@ def pytest_configure(config: pytest.Config) -> None:
         options.hypothesis_profile = options.hypothesis_profile or "quick"
 
 
+def has_only_quick_tests(config: pytest.Config) -> bool:
+    """Return whether this is a run of `make test` that chooses no tests."""
+    return QUICK_MARKS in config.option.markexpr
+
+
 def _are_tests_chosen(config: pytest.Config) -> bool:
     """Return whether the arguments select specific tests. Exclusions do not count."""
     expressions = (config.option.keyword, config.option.markexpr)

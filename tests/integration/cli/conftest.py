@@ -9,7 +9,7 @@ import pytest
 from regatta.cli.exits import SUCCESS
 from regatta_client import Table
 from testing import fixtures
-from testing.daemon import Certificate, Daemon
+from testing.daemon import Daemon
 from tests.integration.cli.user import User, variables_of
 from tests.integration.cli.watching import client_of
 
@@ -17,10 +17,9 @@ certificate = fixtures.certificate
 
 
 @pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Daemon]:
+def node(request: pytest.FixtureRequest) -> Iterator[Daemon]:
     """A node shared by the tests of a module; its Maintenance service requires a token."""
-    place = tmp_path_factory.mktemp("node")
-    with Daemon(place, certificate, "--maintenance.token=sesame") as daemon:
+    with fixtures.module_daemon(request, "--maintenance.token=sesame") as daemon:
         yield daemon
 
 

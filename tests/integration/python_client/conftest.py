@@ -6,7 +6,7 @@ import pytest
 
 from regatta_client import Client, Table, compiled, messages
 from testing import fixtures
-from testing.daemon import Certificate, Daemon
+from testing.daemon import Daemon
 from tests.integration.python_client.shared_node import options
 
 certificate = fixtures.certificate
@@ -34,11 +34,9 @@ def way(request: pytest.FixtureRequest) -> Iterator[None]:
 
 
 @pytest.fixture(scope="module")
-def node(
-    tmp_path_factory: pytest.TempPathFactory, certificate: Certificate, way: None
-) -> Iterator[Daemon]:
+def node(request: pytest.FixtureRequest, way: None) -> Iterator[Daemon]:
     """A node that the tests of a module share. An admin port would only slow down its start."""
-    with Daemon(tmp_path_factory.mktemp("node"), certificate, "--rest.address=") as daemon:
+    with fixtures.module_daemon(request, "--rest.address=") as daemon:
         yield daemon
 
 

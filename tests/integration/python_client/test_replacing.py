@@ -82,7 +82,9 @@ def test_staging_with_a_failed_write_cannot_be_committed(db: Client, table: Tabl
             staging.put_many(numbered(5, b""))
         with pytest.raises(ValueError, match="has ended"):
             staging.commit()
-    assert db.tables.quotas() == db.tables.quotas(table.name.decode())
+    (quota,), listed = db.tables.quotas(table.name.decode()), db.tables.quotas()
+    assert quota in listed
+    assert all(one.max_keys or one.max_bytes for one in listed)
 
 
 def test_copy_changes_only_the_written_keys(table: Table) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import pytest
 
 from testing import fixtures
-from testing.daemon import Certificate, Daemon
+from testing.daemon import Daemon
 from tests.integration.rest.connections import PROTOCOLS, Connection, connected
 
 certificate = fixtures.certificate
@@ -14,9 +14,9 @@ table_numbers = itertools.count(1)
 
 
 @pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Daemon]:
+def node(request: pytest.FixtureRequest) -> Iterator[Daemon]:
     """A node for all tests of a module; each test uses its own table."""
-    with Daemon(tmp_path_factory.mktemp("node"), certificate) as started:
+    with fixtures.module_daemon(request) as started:
         yield started
 
 
