@@ -33,11 +33,7 @@ def at(node: Daemon) -> str:
     return f"--address=127.0.0.1:{node.port}"
 
 
-@pytest.mark.parametrize(
-    "site",
-    [pytest.param("directory", marks=pytest.mark.smoke), pytest.param("s3", marks=needs_weed)],
-    indirect=True,
-)
+@pytest.mark.parametrize("site", ["directory", pytest.param("s3", marks=needs_weed)], indirect=True)
 def test_first_run_creates_what_is_missing(site: BackupSite) -> None:
     table = site.db.table("users")
     table.put("ada", "1")

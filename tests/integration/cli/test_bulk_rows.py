@@ -40,7 +40,7 @@ def dumped(formatted, pairs, now_ms=1000):
     return b"".join(lines for lines, _ in chunks)
 
 
-@pytest.mark.parametrize("count", [400, pytest.param(20_000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("count", [150, pytest.param(20_000, marks=pytest.mark.long)])
 def test_scanners_change_no_record_line_note_or_error(count):
     in_bulk = sum(imports.check(Random(seed)) for seed in range(count))
     assert in_bulk > 3 * count

@@ -139,6 +139,7 @@ def test_node_does_not_start_with_certificate_that_peers_would_reject(
         mutual_tls(node / "node.crt", node / "node.key", tmp_path / "nodes-ca.crt")
 
 
+@pytest.mark.long
 def test_node_starts_with_expired_certificate_but_peers_reject_it(
     made: Path, tmp_path: Path
 ) -> None:

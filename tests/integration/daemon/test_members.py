@@ -244,7 +244,7 @@ def test_new_node_can_reuse_address_of_lost_node(nodes: list[Daemon]) -> None:
     assert keys(nodes[0], linearizable=True) == [b"key", b"more"]
 
 
-@pytest.mark.smoke
+@pytest.mark.long
 def test_single_node_grows_to_three(tmp_path: Path) -> None:
     first = Daemon(tmp_path / "node-1", Certificate.make(tmp_path))
     first.directory.mkdir()

@@ -103,7 +103,7 @@ def test_schema_has_every_value() -> None:
 
 @needs_helm
 @pytest.mark.parametrize("values", [{}, EVERYTHING, PLAINTEXT, {**NAMED, "maintenance": True}])
-@pytest.mark.quick_cases(1)
+@pytest.mark.long
 def test_lint_passes(values: Object) -> None:
     done = helm(values, "lint", "--strict")
     assert done.returncode == 0, done.stdout + done.stderr

@@ -64,7 +64,7 @@ def start_with_client_certificates(site, hub, authority):
     return client
 
 
-@pytest.mark.smoke
+@pytest.mark.long
 def test_port_serves_followers_and_nothing_else(site):
     port = free_port()
     hub = site.node("hub", f"--replication.address=http://127.0.0.1:{port}", "--api.reflection-api")

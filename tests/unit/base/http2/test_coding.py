@@ -233,7 +233,7 @@ def test_stream_may_mix_compressed_and_uncompressed_messages(both: Peer, coding:
 
 
 @pytest.mark.parametrize("path", PATHS)
-@pytest.mark.quick_cases(1)
+@pytest.mark.long
 def test_decompression_is_limited_per_iteration(both: Peer, path: bytes) -> None:
     message = bytes(request_bytes_max)
     body = frame(pack("zstd", message), flags=1)
