@@ -4,8 +4,9 @@ import asyncio
 import logging
 from collections.abc import Sequence
 from contextlib import suppress
+from typing import NamedTuple
 
-from regatta.base import limits
+from regatta.base import clock, limits
 from regatta.base.errors import NotFound, OutOfRange, RegattaError
 from regatta.base.printable import client_name, table_name
 from regatta.pb.following_pb2 import TablePosition
@@ -29,6 +30,28 @@ from regatta.tables.history.entry_batches import BatchCursor, position_in
 from regatta.tables.history.revisions import last_promotion
 
 log = logging.getLogger("regatta.following")
+
+recheck_s_max = 60.0
+
+
+class Check(NamedTuple):
+    """A search for the lost writes of a table.
+
+    It is repeated ever more rarely, since the leader may not have been able to tell yet.
+    """
+
+    state: object = None  # a change of it makes the next search due at once
+    pause_s: float = 0.0
+    done_s: float = 0.0
+
+    def is_due(self, state: object) -> bool:
+        """Return whether to search again."""
+        return state != self.state or clock.monotonic() >= self.done_s + self.pause_s
+
+    def repeated(self, state: object) -> "Check":
+        """Return the search that has just ended."""
+        pause_s = 2 * self.pause_s if state == self.state else limits.follower_beat_s
+        return Check(state, min(pause_s, recheck_s_max), clock.monotonic())
 
 
 async def find(engine: Engine, follower: Follower, names: Sequence[bytes]) -> list[DivergedTable]:
@@ -134,19 +157,19 @@ async def rewind_lossless_tables(engine: Engine, follower: Follower) -> None:
 
     Every node does so, since the log of a table's Raft leader may be too short for the proof.
     """
-    checked: dict[FollowedTable, object] = {}  # the state in which each had lost writes
+    checks: dict[FollowedTable, Check] = {}
     while True:
         await follower.connected.wait()
-        checked = {table: checked.get(table) for table in follower.lagging if table.is_stopped}
-        for table in checked:
+        checks = {one: checks.get(one, Check()) for one in follower.lagging if one.is_stopped}
+        for table, check in checks.items():
             replica, upstream = engine.tables.intact.get(table.name), table.upstream
             state = upstream, table.leader_options, follower.version
-            if checked[table] == state or not (upstream and replica):
+            if not (upstream and replica and check.is_due(state)):
                 continue
             with suppress(RegattaError):  # retried in the next round
                 if may_rewind_by_itself(engine, table):
                     if await describe(engine, follower, table.name) is None:
                         await require_copy(engine, replica, upstream)
                         log.warning("rewinding table %s: no write is lost", table_name(table.name))
-                    checked[table] = state
+                    checks[table] = check.repeated(state)
         await asyncio.sleep(limits.follower_beat_s)
