@@ -72,7 +72,9 @@ class Past:
 
     def states(self, revision):
         """Return the state at a revision, for each line of history."""
-        return [one.state for one in self.ledger.at(self.place.table, revision)]
+        states = [one.state for one in self.ledger.at(self.place.table, revision)]
+        # A deletion has its revision from the start, and the history has no keys at it.
+        return sorted(states, key=lambda one: not one.is_closed)
 
     def records(self, state, keys_only=False):
         found = sorted(selected(state.records, self.prefix).items())

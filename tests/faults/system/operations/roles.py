@@ -1,5 +1,7 @@
 """Holds, and the changes of a cluster's role."""
 
+from dataclasses import dataclass
+
 from regatta_client import Outcome, RegattaError
 from tests.faults.system.invariants import Invariant
 from tests.faults.system.ledger import Window
@@ -8,6 +10,34 @@ from tests.faults.system.operations.registry import FOLLOWER, TABLE, Actor, oper
 
 def role_operation(**choices):
     return operation(Actor.OPERATOR, needs="region", at=FOLLOWER, **choices)
+
+
+class HoldChanges(list):
+    """The holds and releases so far."""
+
+
+@dataclass
+class HoldChange:
+    cluster: str
+    holds: bool
+    is_running: bool = True
+
+
+async def change_hold(place, call, *, holds):
+    """Check a hold or a release. The observer may miss one that the next entry reverses."""
+    changes, own = place.world.part(HoldChanges), HoldChange(place.cluster.name, holds)
+    running, count = [one for one in changes if one.is_running], len(changes)
+
+    def is_reached(state):
+        others = (one for one in running + changes[count:] if one.cluster == own.cluster)
+        return state.is_held == holds or any(one.holds != holds for one in others)
+
+    changes.append(own)
+    try:
+        summary = f"a {'hold' if holds else 'release'} has no effect"
+        await check_reached(place, call, is_reached, summary)
+    finally:
+        own.is_running = False
 
 
 async def check_reached(place, call, is_reached, summary):
@@ -21,20 +51,13 @@ async def check_reached(place, call, is_reached, summary):
 @role_operation(table=TABLE)
 async def hold(place):
     async with place.client() as client:
-        await check_reached(
-            place, client.hold(place.table), lambda one: one.is_held, "a hold has no effect"
-        )
+        await change_hold(place, client.hold(place.table), holds=True)
 
 
 @role_operation(table=TABLE, net=(0, 1, 1))
 async def release(place, net):
     async with place.client() as client:
-        await check_reached(
-            place,
-            client.release(net=bool(net)),
-            lambda one: not one.is_held,
-            "a release has no effect",
-        )
+        await change_hold(place, client.release(net=bool(net)), holds=False)
 
 
 @role_operation(weight=2, table=TABLE)

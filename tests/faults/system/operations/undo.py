@@ -50,9 +50,10 @@ async def roll_back(place, prefix, revision, force=0):
     def has_counts(change):
         written = {key: change.after.records.get(key) for key in model.changed_keys(*change[:2])}
         counts = model.counts(change.before.records, written)
-        return (change.before != change.after or not done.written_revision) and (
-            counts == (done.created, done.changed, done.deleted) or is_disturbed(attempt)
-        )
+        if change.before == change.after and done.written_revision:
+            # A forced rollback also deletes keys that another request has just deleted.
+            return force and len(ledger.versions[place.table]) > version_count
+        return counts == (done.created, done.changed, done.deleted) or is_disturbed(attempt)
 
     async with place.client() as client:
         with place.attempt(f"rollback {prefix} to {revision}", effect) as attempt:

@@ -45,8 +45,12 @@ async def put(place, key, ttl=0, keep_ttl=0, previous=0):
                 done.revision, lambda change: not previous or change.before.values().get(key) == old
             )
     states = attempt.window.states(place.cluster.name)
+    is_lost = place.world.ledger.forks or any(
+        before.revision >= done.revision and not after.exists
+        for before, after, *_ in attempt.window.changes()
+    )
     Invariant.EFFECTS.check(
-        place.world.ledger.forks or any(one.revision >= done.revision for one in states),
+        is_lost or any(one.revision >= done.revision for one in states),
         "a follower has acknowledged a write that it lacks",
         *(attempt.request, *states),
     )
