@@ -144,7 +144,7 @@ class Condition(_message.Message):
     def __init__(self, trouble: _Optional[str] = ..., unheard: _Optional[_Iterable[int]] = ..., behind: _Optional[_Iterable[int]] = ..., serves: _Optional[bool] = ..., releases: _Optional[_Iterable[int]] = ..., time_ms: _Optional[int] = ..., made_up_ms: _Optional[int] = ...) -> None: ...
 
 class PieceRequest(_message.Message):
-    __slots__ = ("group", "table", "index", "last_key", "incarnation", "for_backup", "reads_table_meta", "for_reports", "reads_staged_table", "for_staged_table")
+    __slots__ = ("group", "table", "index", "last_key", "incarnation", "for_backup", "reads_table_meta", "for_reports", "reads_staged_table", "for_staged_table", "for_heard_revisions")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
@@ -155,6 +155,7 @@ class PieceRequest(_message.Message):
     FOR_REPORTS_FIELD_NUMBER: _ClassVar[int]
     READS_STAGED_TABLE_FIELD_NUMBER: _ClassVar[int]
     FOR_STAGED_TABLE_FIELD_NUMBER: _ClassVar[int]
+    FOR_HEARD_REVISIONS_FIELD_NUMBER: _ClassVar[int]
     group: int
     table: bytes
     index: int
@@ -165,10 +166,18 @@ class PieceRequest(_message.Message):
     for_reports: bool
     reads_staged_table: bool
     for_staged_table: bool
-    def __init__(self, group: _Optional[int] = ..., table: _Optional[bytes] = ..., index: _Optional[int] = ..., last_key: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., for_backup: _Optional[bool] = ..., reads_table_meta: _Optional[bool] = ..., for_reports: _Optional[bool] = ..., reads_staged_table: _Optional[bool] = ..., for_staged_table: _Optional[bool] = ...) -> None: ...
+    for_heard_revisions: bool
+    def __init__(self, group: _Optional[int] = ..., table: _Optional[bytes] = ..., index: _Optional[int] = ..., last_key: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., for_backup: _Optional[bool] = ..., reads_table_meta: _Optional[bool] = ..., for_reports: _Optional[bool] = ..., reads_staged_table: _Optional[bool] = ..., for_staged_table: _Optional[bool] = ..., for_heard_revisions: _Optional[bool] = ...) -> None: ...
 
 class PieceAnswer(_message.Message):
-    __slots__ = ("problem", "is_too_old", "piece", "is_last", "index", "term", "membership", "sources", "reports", "is_restoring")
+    __slots__ = ("problem", "is_too_old", "piece", "is_last", "index", "term", "membership", "sources", "reports", "is_restoring", "heard_revisions")
+    class HeardRevisionsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: int
+        value: int
+        def __init__(self, key: _Optional[int] = ..., value: _Optional[int] = ...) -> None: ...
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
     IS_TOO_OLD_FIELD_NUMBER: _ClassVar[int]
     PIECE_FIELD_NUMBER: _ClassVar[int]
@@ -179,6 +188,7 @@ class PieceAnswer(_message.Message):
     SOURCES_FIELD_NUMBER: _ClassVar[int]
     REPORTS_FIELD_NUMBER: _ClassVar[int]
     IS_RESTORING_FIELD_NUMBER: _ClassVar[int]
+    HEARD_REVISIONS_FIELD_NUMBER: _ClassVar[int]
     problem: str
     is_too_old: bool
     piece: bytes
@@ -189,4 +199,5 @@ class PieceAnswer(_message.Message):
     sources: bytes
     reports: bytes
     is_restoring: bool
-    def __init__(self, problem: _Optional[str] = ..., is_too_old: _Optional[bool] = ..., piece: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., index: _Optional[int] = ..., term: _Optional[int] = ..., membership: _Optional[bytes] = ..., sources: _Optional[bytes] = ..., reports: _Optional[bytes] = ..., is_restoring: _Optional[bool] = ...) -> None: ...
+    heard_revisions: _containers.ScalarMap[int, int]
+    def __init__(self, problem: _Optional[str] = ..., is_too_old: _Optional[bool] = ..., piece: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., index: _Optional[int] = ..., term: _Optional[int] = ..., membership: _Optional[bytes] = ..., sources: _Optional[bytes] = ..., reports: _Optional[bytes] = ..., is_restoring: _Optional[bool] = ..., heard_revisions: _Optional[_Mapping[int, int]] = ...) -> None: ...

@@ -92,8 +92,7 @@ def note_listed(
     if not table.lag.leader_revision:
         follower.has_work.set()
     if listed.revision != table.lag.leader_revision or not listed.revision:
-        heard = follower.roles.heard_revisions
-        heard[listed.name] = max(heard.get(listed.name, 0), listed.revision)
+        follower.roles.heard.add(listed.name, listed.revision)
         table.hear(listed.revision, before_s)
     as_of_s = absolute_s(listed.as_of_ms, begun_s) if listed.HasField("as_of_ms") else math.inf
     problem = printable(listed.problem[:problem_characters_max])

@@ -1,8 +1,10 @@
 """Promotes a follower cluster to accept writes without the consent of its leader."""
 
+from collections.abc import Mapping
+
 from regatta.base.errors import Aborted, FailedPrecondition, Reason, no_followed_table
 from regatta.base.printable import table_name
-from regatta.pb.members_pb2 import REVISION_FLOORS, ROLE_STATES
+from regatta.pb.members_pb2 import REPLACED_PROMOTIONS, REVISION_FLOORS, ROLE_STATES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.follower_node import Follower, followed_names
 from regatta.replication.handing_over import OVERTAKEN, UNCHANGED
@@ -27,6 +29,10 @@ IS_PARTIAL = (
 CANNOT_STAY_LOCAL = (
     "is local, and some nodes here run a version that would send it to other clusters: upgrade "
     "all nodes, or use --force"
+)
+WOULD_GO_BACK = (
+    "was written here before another cluster was promoted, and some nodes here run a version in "
+    "which it would continue below that cluster's revisions: upgrade all nodes, or use --force"
 )
 IS_INCOMPLETE = "has no complete copy here: delete it, and promote again"
 LOG_IS_LOW = (
@@ -54,12 +60,13 @@ async def promote(engine: Engine, follower: Follower, *, force: bool) -> dict[by
         for table in tables:
             check_table(engine, table)
         if not force:
-            check_cluster(engine, follower)
+            check_cluster(engine, follower, upstreams)
         followed = newest_origin(upstreams.values())
         known = followed if role.leads else role.origin_given(followed)
         origin = follower.origin if replaces(follower.origin, known) else known
         if upstreams and engine.peers.all_have(REVISION_FLOORS):  # for the leader's other tables
-            heard = roles.highest_heard_revision
+            await roles.heard.ask_other_nodes()
+            heard = roles.heard.highest
             floors = [floor_of(engine, table, heard) for table in tables if table.meta.upstream]
             await raise_new_tables(engine, max(floors))
         await begin_epoch(roles, origin)
@@ -95,7 +102,7 @@ def check_table(engine: Engine, table: TableState) -> None:
         raise FailedPrecondition(f"{prefix} {LOG_IS_LOW}", reason=Reason.UPGRADE_REQUIRED)
 
 
-def check_cluster(engine: Engine, follower: Follower) -> None:
+def check_cluster(engine: Engine, follower: Follower, upstreams: Mapping[bytes, Upstream]) -> None:
     """Raise FailedPrecondition if a promotion could do harm that the operator may not expect."""
     roles = follower.roles
     if follower.options.selected.patterns and not follower.accepts_writes:
@@ -105,6 +112,10 @@ def check_cluster(engine: Engine, follower: Follower) -> None:
     unlisted = set(filter(roles.is_local, engine.tables.groups())) - roles.flags.listed
     if unlisted and not engine.peers.all_have(ROLE_STATES):
         text = f"{UNCHANGED}: table {table_name(min(unlisted))} {CANNOT_STAY_LOCAL}"
+        raise FailedPrecondition(text, reason=Reason.UPGRADE_REQUIRED)
+    replaced = [name for name, upstream in upstreams.items() if upstream.was_own]
+    if replaced and not engine.peers.all_have(REPLACED_PROMOTIONS):
+        text = f"{UNCHANGED}: table {table_name(min(replaced))} {WOULD_GO_BACK}"
         raise FailedPrecondition(text, reason=Reason.UPGRADE_REQUIRED)
 
 

@@ -185,16 +185,12 @@ class Receiver:
         )
         # Without revision offsets, the indexes of a promoted log must be above the revisions.
         has_offsets = self._engine.peers.all_have(SWITCHOVERS)
-        base = (
-            0
-            if has_offsets
-            else log_base(follower.roles.highest_heard_revision, len(follower.path))
-        )
+        base = 0 if has_offsets else log_base(follower.roles.heard.highest, len(follower.path))
         for table in list(follower.tables.values()):
             table.advance(self._copier.copy, may_delete=may_delete, log_base=base)
             if table.gone_s is not None and table.name not in self._engine.tables.followed:
                 follower.lagging.discard(follower.tables.pop(table.name))
-                follower.roles.heard_revisions.pop(table.name, None)
+                follower.roles.heard.forget(table.name)
 
     # Responses.
 

@@ -10,6 +10,7 @@ from regatta.base.errors import Aborted, DataLoss, RegattaError, ResourceExhaust
 from regatta.pb.members_pb2 import ROLE_STATES, SWITCHOVERS, ClusterRole
 from regatta.replication.roles import stored
 from regatta.replication.roles.events import RoleEvent, Settled, Tick
+from regatta.replication.roles.heard_revisions import HeardRevisions
 from regatta.replication.roles.locality import LocalFlags, kept_in_change, local_in_format14
 from regatta.replication.roles.machine import RoleAction, step
 from regatta.replication.roles.role import ReplicationRole, RoleCause, RoleState
@@ -32,8 +33,7 @@ class RoleKeeper(WritePolicy):
         self.listeners: list[Callable[[ReplicationRole], None]] = []  # get the previous role
         self.resume: Callable[[], None] = lambda: None  # continues a takeover
         self.local_names: frozenset[bytes] = frozenset()  # may include deleted tables
-        # By table: the highest revision that a leader has reported to this node.
-        self.heard_revisions: dict[bytes, int] = {}
+        self.heard = HeardRevisions(engine)
         self._states: list[TableState] = []  # as last read for a record of the older form
         self.role = self._load()
         self.changed_s = clock.monotonic()  # when this node saw the state change
@@ -41,11 +41,6 @@ class RoleKeeper(WritePolicy):
         self._settling = asyncio.Lock()
         engine.tables.set_policy(self)
         self._task = asyncio.create_task(self._run())
-
-    @property
-    def highest_heard_revision(self) -> int:
-        """The highest revision that a leader has reported for any table."""
-        return max(self.heard_revisions.values(), default=0)
 
     async def close(self) -> None:
         """Stop. Another node, or this one after its restart, completes a change of role."""
@@ -95,11 +90,13 @@ class RoleKeeper(WritePolicy):
                 return
             if not role.leads:
                 await self.discard_hidden_tables()
+            elif role.cause is not RoleCause.SWITCHOVER:
+                await self.heard.ask_other_nodes()
             if role.state is RoleState.HANDING_OVER and not engine.peers.is_alone:
                 await asyncio.sleep(limits.switchover_drain_s)
             names = sorted(tables.groups().keys() - self.local_names)
             is_done = await settle_tables(
-                engine, role, names, lambda: self.role is role, self.heard_revisions
+                engine, role, names, lambda: self.role is role, self.heard
             )
             if is_done and self.role is role:
                 await self.handle(Settled(role))

@@ -6,7 +6,7 @@ still current, and proposes a command that has no effect if a later role has cha
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 from regatta.base import limits
@@ -16,6 +16,7 @@ from regatta.cluster.replica.format6 import promotion_steps
 from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.members_pb2 import REPLACED_PROMOTIONS, ROLE_STATES
 from regatta.pb.mvcc_pb2 import Command
+from regatta.replication.roles.heard_revisions import HeardRevisions
 from regatta.replication.roles.role import ReplicationRole, RoleCause, RoleState
 from regatta.storage import TableState
 from regatta.storage.table_meta import Upstream
@@ -34,11 +35,11 @@ async def settle_tables(
     role: ReplicationRole,
     names: Sequence[bytes],
     is_current: Callable[[], bool],
-    heard_revisions: Mapping[bytes, int],
+    heard: HeardRevisions,
 ) -> bool:
     """Give tables a role. Return False if it has ended meanwhile. Raises RegattaError.
 
-    A promoted table continues above its entry in *heard_revisions*.
+    A promoted table continues above the revision in *heard*.
     """
     for first in range(0, len(names), limits.reset_tables_together_max):
         pending = names[first : first + limits.reset_tables_together_max]
@@ -48,10 +49,7 @@ async def settle_tables(
             if not is_current():
                 return False
             done = await asyncio.gather(
-                *(
-                    settle_table(engine, role, table, heard_revisions.get(table.name, 0))
-                    for table in tables
-                )
+                *(settle_table(engine, role, table, heard.of(table.name)) for table in tables)
             )
             pending = [table.name for table, ok in zip(tables, done, strict=True) if not ok]
     return True

@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 
 from regatta.base import effects, limits
@@ -29,6 +29,7 @@ log = logging.getLogger("regatta.engine")
 copies_poll_s = 0.1
 time_wait_s, time_poll_s = 5.0, 0.01
 FOR_REPORTS = PieceRequest(for_reports=True).SerializeToString()
+FOR_HEARD_REVISIONS = PieceRequest(for_heard_revisions=True).SerializeToString()
 
 
 class Peers:
@@ -56,6 +57,7 @@ class Peers:
             *(driver.on_message, driver.on_lost_message, driver.on_connected, driver.on_down),
         )
         self.reports: Callable[[], bytes] = bytes  # returns the reports of this node's followers
+        self.heard_revisions: Callable[[], Mapping[int, int]] = dict  # as in PieceAnswer
         self._ask: Callable[[int, bytes], Awaitable[bytes]] | None = None
 
     def check(self, cluster: ClusterConfig) -> None:
@@ -117,22 +119,34 @@ class Peers:
         """Return the response to another node's request."""
         if request == FOR_REPORTS:
             return PieceAnswer(reports=self.reports()).SerializeToString()
+        if request == FOR_HEARD_REVISIONS:
+            return PieceAnswer(heard_revisions=self.heard_revisions()).SerializeToString()
         return await self.sender.answer(request)
 
     async def reports_of_others(self) -> dict[int, bytes | None]:
         """Return the `reports` of each other node; None if it did not respond, or is too old."""
-        nodes = list(self._driver.other_nodes)
-        return dict(zip(nodes, await asyncio.gather(*map(self._reports_of, nodes)), strict=True))
+        answers = await self._ask_others(FOR_REPORTS)
+        return {node: one.reports if one else None for node, one in answers.items()}
 
-    async def _reports_of(self, node: int) -> bytes | None:
+    async def heard_by_others(self) -> list[Mapping[int, int]]:
+        """Return the `heard_revisions` of the other nodes that respond, and are new enough."""
+        answers = await self._ask_others(FOR_HEARD_REVISIONS)
+        return [one.heard_revisions for one in answers.values() if one]
+
+    async def _ask_others(self, request: bytes) -> dict[int, PieceAnswer | None]:
+        nodes = list(self._driver.other_nodes)
+        answers = await asyncio.gather(*(self._answer_of(node, request) for node in nodes))
+        return dict(zip(nodes, answers, strict=True))
+
+    async def _answer_of(self, node: int, request: bytes) -> PieceAnswer | None:
         if self._ask is None or not self._driver.is_reachable(node):
             return None
         try:
             async with asyncio.timeout(limits.peer_reports_wait_s):
-                answer = PieceAnswer.FromString(await self._ask(node, FOR_REPORTS))
+                answer = PieceAnswer.FromString(await self._ask(node, request))
         except (OSError, TimeoutError):
             return None
-        return None if answer.problem else answer.reports
+        return None if answer.problem else answer
 
     def on_handshake(self, handshake: Handshake) -> None:
         """Record the address and version that another node announces."""

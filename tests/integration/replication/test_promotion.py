@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from regatta_client import Client, FailedPrecondition, OutOfRange
-from testing.nodes import make_nodes, running
+from testing.nodes import make_nodes, running, set_members
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.daemon.scrape import fetch
 from tests.integration.replication.clusters import (
@@ -153,6 +153,27 @@ def test_held_table_continues_above_a_restore_that_it_lacks(site: Site, tmp_path
     promote(here)
     assert here.table("table").put("new", "1").revision > lost
     assert here.table("later").put("new", "1").revision > lost
+
+
+def test_restarted_node_continues_above_what_the_other_nodes_have_heard(
+    site: Site, tmp_path: Path
+) -> None:
+    site.start(core := site.node("core"))
+    nodes = [site.node(f"region-{number}", leaders=(core,)) for number in range(3)]
+    set_members(nodes, lambda _, called: nodes[called - 1].raft_port)
+    (there := site.client(core)).table("table").put("key", "1")
+    with running(nodes):
+        wait_until_equal(there, here := site.client(nodes[1]), "table")
+        here.hold("table")
+        there.backup(tmp_path / "backup")
+        there.restore(tmp_path / "backup")
+        lost = there.table("table").put("lost", "1").revision
+        wait_until(lambda: here.replication().tables[0].leader_revision >= lost, "the heartbeat")
+        core.kill_9()
+        nodes[0].restart()
+        promote(restarted := site.client(nodes[0]))
+        assert restarted.table("table").put("new", "1").revision > lost
+        assert restarted.table("later").put("new", "1").revision > lost
 
 
 def test_old_leader_detects_promotion_steps_down_and_takes_over_again(site: Site) -> None:

@@ -8,6 +8,7 @@ from tests.integration.replication.clusters import (
     problem_of,
     replicated_names,
     wait_for_problem,
+    wait_for_state,
     wait_until_equal,
     wait_until_followed,
 )
@@ -96,3 +97,27 @@ def test_mixed_cluster_switches_over_at_every_stage(site, release):
             client.table("own").increment("key")
     assert wait_until_equal(there, clients[1], "table")[0].value == b"6"
     assert [table.name for table in there.tables.list()] == ["table"]
+
+
+def test_old_leader_with_older_nodes_is_not_promoted_below_its_successor(site, release):
+    nodes = start_cluster(site, [NEW, NEW, release])
+    site.start(eu := site.member("eu", leaders=nodes))
+    (there := site.client(nodes[0])).table("table").put("shared", "1")
+    wait_until_equal(there, here := site.client(eu), "table")
+    eu.kill_9()
+    there.table("table").put("own", "1")
+    for node in nodes:
+        node.kill_9()
+    eu.start()
+    here.promote(force=True)
+    lost = here.table("table").put("lost", "1").revision
+    site.start(*nodes)
+    wait_for_state(there, "table", "until another cluster was promoted")
+    eu.kill_9()
+    for node in nodes[:2]:  # or it would have heard from its leader too recently
+        node.restart()
+    with pytest.raises(FailedPrecondition, match="would continue below"):
+        there.promote()
+    upgrade(nodes[2])
+    there.promote()
+    assert there.table("table").put("new", "1").revision > lost
