@@ -229,6 +229,11 @@ class FollowedTable:
         return bool(stop_reason(upstream)) and not is_rewinding(upstream)
 
     @property
+    def _is_awaited(self) -> bool:
+        upstream = self.origin()[0]
+        return upstream is not None and not upstream.revision
+
+    @property
     def _is_local(self) -> bool:
         tables = self._engine.tables
         if self.name in tables.followed and self.upstream is not None and not self.has_changed:
@@ -298,6 +303,9 @@ class FollowedTable:
             is_due = clock.monotonic() - self.gone_s > limits.gone_table_kept_s
             if replica is not None and leads and self.is_orphan:
                 self._mark_orphan(replica)
+            elif leads and self._is_awaited:  # it has nothing to keep, and would fail backups
+                cause = "its leader, which has stopped offering it before the first copy"
+                self._start(FollowState.DELETING, partial(tables.delete, self.name, cause))
             elif leads and may_delete and is_due and not self._is_marked:
                 cause = "its leader, which has not had it for a day"
                 self._start(FollowState.DELETING, partial(tables.delete, self.name, cause))

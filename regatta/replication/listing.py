@@ -106,7 +106,8 @@ def note_gone(follower: Follower, table: FollowedTable) -> None:
     upstream, is_selected = table.origin()[0], follower.options.selected.selects(table.name)
     table.is_orphan = is_selected and predates(upstream, follower.origin)
     if table.gone_s is None:
-        if not (table.is_orphan or table.needs_operator(upstream)):
+        has_copy = upstream is not None and upstream.revision > 0
+        if has_copy and not (table.is_orphan or table.needs_operator(upstream)):
             reason = GONE if is_selected else UNSELECTED
             name = table_name(table.name)
             log.warning("table %s will be deleted in a day because %s", name, reason)

@@ -158,3 +158,17 @@ def test_follower_cluster_keeps_replicating_after_raft_leader_change(site: Site)
                 client.table("table").put("through the new node", "1")
             assert there.table("table").exists("through the new node")
     assert not [node for node in nodes if "differ as of log entry" in node.stderr]
+
+
+def test_table_that_is_deleted_before_its_first_copy_does_not_block_backups(site, tmp_path):
+    site.start(core := site.node("core", "--replication.max-send-bytes-per-second=1KiB"))
+    (there := site.client(core)).table("scratch").put_many({"a": bytes(2**20), "b": bytes(2**20)})
+    site.start(region := site.node("region", leaders=(core,)))
+    here = site.client(region)
+    wait_until(lambda: "created table scratch" in region.stderr, "the start of the copy")
+    there.table("table").put("key", "1")
+    there.tables.delete("scratch")
+    wait_until(lambda: "deleted table scratch" in region.stderr, "the deletion")
+    assert "copied table scratch" not in region.stderr
+    wait_until_equal(there, here, "table")
+    assert [table.name for table in here.backup(tmp_path / "backup")] == ["table"]
