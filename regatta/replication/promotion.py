@@ -1,9 +1,13 @@
 """Promotes a follower cluster to accept writes without the consent of its leader."""
 
-from collections.abc import Mapping
+import asyncio
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 
+from regatta.base import limits
 from regatta.base.errors import Aborted, FailedPrecondition, Reason, no_followed_table
 from regatta.base.printable import table_name
+from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.members_pb2 import REPLACED_PROMOTIONS, REVISION_FLOORS, ROLE_STATES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.follower_node import Follower, followed_names
@@ -11,7 +15,7 @@ from regatta.replication.handing_over import OVERTAKEN, UNCHANGED
 from regatta.replication.roles.events import PromotionRequested
 from regatta.replication.roles.keeper import RoleKeeper, newest_origin
 from regatta.replication.roles.role import RoleCause
-from regatta.replication.roles.settling import floor_of, latest_states
+from regatta.replication.roles.settling import floor_of, latest_states, unless_deleted
 from regatta.storage import TableState
 from regatta.storage.table_meta import Upstream
 from regatta.tables.backups.restored_revisions import raise_new_tables
@@ -64,11 +68,9 @@ async def promote(engine: Engine, follower: Follower, *, force: bool) -> dict[by
         followed = newest_origin(upstreams.values())
         known = followed if role.leads else role.origin_given(followed)
         origin = follower.origin if replaces(follower.origin, known) else known
-        if upstreams and engine.peers.all_have(REVISION_FLOORS):  # for the leader's other tables
-            await roles.heard.ask_other_nodes()
-            heard = roles.heard.highest
-            floors = [floor_of(engine, table, heard) for table in tables if table.meta.upstream]
-            await raise_new_tables(engine, max(floors))
+        if upstreams and engine.peers.all_have(REVISION_FLOORS):
+            copies = [table for table in tables if table.meta.upstream]
+            await raise_new_tables_above(engine, roles, copies)
         await begin_epoch(roles, origin)
     return {
         table.name: last_followed_revision(table, upstreams[table.name])
@@ -79,8 +81,47 @@ async def promote(engine: Engine, follower: Follower, *, force: bool) -> dict[by
 async def prevail(engine: Engine, roles: RoleKeeper) -> None:
     """Make this leader replace all other clusters that accept writes. Raises RegattaError."""
     await begin_epoch(roles, roles.role.identity)
+    if engine.peers.all_have(ROLE_STATES):
+        await promote_own_tables(engine, roles)
     for replica in list(engine.tables.intact.values()):  # followers learn that the table continues
         await engine.change(replica, Command(type=Command.DUMMY))
+
+
+async def promote_own_tables(engine: Engine, roles: RoleKeeper) -> None:
+    """Make the tables of a leader continue above the revisions of the clusters that it replaced.
+
+    Each table follows for a moment, and is then promoted like any table that lacks the role. Unlike
+    a raised revision, that keeps its watches and followers.
+    """
+    origin, names = roles.role.identity, sorted(engine.tables.groups().keys() - roles.local_names)
+    for first in range(0, len(names), limits.reset_tables_together_max):
+        tables = await latest_states(engine, names[first:][: limits.reset_tables_together_max])
+        await raise_new_tables_above(engine, roles, tables)
+        if not (roles.role.leads and roles.role.identity == origin):
+            raise Aborted(OVERTAKEN, reason=Reason.ROLE_CHANGED)
+        await asyncio.gather(*(stop_writes(engine, table, origin) for table in tables))
+        await roles.complete()
+
+
+async def stop_writes(engine: Engine, table: TableState, origin: bytes) -> None:
+    """Make a table follow *origin*, unless it is deleted or its role has changed meanwhile."""
+    replica = engine.tables.intact.get(table.name)
+    if replica is None or replica.id != table.group:
+        return
+    command = upstream_command(Command.HAND_OVER, Upstream(origin, 0))
+    command.revision_floor = table.local_revision
+    with suppress(Aborted), unless_deleted():
+        await engine.change(replica, command)
+    engine.tables.note_origin(table.name)
+
+
+async def raise_new_tables_above(
+    engine: Engine, roles: RoleKeeper, tables: Sequence[TableState]
+) -> None:
+    """Let new tables start above the promoted *tables*, since the old leader may have had them."""
+    await roles.heard.ask_other_nodes()
+    floors = (floor_of(engine, table, roles.heard.highest) for table in tables)
+    await raise_new_tables(engine, max(floors, default=0))
 
 
 async def begin_epoch(roles: RoleKeeper, replaced: bytes) -> None:

@@ -161,15 +161,20 @@ def test_one_of_two_promoted_clusters_is_rewound_to_the_other(site, winner):
     split.eu.start()
     nodes, clients = {"eu": split.eu, "edge": split.edge}, {"eu": split.here, "edge": split.below}
     [loser] = nodes.keys() - {winner}
+    written = {}
     for name, client in clients.items():
         client.promote(force=True)
-        client.table("table").put(name, "1")
+        written[name] = client.table("table").put(name, "1").revision
     nodes[loser].flags += site.following(nodes[winner])
     nodes[loser].restart()
     for client in clients.values():
         wait_until(lambda client=client: "promoted too" in problem_of(client), "the warning")
         assert client.status().errors
-    clients[winner].promote(force=True)
+    with clients[winner].table("table").watch(since=written[winner]) as watch:
+        clients[winner].promote(force=True)
+        for table in "table", "new":  # lock tokens rise
+            assert clients[winner].table(table).put("won", "1").revision > written[loser]
+        assert next(watch).key == b"won"
     wait_for_state(clients[loser], "table", "run `regatta replication rewind`")
     wait_until(lambda: not problem_of(clients[loser]), "the connection to the new leader")
     saved = [one["key"] for one in split.rewind(nodes[loser])]
