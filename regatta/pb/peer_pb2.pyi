@@ -144,7 +144,7 @@ class Condition(_message.Message):
     def __init__(self, trouble: _Optional[str] = ..., unheard: _Optional[_Iterable[int]] = ..., behind: _Optional[_Iterable[int]] = ..., serves: _Optional[bool] = ..., releases: _Optional[_Iterable[int]] = ..., time_ms: _Optional[int] = ..., made_up_ms: _Optional[int] = ...) -> None: ...
 
 class PieceRequest(_message.Message):
-    __slots__ = ("group", "table", "index", "last_key", "incarnation", "for_backup", "reads_table_meta", "for_reports", "reads_staged_table", "for_staged_table", "for_heard_revisions")
+    __slots__ = ("group", "table", "index", "last_key", "incarnation", "for_backup", "reads_table_meta", "for_reports", "reads_staged_table", "for_staged_table", "for_node_state")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
@@ -155,7 +155,7 @@ class PieceRequest(_message.Message):
     FOR_REPORTS_FIELD_NUMBER: _ClassVar[int]
     READS_STAGED_TABLE_FIELD_NUMBER: _ClassVar[int]
     FOR_STAGED_TABLE_FIELD_NUMBER: _ClassVar[int]
-    FOR_HEARD_REVISIONS_FIELD_NUMBER: _ClassVar[int]
+    FOR_NODE_STATE_FIELD_NUMBER: _ClassVar[int]
     group: int
     table: bytes
     index: int
@@ -166,18 +166,11 @@ class PieceRequest(_message.Message):
     for_reports: bool
     reads_staged_table: bool
     for_staged_table: bool
-    for_heard_revisions: bool
-    def __init__(self, group: _Optional[int] = ..., table: _Optional[bytes] = ..., index: _Optional[int] = ..., last_key: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., for_backup: _Optional[bool] = ..., reads_table_meta: _Optional[bool] = ..., for_reports: _Optional[bool] = ..., reads_staged_table: _Optional[bool] = ..., for_staged_table: _Optional[bool] = ..., for_heard_revisions: _Optional[bool] = ...) -> None: ...
+    for_node_state: bool
+    def __init__(self, group: _Optional[int] = ..., table: _Optional[bytes] = ..., index: _Optional[int] = ..., last_key: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., for_backup: _Optional[bool] = ..., reads_table_meta: _Optional[bool] = ..., for_reports: _Optional[bool] = ..., reads_staged_table: _Optional[bool] = ..., for_staged_table: _Optional[bool] = ..., for_node_state: _Optional[bool] = ...) -> None: ...
 
 class PieceAnswer(_message.Message):
-    __slots__ = ("problem", "is_too_old", "piece", "is_last", "index", "term", "membership", "sources", "reports", "is_restoring", "heard_revisions")
-    class HeardRevisionsEntry(_message.Message):
-        __slots__ = ("key", "value")
-        KEY_FIELD_NUMBER: _ClassVar[int]
-        VALUE_FIELD_NUMBER: _ClassVar[int]
-        key: int
-        value: int
-        def __init__(self, key: _Optional[int] = ..., value: _Optional[int] = ...) -> None: ...
+    __slots__ = ("problem", "is_too_old", "piece", "is_last", "index", "term", "membership", "sources", "reports", "is_restoring", "node_state")
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
     IS_TOO_OLD_FIELD_NUMBER: _ClassVar[int]
     PIECE_FIELD_NUMBER: _ClassVar[int]
@@ -188,7 +181,7 @@ class PieceAnswer(_message.Message):
     SOURCES_FIELD_NUMBER: _ClassVar[int]
     REPORTS_FIELD_NUMBER: _ClassVar[int]
     IS_RESTORING_FIELD_NUMBER: _ClassVar[int]
-    HEARD_REVISIONS_FIELD_NUMBER: _ClassVar[int]
+    NODE_STATE_FIELD_NUMBER: _ClassVar[int]
     problem: str
     is_too_old: bool
     piece: bytes
@@ -199,5 +192,20 @@ class PieceAnswer(_message.Message):
     sources: bytes
     reports: bytes
     is_restoring: bool
+    node_state: NodeState
+    def __init__(self, problem: _Optional[str] = ..., is_too_old: _Optional[bool] = ..., piece: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., index: _Optional[int] = ..., term: _Optional[int] = ..., membership: _Optional[bytes] = ..., sources: _Optional[bytes] = ..., reports: _Optional[bytes] = ..., is_restoring: _Optional[bool] = ..., node_state: _Optional[_Union[NodeState, _Mapping]] = ...) -> None: ...
+
+class NodeState(_message.Message):
+    __slots__ = ("heard_revisions", "topic_tables")
+    class HeardRevisionsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: int
+        value: int
+        def __init__(self, key: _Optional[int] = ..., value: _Optional[int] = ...) -> None: ...
+    HEARD_REVISIONS_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_TABLES_FIELD_NUMBER: _ClassVar[int]
     heard_revisions: _containers.ScalarMap[int, int]
-    def __init__(self, problem: _Optional[str] = ..., is_too_old: _Optional[bool] = ..., piece: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., index: _Optional[int] = ..., term: _Optional[int] = ..., membership: _Optional[bytes] = ..., sources: _Optional[bytes] = ..., reports: _Optional[bytes] = ..., is_restoring: _Optional[bool] = ..., heard_revisions: _Optional[_Mapping[int, int]] = ...) -> None: ...
+    topic_tables: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, heard_revisions: _Optional[_Mapping[int, int]] = ..., topic_tables: _Optional[_Iterable[bytes]] = ...) -> None: ...

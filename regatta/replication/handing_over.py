@@ -68,20 +68,25 @@ class HandOvers:
                 reason=Reason.UPGRADE_REQUIRED,
             )
         addresses = await self._reachable(request)
+        nodes = [self._roles.node_state(), *await engine.peers.states_of_others()]
         await engine.tables.refresh()
         if self._roles.role is role:
+            self._check_topics({name for node in nodes for name in node.topic_tables})
             self._check_tables(set(request.tables))
             if engine.tables.hidden:  # none may appear after the last check
                 await self._roles.discard_hidden_tables()
                 self._check_tables(set(request.tables))
         return SuccessorChecked(role.generation, request.cluster, tuple(addresses), first_id())
 
+    def _check_topics(self, tables: set[bytes]) -> None:
+        """Raise FailedPrecondition unless the *tables* of the nodes' Kafka topics are local."""
+        # Also before a topic's first record, which would create a local table in a follower.
+        if moving := tables - self._roles.local_names:
+            raise FailedPrecondition(f"{UNCHANGED}: table {table_name(min(moving))} {HAS_TOPIC}")
+
     def _check_tables(self, followed: set[bytes]) -> None:
         """Raise FailedPrecondition unless all tables can move to a cluster that has *followed*."""
         flags = self._roles.flags
-        # Also before a topic's first record, which would create a local table in a follower.
-        if topics := flags.topics - flags.listed - self._roles.local_names:
-            raise FailedPrecondition(f"{UNCHANGED}: table {table_name(min(topics))} {HAS_TOPIC}")
         for table in self._engine.tables.stored_states():
             name, problem, reason = table_name(table.name), "", None
             if table.name in flags.listed or table.name in self._roles.local_names:

@@ -12,7 +12,6 @@ class HeardRevisions:
         self._engine = engine
         self._revisions: dict[bytes, int] = {}  # by table
         self._of_missing_tables = 0  # as other nodes have heard
-        engine.peers.heard_revisions = self._by_group
 
     def of(self, name: bytes) -> int:
         """Return the highest revision of a table; 0 if none was reported."""
@@ -33,13 +32,15 @@ class HeardRevisions:
 
     async def ask_other_nodes(self) -> None:
         """Add what the other nodes have heard, since this one may have been down or cut off."""
-        for heard in await self._engine.peers.heard_by_others():
+        for state in await self._engine.peers.states_of_others():
+            heard = state.heard_revisions
             self._of_missing_tables = max(self._of_missing_tables, heard.get(NO_GROUP, 0))
             for name, group in self._engine.tables.groups().items():
                 if group in heard:
                     self.add(name, heard[group])
 
-    def _by_group(self) -> dict[int, int]:
+    def by_group(self) -> dict[int, int]:
+        """Return the revisions for other nodes."""
         groups, found = self._engine.tables.groups(), {NO_GROUP: self._of_missing_tables}
         for name, revision in self._revisions.items():
             group = groups.get(name, NO_GROUP)

@@ -8,6 +8,7 @@ from contextlib import suppress
 from regatta.base import clock, limits
 from regatta.base.errors import Aborted, DataLoss, RegattaError, ResourceExhausted, handed_over
 from regatta.pb.members_pb2 import ROLE_STATES, SWITCHOVERS, ClusterRole
+from regatta.pb.peer_pb2 import NodeState
 from regatta.replication.roles import stored
 from regatta.replication.roles.events import RoleEvent, Settled, Tick
 from regatta.replication.roles.heard_revisions import HeardRevisions
@@ -40,7 +41,13 @@ class RoleKeeper(WritePolicy):
         self._is_stored = True  # False if older members prevent that
         self._settling = asyncio.Lock()
         engine.tables.set_policy(self)
+        engine.peers.node_state = self.node_state
         self._task = asyncio.create_task(self._run())
+
+    def node_state(self) -> NodeState:
+        """Return what other nodes need to know before they change the role."""
+        topics = self.flags.topics - self.flags.listed
+        return NodeState(heard_revisions=self.heard.by_group(), topic_tables=topics)
 
     async def close(self) -> None:
         """Stop. Another node, or this one after its restart, completes a change of role."""

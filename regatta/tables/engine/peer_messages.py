@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 
 from regatta.base import effects, limits
@@ -16,7 +16,7 @@ from regatta.cluster.replica.opening import check_members
 from regatta.cluster.replica.replica import Replica
 from regatta.cluster.replica.table_commands import Encode
 from regatta.pb.members_pb2 import DEADLINES, Member
-from regatta.pb.peer_pb2 import Handshake, PieceAnswer, PieceRequest
+from regatta.pb.peer_pb2 import Handshake, NodeState, PieceAnswer, PieceRequest
 from regatta.raft import Message
 from regatta.storage import META_GROUP, ReadSnapshot
 from regatta.storage._env import Environment
@@ -29,7 +29,7 @@ log = logging.getLogger("regatta.engine")
 copies_poll_s = 0.1
 time_wait_s, time_poll_s = 5.0, 0.01
 FOR_REPORTS = PieceRequest(for_reports=True).SerializeToString()
-FOR_HEARD_REVISIONS = PieceRequest(for_heard_revisions=True).SerializeToString()
+FOR_NODE_STATE = PieceRequest(for_node_state=True).SerializeToString()
 
 
 class Peers:
@@ -57,7 +57,7 @@ class Peers:
             *(driver.on_message, driver.on_lost_message, driver.on_connected, driver.on_down),
         )
         self.reports: Callable[[], bytes] = bytes  # returns the reports of this node's followers
-        self.heard_revisions: Callable[[], Mapping[int, int]] = dict  # as in PieceAnswer
+        self.node_state: Callable[[], NodeState] = NodeState
         self._ask: Callable[[int, bytes], Awaitable[bytes]] | None = None
 
     def check(self, cluster: ClusterConfig) -> None:
@@ -119,8 +119,8 @@ class Peers:
         """Return the response to another node's request."""
         if request == FOR_REPORTS:
             return PieceAnswer(reports=self.reports()).SerializeToString()
-        if request == FOR_HEARD_REVISIONS:
-            return PieceAnswer(heard_revisions=self.heard_revisions()).SerializeToString()
+        if request == FOR_NODE_STATE:
+            return PieceAnswer(node_state=self.node_state()).SerializeToString()
         return await self.sender.answer(request)
 
     async def reports_of_others(self) -> dict[int, bytes | None]:
@@ -128,10 +128,10 @@ class Peers:
         answers = await self._ask_others(FOR_REPORTS)
         return {node: one.reports if one else None for node, one in answers.items()}
 
-    async def heard_by_others(self) -> list[Mapping[int, int]]:
-        """Return the `heard_revisions` of the other nodes that respond, and are new enough."""
-        answers = await self._ask_others(FOR_HEARD_REVISIONS)
-        return [one.heard_revisions for one in answers.values() if one]
+    async def states_of_others(self) -> list[NodeState]:
+        """Return the `node_state` of the other nodes that respond, and are new enough."""
+        answers = await self._ask_others(FOR_NODE_STATE)
+        return [one.node_state for one in answers.values() if one]
 
     async def _ask_others(self, request: bytes) -> dict[int, PieceAnswer | None]:
         nodes = list(self._driver.other_nodes)

@@ -128,6 +128,20 @@ def test_successor_must_not_lose_a_table_that_the_leader_has_listed_later(site):
         here.switchover()
 
 
+def test_switchover_is_refused_while_another_node_has_a_topic(site):
+    broker = MockCluster()
+    nodes = [site.member("hub"), site.node("other"), site.node("third")]
+    nodes[2].flags += f"--kafka.brokers={broker.address}", "--kafka.topics=orders"
+    set_members(nodes, lambda _, called: nodes[called - 1].raft_port)
+    broker.produce("orders", [(b"key", b"1")])
+    site.start(*nodes, eu := site.member("eu", leaders=(nodes[0],)))
+    site.client(nodes[0]).table("table").put("key", "1")
+    for table in "table", *(one.name for one in site.client(nodes[0]).tables.list()):
+        wait_until_followed(site.client(eu), table)
+    with pytest.raises(FailedPrecondition, match="without its topic"):
+        site.client(eu).switchover()
+
+
 def test_kafka_topic_moves_with_restarts_before_and_after_a_switchover(site):
     broker = MockCluster()
     kafka = f"--kafka.brokers={broker.address}", "--kafka.topics=orders"
