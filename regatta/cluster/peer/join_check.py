@@ -40,7 +40,7 @@ class Directories(Enum):
 
     KEPT = 1  # the same as at the last start
     EMPTY = 2  # the node bootstraps a cluster, unless one exists
-    COPIED = 3  # copied, or moved to another disk
+    COPIED = 3  # copied or moved to another disk, or possibly so
 
 
 class PermissionCheck:

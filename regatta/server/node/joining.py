@@ -85,22 +85,23 @@ async def ask_for_permission(
         record = Record()
         with suppress(DataLoss):  # the engine reports it
             record = read_members(snapshot.members())
-    state = (
-        Directories.EMPTY
-        if is_empty
-        else Directories.COPIED
-        if joining.runs.are_copied
-        else Directories.KEPT
-    )
     own = replace(joining.own, asks_permission=True)
     joining.known.update_members(own, record.index, record.members)
     if joining.replica is not None:
         joining.replica.add_members(own, joining.known)
+    state = Directories.EMPTY if is_empty else directories_state(joining)
     check = PermissionCheck(own, lambda: addresses_to_ask(joining), joining.known, tls, state)
     async with answering(own, joining, tls):
         await check.run(report)
     joining.own.members_as_of = own.members_as_of
     joining.joins = is_empty and check.cluster_exists
+
+
+def directories_state(joining: Joining) -> Directories:
+    """Return whether directories with data are those of the last run."""
+    # A standalone node records no runs, so nothing shows that its directories are the originals.
+    was_standalone = not (joining.runs.ids or joining.known.directories)
+    return Directories.COPIED if joining.runs.are_copied or was_standalone else Directories.KEPT
 
 
 @asynccontextmanager

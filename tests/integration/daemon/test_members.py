@@ -269,15 +269,21 @@ def test_single_node_grows_to_three(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("has_copy", [True, False], ids=["copy", "empty"])
-def test_first_node_does_not_start_over_beside_a_later_member(tmp_path: Path, has_copy) -> None:
-    with cluster(tmp_path, 1) as nodes:
-        first, copy = nodes[0], tmp_path / "copy"
+@pytest.mark.parametrize("left", ["copy", "standalone copy", "nothing"])
+def test_first_node_does_not_start_over_beside_a_later_member(tmp_path: Path, left) -> None:
+    nodes, copy, has_copy = make_nodes(tmp_path, 1), tmp_path / "copy", left != "nothing"
+    first, flags = nodes[0], nodes[0].flags
+    if left == "standalone copy":
+        first.flags = tuple(one for one in flags if "initial-members" not in one)
+    with running(nodes):
         put(first, b"key")
-        wait_until(lambda: is_known(nodes), "all members to be registered")
+        if left != "standalone copy":
+            wait_until(lambda: is_known(nodes), "all members to be registered")
         first.stop()
         shutil.copytree(first.directory, copy)
+        first.flags = flags
         first.start()
+        wait_until(lambda: is_known(nodes), "all members to be registered")
         nodes.append(make_joining_node(nodes, 2))
         nodes[1].launch()
         change(first, "add", 2, f"127.0.0.1:{nodes[1].raft_port}")
