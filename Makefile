@@ -46,7 +46,7 @@ build: .venv/.built ## compile, and install missing packages into .venv
 WORKERS := 5
 TOGETHER = -n$(WORKERS) --dist=loadgroup --max-worker-restart=8
 # Tests that are named in ARGS run in full, even if they are long.
-test: WORKERS := 3
+test: WORKERS := 4
 test: $(DEV) ## run the deterministic tests and the smoke tests; ARGS="-k words" selects tests
 	.venv/bin/python -m pytest $(TOGETHER) -p testing.selection --quick $(ARGS)
 

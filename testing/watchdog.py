@@ -6,6 +6,7 @@ A test fails if its worker exits, after a hang or a crash in C. Other workers ru
 import faulthandler
 import os
 import re
+import signal
 import tempfile
 from pathlib import Path
 from typing import Any
@@ -75,7 +76,8 @@ def pytest_timeout_cancel_timer() -> None:
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_teardown(item: pytest.Item) -> None:
     """Set a timeout for the teardown, too: pytest-timeout cancels its timer when a test fails."""
-    if settings := item.stash.get(SETTINGS, None):
+    is_cancelled = not signal.getitimer(signal.ITIMER_REAL)[0]
+    if is_cancelled and (settings := item.stash.get(SETTINGS, None)):
         item.ihook.pytest_timeout_set_timer(item=item, settings=settings)
 
 

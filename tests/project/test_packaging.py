@@ -26,12 +26,20 @@ CIMPORT = re.compile(r"^\s*(?:from|import) ([\w.]+)(?: import |$)", re.MULTILINE
 PIN = re.compile(r"^([\w.-]+)==(\S+)(.*?)(?=^[\w]|\Z)", re.MULTILINE | re.DOTALL)
 
 
+def statements(node: ast.AST) -> Iterator[ast.AST]:
+    """Like ast.walk, but skip the expressions, which are most of the nodes."""
+    yield node
+    for child in ast.iter_child_nodes(node):
+        if not isinstance(child, ast.expr):
+            yield from statements(child)
+
+
 def imports() -> Iterator[str]:
     """Yield the dotted name of every import in the packages, including lazy imports."""
     for folder in PROJECT["tool"]["setuptools"]["packages"]["find"]["where"]:
         for package in OURS:
             for path in (ROOT / folder / package).rglob("*.py"):
-                for node in ast.walk(ast.parse(path.read_text())):
+                for node in statements(ast.parse(path.read_text())):
                     if isinstance(node, ast.Import):
                         yield from (name.name for name in node.names)
                     elif isinstance(node, ast.ImportFrom) and not node.level:

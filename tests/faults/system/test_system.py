@@ -56,7 +56,7 @@ def check_passes(*arguments: object) -> str:
     return done.stdout
 
 
-@pytest.mark.parametrize("first", mostly_long([29, 1, 4]))
+@pytest.mark.parametrize("first", mostly_long([49, 1, 4]))
 def test_seeds_pass(first):
     assert "3 runs passed" in check_passes(f"--first={first}", "--seeds=3")
 
