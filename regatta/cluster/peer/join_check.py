@@ -146,7 +146,8 @@ class PermissionCheck:
             "the directories were copied or moved to another disk and may be out of date: the node "
             "joins once all other members confirm that they know of no later run"
             f". Node {node} has not confirmed: {problem}. If it never will, "
-            f"{replacement_remedy(self._own.node_id)}"
+            f"{replacement_remedy(self._own.node_id)}. If no majority is left, run "
+            "`regatta recover`"
         )
 
     async def _ask(self, node: int) -> None:

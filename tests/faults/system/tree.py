@@ -52,6 +52,7 @@ class Node:
     release: str = ""
     is_voter: bool = False  # for certain, in all tables
     is_known: bool = False  # all others have seen it since its directories were made or copied
+    is_unconfirmed: bool = False  # it has started from a copy, and may need all others to join
     replaces: int = 0
     is_broken: bool = False  # it has lost data, so it must be replaced
     is_foreign: bool = False  # its directories belong to an earlier cluster of this name

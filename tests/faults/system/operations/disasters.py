@@ -37,7 +37,7 @@ def can_lose_one(place):
     return (
         place.node
         and sum(one.is_voter for one in nodes) >= 3
-        and not any(one.is_broken for one in nodes)
+        and not any(one.is_broken or one.is_unconfirmed for one in nodes)
     )
 
 
@@ -107,6 +107,7 @@ async def revert(place):
             raise Refused("a cluster can only start from copies if all its members have one")
         for node in nodes:
             copy_directory(copy_of(node), node.host.directory)
+            node.is_unconfirmed = True
         cluster.start(*nodes)
     await asyncio.sleep(0.1)
 

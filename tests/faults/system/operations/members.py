@@ -177,6 +177,7 @@ async def continue_repair(place, broken):
     cluster.discard(*(one for one in cluster.nodes if one.id not in members))
     for node in cluster.nodes:
         node.is_voter, node.is_known, node.replaces = members[node.id].role == VOTER, True, 0
+        node.is_unconfirmed = False
     if len(members) < cluster.size:
         await add_member(place, learner=0)
         raise Refused(f"{cluster.name} is growing")
