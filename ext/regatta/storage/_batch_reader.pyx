@@ -5,7 +5,8 @@ from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._table_meta cimport ROLE_FOLLOWED
 from regatta.storage._catalogue cimport (
     CATALOGUE_DAMAGED, LEVEL_HISTORY, NAME_SIZE_MAX, TABLE_AWAITED, TABLE_DAMAGED, Counters, Group,
-    counters_load, group_load, group_revision, table_load, table_next, table_seek,
+    counters_load, group_load, group_revision, has_upstream_revisions, table_load, table_next,
+    table_seek,
 )
 from regatta.storage._damage cimport damage_covers
 from regatta.storage._env cimport (
@@ -106,6 +107,8 @@ cdef class BatchReader:
         if code != 0:
             return CATALOGUE_DAMAGED if code == MDB_NOTFOUND else code
         found.transaction, found.revision = self.transaction, group_revision(&group)
+        if group.closed_index and not has_upstream_revisions(&group):   # as in readable_revision()
+            found.revision = group.closed_index - 1 + group.meta.revision_offset
         found.floor, found.changed = group.local.era.floor, group.local.era.changed
         found.promotion = group.meta.promotion
         found.key_space, found.is_followed = group.meta.key_space, group.meta.role == ROLE_FOLLOWED

@@ -44,7 +44,7 @@ from regatta.tables.engine.local_tables import Tables, incarnation_bytes
 from regatta.tables.engine.peer_messages import Peers
 from regatta.tables.engine.status import EngineStatus
 from regatta.tables.expiry import Expirer
-from regatta.tables.history.revisions import newest_revision, wait_for_origin
+from regatta.tables.history.revisions import readable_revision, wait_for_origin
 from regatta.tables.history.trimmer import HistoryBounds, HistoryTrimmer
 from regatta.tables.kv._node_handler import NodeHandler
 from regatta.tables.kv._permissions import Access
@@ -212,7 +212,7 @@ class Engine:
             state = snapshot.find(table) if replica else None
         if replica is None or state is None or state.group != replica.id:
             return 0, b""
-        return newest_revision(state), state.incarnation
+        return readable_revision(state), state.incarnation
 
     async def watch(self, request: WatchRequest) -> TableWatch:
         """Return a watch on the local replica for a validated *request*. Raises NotFound."""

@@ -64,6 +64,16 @@ def newest_revision(table: TableState) -> int:
     return table.local_revision if upstream is None or upstream.was_own else upstream.revision
 
 
+def readable_revision(table: TableState) -> int:
+    """Return the revision that reads report: that before the deletion, once it has begun.
+
+    Rejected writes still add entries then, whose revisions the next table of this name uses again.
+    """
+    if table.closed_index and not has_upstream_revisions(table):
+        return table.closed_index - 1 + table.meta.revision_offset
+    return newest_revision(table)
+
+
 def segments(snapshot: ReadSnapshot, table: TableState) -> Iterator[Segment]:
     """Yield the segments of a table's log, newest first. The last one reaches back to its start."""
     is_followed, start = has_upstream_revisions(table), table.meta.promotion or LOG_START

@@ -19,7 +19,7 @@ from regatta.storage import ReadSnapshot
 from regatta.storage._history_reads import era_before, era_from, history_usage, revision_at
 from regatta.storage.eras import EndedEra, Era
 from regatta.tables.history.epochs import block_of
-from regatta.tables.history.revisions import newest_revision, readable
+from regatta.tables.history.revisions import newest_revision, readable, readable_revision
 
 clock_error_ms_max = 60_000  # a later time than the present is accepted by this much
 searched_eras_max = 1000
@@ -76,7 +76,7 @@ class Timeline:
     def newest(self) -> int:
         """The table's revision, or that of its deletion. Raises NotFound without any history."""
         if self.current is not None:
-            return newest_revision(self.current)
+            return readable_revision(self.current)
         ended = self.deleted or self.remnant
         return ended.end if ended else newest_revision(readable(self.table))
 
@@ -118,7 +118,7 @@ class Timeline:
         revision = self.revision_at(moment.time_ms) if moment.time_ms else moment.revision
         if not revision:
             table = readable(self.table)
-            return View(newest_revision(table), table.table_id, 0)
+            return View(readable_revision(table), table.table_id, 0)
         if revision > self.newest and self.current is not None:
             raise OutOfRange(
                 f"revision {revision} is in the future: the table's revision is {self.newest}",

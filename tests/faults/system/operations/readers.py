@@ -159,7 +159,8 @@ class Reader:
     def _follows(self, earlier, version):
         old, revision = earlier.state.values(self.prefix), earlier.state.revision
         skipped = [one for one in list(version.lineage())[1:] if one.state.revision > revision]
-        return all(one.state.values(self.prefix) == old for one in skipped)
+        # The revisions that a table reaches during its deletion are not visible, and are reused.
+        return all(one.state.is_closed or one.state.values(self.prefix) == old for one in skipped)
 
     def lag(self):
         """Describe what the copy lacks, if anything."""

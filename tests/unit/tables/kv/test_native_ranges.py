@@ -5,6 +5,7 @@ from hypothesis import given, settings, strategies as st
 
 from regatta.base import limits
 from regatta.base.errors import Code, RegattaError
+from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.regatta_pb2 import RangeRequest, RangeResponse
 from testing.h2peer import Answer, frame, peer, request_headers
 from testing.selection import examples
@@ -211,3 +212,21 @@ def test_requests_are_counted_by_method_and_code(node: Node) -> None:
     assert sum(grown[ITERATE]) == 3
     for calls in node.handler.calls.values():
         assert calls.time.cumulated()[-1] == sum(calls.handled)
+
+
+def test_table_that_is_being_deleted_reports_its_last_revision(node: Node) -> None:
+    """The next table of the name has other contents at the later revisions."""
+    request = RangeRequest(table=node.fill({b"a": b"1"}), key=b"a")
+    engine, before = node.engine, node.handled(RANGE, request)
+    revision = engine.revision_of(request.table)
+
+    async def begin_deletion() -> None:
+        replica = engine.tables.intact[request.table]
+        await engine.change(replica, Command(type=Command.CLOSE_TABLE))
+        with pytest.raises(RegattaError):
+            await engine.change(replica, nodes.put(b"rejected"))
+
+    node.runner.run(begin_deletion())
+    assert RangeResponse.FromString(before[0]).revision == revision[0] > 0
+    assert engine.revision_of(request.table) == revision
+    assert node.handled(RANGE, request) == native(node, RANGE, request).messages == before
