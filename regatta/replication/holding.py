@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Sequence
-from contextlib import suppress
 
 from regatta.base import clock, limits
 from regatta.base.errors import (
@@ -32,9 +31,11 @@ ttl_tables_max = 100  # named in a response
 async def hold(engine: Engine, names: Sequence[bytes]) -> list[bytes]:
     """Hold the named tables, or all; return their names. Raises RegattaError."""
     chosen = await choose(engine, names)
-    for replica in chosen.values():
-        with suppress(Aborted):  # already held
+    for name, replica in chosen.items():
+        try:
             await engine.change(replica, Command(type=Command.HOLD))
+        except Aborted:  # it is already held, or has just begun to accept writes
+            check_has_copy(engine, name)
     return list(chosen)
 
 
@@ -112,16 +113,21 @@ async def choose(engine: Engine, names: Sequence[bytes]) -> dict[bytes, Replica]
         await engine.catch_up(name)
         if name not in engine.tables:
             raise table_not_found(table_name(name))
-        if not has_copy(engine, name):
-            raise FailedPrecondition(
-                f"table {table_name(name)} is not a complete copy of a leader's table",
-                reason=Reason.TABLE_NOT_READY,
-            )
+        check_has_copy(engine, name)
     intact = engine.tables.intact
     chosen = sorted(set(names) or (one for one in intact if has_copy(engine, one)))
     if not chosen:
         raise no_followed_table()
     return {name: intact[name] for name in chosen if name in intact}
+
+
+def check_has_copy(engine: Engine, name: bytes) -> None:
+    """Raise FailedPrecondition unless `has_copy` holds."""
+    if not has_copy(engine, name):
+        raise FailedPrecondition(
+            f"table {table_name(name)} is not a complete copy of a leader's table",
+            reason=Reason.TABLE_NOT_READY,
+        )
 
 
 def has_copy(engine: Engine, name: bytes) -> bool:
