@@ -23,7 +23,11 @@ class Observer:
     @property
     def only_follows(self) -> bool:
         """Whether all tables are followed, so that their states have been seen elsewhere."""
-        return bool(self._tables) and all(one.meta.upstream for one in self._tables.values())
+        return bool(self._tables) and not self.accepts_writes
+
+    @property
+    def accepts_writes(self) -> bool:
+        return not all(one.meta.upstream for one in self._tables.values())
 
     def look(self) -> None:
         now_ms = int(clock.unix_time() * 1000)

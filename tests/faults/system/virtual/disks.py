@@ -6,8 +6,10 @@ The files are real. What the two threads had not written when a node is killed i
 import os
 import random
 import select
+import string
 import threading
 import time
+from collections import defaultdict
 from collections.abc import Callable
 from types import SimpleNamespace
 
@@ -24,8 +26,11 @@ LOG_LATE_S_MAX = 0.05  # from the journal to LMDB
 class Disk:
     """The storage threads of one node."""
 
-    def __init__(self, process: Process, storage: StorageThreads, observer: Observer) -> None:
-        self._process, self._observer = process, observer
+    def __init__(
+        self, process: Process, storage: StorageThreads, observer: Observer, writers: set[str]
+    ) -> None:
+        """*writers* are the nodes of the cluster that have a table which is not followed."""
+        self._process, self._observer, self._writers = process, observer, writers
         self._log, self._machine = storage.log, storage.machine
         self._is_writing = self._is_copying = self._is_closed = False
         self._checkpointers = {
@@ -58,8 +63,13 @@ class Disk:
         self._process.call_soon(run_readers, self._process)
 
     def _apply(self) -> None:
-        self._machine.write_batch(not self._observer.only_follows)
+        """Apply one entry, or several if all states that they lead to have been seen elsewhere."""
+        self._machine.write_batch(bool(self._writers) or not self._observer.only_follows)
         self._observer.look()
+        if self._observer.accepts_writes:
+            self._writers.add(self._process.host)
+        else:
+            self._writers.discard(self._process.host)
 
     def _copy_journal(self) -> None:
         self._is_copying = False
@@ -106,7 +116,7 @@ class StartupPoll:
 
 
 def install(scheduler: Scheduler, report: Callable[[Sighting], None]) -> None:
-    eventfd_write = os.eventfd_write
+    eventfd_write, writers = os.eventfd_write, defaultdict[str, set[str]](set)
 
     def wake(descriptor: int, value: int) -> None:
         eventfd_write(descriptor, value)
@@ -114,7 +124,8 @@ def install(scheduler: Scheduler, report: Callable[[Sighting], None]) -> None:
 
     def start(storage: StorageThreads) -> None:
         process = scheduler.current
-        disk = Disk(process, storage, Observer(storage.machine.environment, report))
+        observer = Observer(storage.machine.environment, report)
+        disk = Disk(process, storage, observer, writers[process.host.rstrip(string.digits)])
         storage.close = lambda: process.run_in_executor(None, disk.close)
 
     os.eventfd_write, StorageThreads.start = wake, start
