@@ -2,7 +2,6 @@
 
 import asyncio
 from contextlib import suppress
-from itertools import accumulate
 
 import regatta_client as api
 from tests.faults.system import model
@@ -71,6 +70,14 @@ async def roll_back(place, prefix, revision, force=0):
         )
 
 
+def revision_of(version):
+    """A deletion has the revision at which it began. The next table uses later ones again."""
+    live = next(
+        (one for one in version.lineage() if one.state.exists and not one.state.is_closed), version
+    )
+    return live.state.revision + (live is not version)
+
+
 def is_one_change(world, tip, prefix, since):
     """Return whether one request has changed the keys after a revision, and not before it."""
 
@@ -86,12 +93,7 @@ def is_one_change(world, tip, prefix, since):
         return view(old) != view(new)
 
     lineage = list(tip.lineage())
-    # A deletion has no revision, and writes that it rejects use those of the next table.
-    revisions = accumulate(
-        (one.state.revision or one.before.revision + 1 for one in lineage),
-        lambda later, one: min(later - 1, one),
-    )
-    count = next((at for at, one in enumerate(revisions) if one <= since), len(lineage))
+    count = next((at for at, one in enumerate(lineage) if revision_of(one) <= since), len(lineage))
     later, earlier = (
         [
             set(one.causes)
