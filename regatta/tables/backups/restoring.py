@@ -155,6 +155,7 @@ async def finish(staged: StagedTable, info: RestoreInfo, floor: int) -> RestoreR
             f"the backup should have {info.key_count} keys, but has {stored.key_count}: "
             "the table was not changed"
         )
+    floor = max(floor, stored.revision_floor)  # a request that resumes may lack the first record
     if floor:
         await raise_new_tables(staged.engine, floor)
     locks = await asyncio.to_thread(held_locks, staged)

@@ -118,8 +118,10 @@ def test_resumed_restore_keeps_floor_from_start_of_backup(tmp_path: Path) -> Non
         async with engine_in(tmp_path / "new") as engine:
             asked = RestoreInfo(table=TABLE, id=info.id, asks=True)
             info.position = (await restore(engine, asked, messages([]), "")).position
-            assert (await restore(engine, info, messages([]), "")).key_count == 1
+            answer = await restore(engine, info, messages([]), "")
+            assert (answer.key_count, answer.index) == (1, revision_of(engine))
             assert await token(engine) > AHEAD
+            assert await token(engine, b"not in the backup") > AHEAD
 
     virtual_time.run(run())
 
