@@ -95,7 +95,8 @@ async def promote_own_tables(engine: Engine, roles: RoleKeeper) -> None:
     """
     origin, names = roles.role.identity, sorted(engine.tables.groups().keys() - roles.local_names)
     for first in range(0, len(names), limits.reset_tables_together_max):
-        tables = await latest_states(engine, names[first:][: limits.reset_tables_together_max])
+        some = names[first : first + limits.reset_tables_together_max]
+        tables = await latest_states(engine, some)
         await raise_new_tables_above(engine, roles, tables)
         if not (roles.role.leads and roles.role.identity == origin):
             raise Aborted(OVERTAKEN, reason=Reason.ROLE_CHANGED)
@@ -120,7 +121,8 @@ async def raise_new_tables_above(
 ) -> None:
     """Let new tables start above the promoted *tables*, since the old leader may have had them."""
     await roles.heard.ask_other_nodes()
-    floors = (floor_of(engine, table, roles.heard.highest) for table in tables)
+    heard = roles.heard.highest
+    floors = (floor_of(engine, table, heard) for table in tables)
     await raise_new_tables(engine, max(floors, default=0))
 
 
