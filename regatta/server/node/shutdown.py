@@ -32,6 +32,7 @@ class Shutdown:
         self.exit_code = STOPPED
         self._log = log
         self._wanted = asyncio.Event()
+        self._is_signalled = False
         for number in (signal.SIGINT, signal.SIGTERM):
             loop.add_signal_handler(number, self._on_signal, number)
         if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # nohup ignores it
@@ -81,7 +82,7 @@ class Shutdown:
 
     def _on_signal(self, number: signal.Signals) -> None:
         name = signal.Signals(number).name
-        if self._wanted.is_set():
+        if self._is_signalled:
             self._log.warning("%s again: exiting now", name)
             logging.shutdown()
             # Acknowledged writes are on disk, so exit without waiting for anything else.
@@ -91,4 +92,5 @@ class Shutdown:
             name,
             limits.stop_grace_s,
         )
+        self._is_signalled = True
         self._wanted.set()
