@@ -298,11 +298,13 @@ def ends_before(before: SavedTable, last: SnapshotChunk) -> list[FileEnd]:
         return []
     unrecorded = FileEnd(before.files[-1].file_name, 0, before.taken_ms, before.key_count)
     *earlier, end = before.ends or [unrecorded]
+    if end.revision or not last.revision:
+        return [*earlier, end]
     # An older version recorded only the index, which is the revision unless the table is followed.
-    if last.revision and not last.is_followed:
-        end = replace(end, revision=before.index)
-    elif last.revision and last.index == before.index:
+    if last.index == before.index:
         end = replace(end, revision=last.revision)
+    elif not (before.is_followed or last.is_followed):
+        end = replace(end, revision=before.index)
     return [*earlier, end]
 
 
