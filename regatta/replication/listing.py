@@ -105,6 +105,8 @@ def note_gone(follower: Follower, table: FollowedTable) -> None:
     """Record that the leader does not list a table."""
     upstream, is_selected = table.origin()[0], follower.options.selected.selects(table.name)
     table.is_orphan = is_selected and predates(upstream, follower.origin)
+    if table.is_orphan:  # the cluster looks healthy until the table is marked
+        follower.has_work.set()
     if table.gone_s is None:
         has_copy = upstream is not None and upstream.revision > 0
         if has_copy and not (table.is_orphan or table.needs_operator(upstream)):
