@@ -9,8 +9,10 @@ from regatta.base.errors import FailedPrecondition, Reason
 from regatta.storage import ReadSnapshot
 from regatta.tables.engine.engine import Engine
 from regatta.tables.history.change_pages import KeySelection
-from regatta.tables.history.timeline import Timeline
+from regatta.tables.history.timeline import Timeline, has_gap
 from regatta.tables.history.write_search import FoundWrite, SteppedRead, Steps, WriteSearch
+
+SKIPPED = "this node has skipped the revisions after {}"
 
 
 async def newest_change(
@@ -64,8 +66,7 @@ def undo_revision(timeline: Timeline, keys: KeySelection, up_to: int) -> Steps[i
     write: FoundWrite | None = last
     while write is not None:
         if write.is_gap:
-            problem = f"this node has skipped the revisions after {write.previous}"
-            raise not_undoable(problem, write.previous, "all of them")
+            raise not_undoable(SKIPPED.format(write.previous), write.previous, "all of them")
         if write.first == last.first:
             earliest = write
             is_mixed |= has_passed_other or write.author != last.author
@@ -82,6 +83,13 @@ def undo_revision(timeline: Timeline, keys: KeySelection, up_to: int) -> Steps[i
             "changed the selected keys in between"
         )
         raise not_undoable(problem, earliest.previous, "both")
+    for ended in timeline.ended_eras(up_to):
+        if ended.end <= last.revision:
+            break
+        if has_gap(ended) and ended.end <= up_to:  # later changes may have reversed each other
+            problem = SKIPPED.format(ended.last)
+            raise not_undoable(problem, earliest.previous, "the last change before them")
+        yield
     return earliest.previous
 
 
