@@ -173,3 +173,5 @@ def check_nothing_lost(world: World) -> None:
                     *(table, lost, version, f"last in {tip.cluster}:", tip.state),
                     *("now:", head.state),
                 )
+        for version in remaining:  # the values that a saved line shares may be overwritten later
+            version.is_forfeited = version not in kept
