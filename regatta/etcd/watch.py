@@ -17,7 +17,7 @@ from regatta.etcd.duplex import Duplex, QueueOutlet
 from regatta.etcd.key_space import KeySpace
 from regatta.etcd.pb.rpc_pb2 import WatchCreateRequest, WatchRequest, WatchResponse
 from regatta.etcd.validation import NO_END, decoded, make_storable
-from regatta.etcd.watch_hub import EventsLost, LaggingWatcher, WatchHub, may_be_lost
+from regatta.etcd.watch_hub import EventsLost, LaggingWatcher, WatchHub, is_after_jump, may_be_lost
 from regatta.tables.engine import newest_revision
 
 NO_ID = -1  # of a refused watch, and of progress for the whole stream
@@ -85,7 +85,8 @@ class WatchStream:
         self._next_id = 0
         self._asked_revision = 0  # a progress request waits for this one; 0 for none
         self._timer: asyncio.TimerHandle | None = None
-        self._is_notification_due = self._must_check = False
+        self._jump_timer: asyncio.TimerHandle | None = None
+        self._is_notification_due = self._must_check = self._is_jump_overdue = False
 
     async def serve(self) -> None:
         """Handle requests, and serve the watchers that are behind, for as long as it runs."""
@@ -94,6 +95,8 @@ class WatchStream:
         while True:
             if self._must_check:
                 self._cancel_denied()
+            if self._is_jump_overdue:
+                await self._cancel_after_jump()
             if not duplex.is_full:
                 await self._handle_requests()
             if self._behind and not duplex.is_full:
@@ -106,8 +109,8 @@ class WatchStream:
         """Remove all watchers."""
         for watcher in list(self._watchers.values()):
             self._remove(watcher)
-        if self._timer is not None:
-            self._timer.cancel()
+        for timer in filter(None, (self._timer, self._jump_timer)):
+            timer.cancel()
 
     # Requests.
 
@@ -154,6 +157,8 @@ class WatchStream:
             return
         if is_behind or not self._hub.join(watcher, newest):
             self._behind[watch_id] = watcher
+        if is_after_jump(table, start - 1):
+            self._wait_for_jump()
         if request.progress_notify:
             self._notified[watch_id] = watcher
             self._notify_later()
@@ -251,6 +256,26 @@ class WatchStream:
         del self._behind[watcher.id]
         if not has_joined:
             self._behind[watcher.id] = watcher
+
+    # Watchers that start after a restore or a promotion which this node lacks. Its cluster may have
+    # lost that, and they would then miss all events.
+
+    def _wait_for_jump(self) -> None:
+        if self._jump_timer is not None:
+            self._jump_timer.cancel()
+        loop, self._is_jump_overdue = asyncio.get_running_loop(), False
+        self._jump_timer = loop.call_later(limits.revision_wait_s_max, self._on_jump_timer)
+
+    def _on_jump_timer(self) -> None:
+        self._is_jump_overdue = True
+        self._duplex.wake()
+
+    async def _cancel_after_jump(self) -> None:
+        await self._space.open()
+        table, self._is_jump_overdue = self._space.state(), False
+        for watcher in self._watchers.values():
+            if watcher.id not in self._lost and is_after_jump(table, watcher.start - 1):
+                self._cancel_lost(watcher, table.meta.key_space.changed + 1)
 
     # Progress.
 

@@ -36,6 +36,15 @@ def may_be_lost(table: TableState, revision: int) -> bool:
     return changed < revision < newest and block_of(changed) < block_of(newest)
 
 
+def is_after_jump(table: TableState, revision: int) -> bool:
+    """Return whether a table can reach a revision only through a restore or a promotion.
+
+    Higher revisions than any table can have do not count: grpc-proxy watches one on purpose.
+    """
+    is_possible = revision <= limits.revision_floor_max
+    return is_possible and block_of(newest_revision(table)) < block_of(revision)
+
+
 class WatchHub:
     """The watchers that are up to date. One task reads the log for them while there are any."""
 

@@ -333,6 +333,27 @@ def test_watch_that_waits_for_a_lost_write_is_cancelled_by_the_promotion(site: E
         assert resumed.receive().compact_revision
 
 
+def test_watch_after_a_restore_that_the_promoted_cluster_lacks_is_cancelled(site: EtcdSite) -> None:
+    core = site.started("core")
+    region = site.started("region", leaders=(core,))
+    there = site.etcd(core)
+    there.put(key=b"shared", value=b"1")
+    assert once_available(state_of, site.etcd(region)) == state_of(there)
+    region.kill_9()
+    site.client(core).backup(site.directory)
+    site.client(core).restore(site.directory)
+    lost = there.put(key=b"lost", value=b"1").header.revision
+    core.kill_9()
+    region.start()
+    site.client(region).promote()
+    here = site.etcd(region)
+    with watching(here, **EVERYTHING, start_revision=2**63 - 3) as of_proxy:
+        with watching(here, **EVERYTHING, start_revision=lost + 1) as resumed:
+            assert resumed.receive().compact_revision
+        of_proxy.cancel(0)
+        assert not of_proxy.receive().compact_revision
+
+
 def test_follower_gets_leases_of_restored_table(site: EtcdSite) -> None:
     core = site.started("core")
     there, here = site.etcd(core), site.etcd(site.started("region", leaders=(core,)))
