@@ -188,6 +188,12 @@ def encode_head(previous: int, table: TableState, flags: int, entries: bytes) ->
     )
 
 
+def size_without_entries(piece: bytes) -> int:
+    """Return the size of a chunk's header and key-value pairs; 0 if it has no pairs."""
+    size = len(piece) - HEAD.unpack_from(piece)[-1] if piece else 0
+    return size if size > HEAD.size else 0
+
+
 def encode_state(snapshot: ReadSnapshot, table: TableState, request: PieceRequest) -> bytes:
     """Return a table's metadata, Kafka positions and last write, in the requester's format."""
     positions = sources_of(snapshot.positions(table.group))

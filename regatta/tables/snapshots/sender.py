@@ -16,7 +16,7 @@ from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
 from regatta.storage import META_GROUP, ReadSnapshot
 from regatta.storage._env import Environment
 from regatta.storage._read_snapshot import RestoreState
-from regatta.tables.snapshots.chunks import make_catalogue, make_piece
+from regatta.tables.snapshots.chunks import make_catalogue, make_piece, size_without_entries
 
 logger = logging.getLogger("regatta.copies")
 
@@ -74,7 +74,9 @@ class Sender:
         answer = await asyncio.shield(making)  # a cancellation doesn't stop the thread
         if answer.is_restoring:
             self._cancel_idle_restore(replica)
-        await self._pace(len(answer.piece))
+        # A replica gets entries as fast as from Raft, or new writes could outrun its transfer.
+        if size := len(answer.piece) if request.for_backup else size_without_entries(answer.piece):
+            await self._pace(size)
         return answer
 
     def _cancel_idle_restore(self, replica: Replica) -> None:

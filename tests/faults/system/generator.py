@@ -140,8 +140,6 @@ def generate(
     if "recopy" in used:  # it needs several nodes, chunks and moments
         setup["region" if "region" in setup else "hub"] = 3
         limits |= {name: LIMITS[name][0] for name in ("page_bytes_max", "copy_bytes_per_second")}
-    if limits.get("copy_bytes_per_second") == 300 and "raft.compare-interval" in flags:
-        flags["raft.compare-interval"] = "30s"  # or its entries outrun a snapshot transfer
     if "recover" in chosen:  # it needs a node to lose
         setup[draw.choice([name for name in CLUSTERS if name in setup])] = 3
     repeats = not pairs and seed % REPEAT_PERIOD == 0
