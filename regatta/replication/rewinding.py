@@ -118,9 +118,11 @@ async def rewind_position(engine: Engine, link: LeaderConnection, name: bytes) -
         return SharedPosition()
     with engine.snapshot() as snapshot:
         upstream = readable(snapshot.find(name)).meta.upstream
-    # Only a former leader can have diverged without a lost write, and needs no proof.
+    # Only a former leader can have diverged without a lost write. It needs a proof only if its
+    # successor knows the last write, which an older version may not.
     if upstream is None or upstream.was_own:
-        return shared
+        is_trusted = shared.is_proven or not shared.position.last_write.written_ms
+        return shared if is_trusted else SharedPosition()
     is_earlier = shared.is_proven and shared.position.revision < upstream.revision
     return shared if is_earlier else SharedPosition()
 

@@ -26,6 +26,7 @@ class TableState(NamedTuple):
     logical_bytes: int = 0  # the size without revisions, versions, expiry times and lease ids
     is_size_estimated: bool = False  # logical_bytes is not exact until the node starts again
     last_write: LastWrite = ...  # it has had no write after that revision
+    inherited_write: LastWrite = ...  # the last write from the leader before the last promotion
 
     @property
     def charged_bytes(self) -> int:

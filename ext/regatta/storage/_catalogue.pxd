@@ -64,6 +64,7 @@ cdef struct Group:
     TableMeta meta
     LocalState local
     LastWrite last_write
+    LastWrite inherited_write   # the last write from the upstream cluster before a promotion
 
 cdef struct Counters:
     uint64_t next_group

@@ -16,8 +16,8 @@ cdef enum:
     ID_KEY_SIZE = 9             # a letter and a number
     GROUP_RECORD_MAX = 1152     # enough for the longest name and membership
 
-# Little-endian. Followed by a TableMeta without its KeySpace, a LocalState, the KeySpace and a
-# LastWrite (omitted as far as they are all zeroes), the logical size (optional), the table name and
+# Little-endian. Followed by a TableMeta without its KeySpace, a LocalState, the KeySpace and two
+# LastWrites (omitted as far as they are all zeroes), the logical size (optional), the table name and
 # the membership.
 cdef struct GroupRecord:
     uint32_t checksum           # covers the key and everything after this field
@@ -75,7 +75,8 @@ cdef int group_parse(const MDB_val *key, const MDB_val *value, Group *group) noe
     cdef GroupRecord record
     cdef size_t size, names_size, names_at, local_at = sizeof(record) + meta_size
     cdef size_t key_space_at = local_at + sizeof(LocalState)
-    cdef size_t last_write_at = key_space_at + sizeof(KeySpace), size_max = last_write_at + sizeof(LastWrite)
+    cdef size_t last_write_at = key_space_at + sizeof(KeySpace)
+    cdef size_t inherited_at = last_write_at + sizeof(LastWrite), size_max = inherited_at + sizeof(LastWrite)
     cdef const uint8_t *key_bytes = <const uint8_t *>key.mv_data
     if key.mv_size != ID_KEY_SIZE or key_bytes[0] != c'g':
         return MDB_NOTFOUND
@@ -85,11 +86,12 @@ cdef int group_parse(const MDB_val *key, const MDB_val *value, Group *group) noe
     memcpy(&record, value.mv_data, group_record_min)
     names_size = <size_t>record.name_size + record.membership_size
     size = names_at = value.mv_size - names_size
-    if size - LOGICAL_FIELD_SIZE in (sizeof(record), local_at, key_space_at, last_write_at, size_max):
+    if size - LOGICAL_FIELD_SIZE in (sizeof(record), local_at, key_space_at, last_write_at, inherited_at, size_max):
         size -= LOGICAL_FIELD_SIZE
     if (record.name_size > NAME_SIZE_MAX or record.membership_size > MEMBERSHIP_SIZE_MAX
             or value.mv_size < names_size
-            or size not in (group_record_min, sizeof(record), local_at, key_space_at, last_write_at, size_max)):
+            or size not in (group_record_min, sizeof(record), local_at, key_space_at, last_write_at, inherited_at,
+                            size_max)):
         return CATALOGUE_DAMAGED
     memcpy(&record, value.mv_data, min(size, sizeof(record)))
     memset(group, 0, sizeof(Group))
@@ -101,6 +103,8 @@ cdef int group_parse(const MDB_val *key, const MDB_val *value, Group *group) noe
         memcpy(&group.meta.key_space, <const uint8_t *>value.mv_data + key_space_at, sizeof(KeySpace))
     if size > last_write_at:
         memcpy(&group.last_write, <const uint8_t *>value.mv_data + last_write_at, sizeof(LastWrite))
+    if size > inherited_at:
+        memcpy(&group.inherited_write, <const uint8_t *>value.mv_data + inherited_at, sizeof(LastWrite))
     group.id = number_read(key_bytes + 1)
     group.applied_index, group.applied_term = record.applied_index, record.applied_term
     group.table = table_read(record.table, <const uint8_t *>value.mv_data + size if size < names_at else NULL)
@@ -120,7 +124,8 @@ cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept no
     cdef GroupRecord record
     cdef MDB_val key, value
     cdef size_t size = sizeof(record)
-    cdef bint has_last_write = group.last_write.written_ms != 0
+    cdef bint has_inherited_write = group.inherited_write.written_ms != 0
+    cdef bint has_last_write = has_inherited_write or group.last_write.written_ms != 0
     cdef bint has_key_space = has_last_write or group.meta.key_space.changed != 0
     cdef bint has_local = has_key_space or memcmp(&group.local, &default_local, sizeof(LocalState)) != 0
     id_key(room, c'g', group.id, &key)
@@ -142,6 +147,9 @@ cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept no
         size += sizeof(KeySpace)
     if has_last_write:
         memcpy(content + size, &group.last_write, sizeof(LastWrite))
+        size += sizeof(LastWrite)
+    if has_inherited_write:
+        memcpy(content + size, &group.inherited_write, sizeof(LastWrite))
         size += sizeof(LastWrite)
     size += logical_field_write(&group.table, content + size)
     memcpy(content + size, group.name, group.name_size)

@@ -45,7 +45,7 @@ from regatta.storage._increments cimport (
 )
 from regatta.storage._key_space_commands cimport key_space_run
 from regatta.storage._last_backup cimport LAST_BACKUP_KEY, last_backup_key
-from regatta.storage._last_write cimport entry_last_write, last_write_restart
+from regatta.storage._last_write cimport entry_last_write, last_write_inherit, last_write_restart
 from regatta.storage._leases cimport lease_of, lease_release
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
 from regatta.storage._meta_commands cimport (
@@ -799,6 +799,8 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
         return code
     group.meta.role, group.meta.upstream = command.meta.role, command.meta.upstream
     group.meta.promotion = Promotion(0, 0, 0)
+    if command.meta.upstream.revision:      # a copy may have other writes under the same revisions
+        last_write_inherit(group, 0)
     if restored.purpose == PURPOSE_UNDELETE:
         group.meta.options, group.meta.quota_keys = command.meta.options, command.meta.quota_keys
         group.meta.has_logical_quota |= has_quota(&group.meta) != 0

@@ -10,7 +10,7 @@ from regatta.base.wire._table_meta cimport (
     CLUSTER_ID_SIZE, ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, Promotion, Upstream, is_awaited,
 )
 from regatta.storage._catalogue cimport REVISION_FLOOR_MAX
-from regatta.storage._last_write cimport last_write_restart
+from regatta.storage._last_write cimport last_write_inherit, last_write_restart
 from regatta.storage._outcomes cimport history_begin
 from regatta.storage._positions cimport has_positions, positions_drop
 
@@ -109,6 +109,7 @@ cdef int _promote(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *comma
                       else group.meta.upstream.revision)
         group.meta.promotion = Promotion(group.meta.upstream.revision, last,
                                          last + group.meta.revision_offset)
+        last_write_inherit(group, group.last_write.written_ms)
     group.meta.role = ROLE_ORDINARY
     cdef int code = positions_drop(txn, meta, group.id) if command.drops_positions else 0
     return code or role_update(txn, meta, group)

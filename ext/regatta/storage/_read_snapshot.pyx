@@ -68,6 +68,7 @@ class TableState(NamedTuple):
     logical_bytes: int = 0
     is_size_estimated: bool = False
     last_write: table_meta.LastWrite = table_meta.LastWrite()
+    inherited_write: table_meta.LastWrite = table_meta.LastWrite()
 
     @property
     def charged_bytes(self):
@@ -375,7 +376,8 @@ cdef object _table_state(const Group *group):
                       group.first_index, group.closed_index, group.incarnation[:INCARNATION_SIZE],
                       _table_meta(&group.meta), era_state(&group.local.era), group.local.hold,
                       bool(group.local.is_staging), group.table.logical_bytes, group.table.is_estimate,
-                      table_meta.LastWrite(group.last_write.revision, group.last_write.written_ms))
+                      table_meta.LastWrite(group.last_write.revision, group.last_write.written_ms),
+                      table_meta.LastWrite(group.inherited_write.revision, group.inherited_write.written_ms))
 
 
 cdef bytes _record(ReadSnapshot snapshot, MDB_val *key):

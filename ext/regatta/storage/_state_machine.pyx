@@ -39,7 +39,7 @@ from regatta.storage._groups cimport (
     groups_store,
 )
 from regatta.storage._lanes cimport Item, item_data
-from regatta.storage._last_write cimport last_write_restart
+from regatta.storage._last_write cimport last_write_inherit, last_write_restart
 from regatta.storage._lease_index cimport LEASES_OF
 from regatta.storage._lmdb_h cimport (
     MDB_CORRUPTED, MDB_CURSOR_FULL, MDB_NOTFOUND, MDB_PAGE_FULL, MDB_PAGE_NOTFOUND, MDB_RDONLY,
@@ -737,6 +737,7 @@ cdef class StateMachine(BatchWriter):
         memcpy(slot.group.incarnation, copy.incarnation, INCARNATION_SIZE)
         slot.group.meta = state.meta
         last_write_restart(&slot.group, state.written_ms)
+        last_write_inherit(&slot.group, state.inherited_write_ms)
         incarnation_upgrade(slot.group.incarnation, &slot.group.meta)
         slot.group.membership_size = item.entry_kind
         memcpy(slot.group.membership, item_data(item), item.entry_kind)

@@ -111,10 +111,13 @@ def last_write(
 ) -> LastWrite:
     """Return the last write up to one of the table's revisions, if it is known.
 
-    The table has its newest write since format 18. Others are searched nearby in the log.
+    The table has its newest write since format 18, and the last one before its promotion since
+    format 19. Others are searched nearby in the log.
     """
     if table.last_write.written_ms and table.last_write.revision <= revision:
         return LastWrite(revision, table.last_write.written_ms)
+    if table.inherited_write.written_ms and table.inherited_write.revision == revision:
+        return table.inherited_write
     try:
         index = index_of(snapshot, replica, table, revision)
     except OutOfRange:

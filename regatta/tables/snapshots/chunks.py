@@ -195,8 +195,10 @@ def size_without_entries(piece: bytes) -> int:
 
 
 def encode_state(snapshot: ReadSnapshot, table: TableState, request: PieceRequest) -> bytes:
-    """Return a table's metadata, Kafka positions and last write, in the requester's format."""
+    """Return a table's metadata, Kafka positions and last writes, in the requester's format."""
     positions = sources_of(snapshot.positions(table.group))
     state = Command(meta=meta_message(table.meta), positions=positions)
     state.written_ms = table.last_write.written_ms
+    if state.meta.promotion.revision == table.inherited_write.revision:  # no hand-over has followed
+        state.inherited_write_ms = table.inherited_write.written_ms
     return (state if request.reads_table_meta else format6.state(state)).SerializeToString()

@@ -254,6 +254,25 @@ def test_swap_after_a_promotion_keeps_the_shared_history(site, retention_s):
     wait_until_equal(split.here, split.there, "table")
 
 
+def test_old_leader_that_returns_late_saves_only_its_lost_writes(site):
+    split = Split(site)
+    split.cut_off()
+    split.edge.kill_9()
+    split.table.delete("deleted")
+    split.hub.kill_9()
+    split.eu.flags += SHORT_LOG
+    split.eu.start()
+    split.here.promote()
+    (table := split.here.table("table")).set_retention(0)
+    compact_beyond(table, table.put("new", "1").revision)
+    split.hub.start()
+    wait_for_state(split.there, "table", "run `regatta replication rewind`")
+    wait_until(lambda: not problem_of(split.there), "the connection to the new leader")
+    writes = [one for one in split.rewind(split.hub) if one["key"]]
+    assert summary(writes) == [("deleted", "deleted", None)]
+    wait_until_equal(split.here, split.there, "table")
+
+
 def test_lost_writes_below_a_rewound_relay_never_count_as_current(site, tmp_path):
     hub = site.member("hub")
     eu = site.member("eu", leaders=(hub,))

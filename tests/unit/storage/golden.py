@@ -200,12 +200,16 @@ def topic_log() -> Log:
     }
 
 
+def timed_copy_end() -> Command:
+    command = copy_end()
+    command.restore.last_write_ms = NOW_MS - 1000
+    return command
+
+
 def followed_log(upstream_entries: bytes) -> Log:
     diverged = Upstream(CLUSTER, COPIED + 20, 7, has_diverged=True, was_own=True)
-    timed_end = copy_end()
-    timed_end.restore.last_write_ms = NOW_MS - 1000
     return {
-        "finish a copy": timed_end,
+        "finish a copy": timed_copy_end(),
         "upstream entries": batch(COPIED, COPIED + 20, upstream_entries),
         "set the upstream position": upstream_command(Command.SET_UPSTREAM, diverged, COPIED + 20),
         "hold": Command(type=Command.HOLD),
@@ -217,7 +221,7 @@ def promoted_log() -> Log:
     fenced.revision_floor = 10**14 + 3
     own = Upstream(CLUSTER, 1, has_diverged=True, was_own=True)
     return {
-        "finish its copy": copy_end(),
+        "finish its copy": timed_copy_end(),
         "hold it": Command(type=Command.HOLD),
         "release": Command(type=Command.RELEASE),
         "promote": Command(type=Command.PROMOTE, previous_revision=COPIED, revision_floor=10**14),

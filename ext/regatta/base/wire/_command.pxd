@@ -162,6 +162,7 @@ cdef struct Command:
     TableMeta meta
     Slice author
     uint64_t written_ms         # when it was proposed; 0 if an older node proposed it
+    uint64_t inherited_write_ms     # only in the state that ends a snapshot
     uint64_t compact_revision   # the history before this revision is dropped
     uint64_t change_id          # 0 unless the change takes several revisions
 
