@@ -54,6 +54,8 @@ async def promote(engine: Engine, follower: Follower, *, force: bool) -> dict[by
     roles = follower.roles
     await engine.tables.refresh()
     await engine.cluster_id()
+    if not (roles.role.leads or roles.role.is_settled):
+        await roles.complete()
     role, tables = roles.role, await latest_states(engine, followed_names(engine))
     upstreams = {table.name: table.meta.upstream for table in tables if table.meta.upstream}
     if role.cause is RoleCause.FLAGS and not upstreams:

@@ -126,7 +126,9 @@ class RoleKeeper(WritePolicy):
             role = self.role
             await asyncio.sleep(limits.role_poll_s)
             tick = Tick(has_misplaced_tables=bool(self._misplaced_names()))
-            if role is not self.role or (self._is_stored and not tables.catalogue.leads):
+            # The catalogue's leader may not know that a late command has changed a table.
+            knows_more = not self._is_stored or (role.is_settled and tick.has_misplaced_tables)
+            if role is not self.role or not (tables.catalogue.leads or knows_more):
                 continue
             try:
                 has_work = step(role, tick).action is not RoleAction.NONE

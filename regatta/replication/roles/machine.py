@@ -276,9 +276,14 @@ def announcement_targets(
 
 
 def on_promotion(role: ReplicationRole, request: events.PromotionRequested) -> RoleStep:
-    """Begin a new epoch, unless this cluster has begun or recorded it already."""
+    """Begin a new epoch, unless this cluster has begun or recorded it already.
+
+    The tables first stop their writes if they are to do so. Otherwise the promotion would neither
+    raise their revisions, nor void a command that stops them later.
+    """
     known, origin = role.generation.origin, request.new_origin
-    if are_related(known, origin) and not replaces(origin, known):
+    is_outdated = are_related(known, origin) and not replaces(origin, known)
+    if is_outdated or not (role.leads or role.is_settled):
         return settle_or(role)
     former = joined(request.leader_addresses, role.former_addresses)
     role = begin(role, RoleState.LEADER, RoleCause.PROMOTION, Generation(origin, 1))
