@@ -48,6 +48,7 @@ def test_every_kind_of_table_state_has_a_fate():
         "logical_bytes",
         "is_size_estimated",
         "last_write",
+        "inherited_write",
         "is_staging",
     }
     listed_otherwise = {"meta", "era", "hold"}
