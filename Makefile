@@ -54,10 +54,11 @@ test-long: $(DEV) ## run the remaining tests and, without ARGS, long-checks
 	.venv/bin/python -m pytest $(TOGETHER) -m "long and not smoke or hypothesis" $(ARGS)
 	$(if $(ARGS),,$(MAKE) long-checks)
 
-lint: .venv/.requirements-dev ## check the code style
+lint: $(DEV) ## check the code style, and the rules for the source
 	.venv/bin/ruff check
 	.venv/bin/ruff format --check
 	PATH="$(CURDIR)/.venv/bin:$$PATH" cython-lint ext bench
+	.venv/bin/python -m pytest -n2 -m lint tests/project
 
 types: $(DEV) ## check the type annotations and stubs
 	.venv/bin/mypy

@@ -10,7 +10,7 @@ from hypothesis import settings
 
 FULL_EXAMPLES = 100  # Hypothesis's default
 QUICK_EXAMPLES = 15
-QUICK_MARKS = "smoke or not long"
+QUICK_MARKS = "smoke or not (long or lint)"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

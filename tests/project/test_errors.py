@@ -9,6 +9,8 @@ import pytest
 
 from regatta.base.errors import Code, Reason
 
+pytestmark = pytest.mark.lint
+
 ROOT = Path(__file__).parents[2]
 CLIENT = "clients/python/regatta_client"
 

@@ -54,6 +54,7 @@ def distribution_of(name: str, distributions: dict[str, list[str]]) -> str:
     return "protobuf" if top == "google" else canonicalize_name(distributions[top][0])
 
 
+@pytest.mark.lint
 def test_every_import_is_a_dependency_and_every_dependency_is_imported() -> None:
     distributions = dict(packages_distributions())
     known = OURS | sys.stdlib_module_names

@@ -10,6 +10,8 @@ import pytest
 from regatta.cli.arguments.hint_line import parser_for
 from regatta.cli.registry import COMMANDS, OFFLINE_COMMANDS, module_of
 
+pytestmark = pytest.mark.lint
+
 ROOT = Path(__file__).parents[2]
 CLI = ROOT / "regatta/cli"
 COMMAND = rf"regatta (?:{'|'.join(one for one in COMMANDS if one not in OFFLINE_COMMANDS)})\b"

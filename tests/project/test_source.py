@@ -10,7 +10,11 @@ from collections.abc import Callable, Iterable, Iterator
 from graphlib import TopologicalSorter
 from pathlib import Path
 
+import pytest
+
 from regatta.base.http2 import Call
+
+pytestmark = pytest.mark.lint
 
 ROOT = Path(__file__).parents[2]
 lines_max = 900
