@@ -10,7 +10,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from regatta.base import clock, limits
-from regatta.base.errors import Outcome, Reason, Unavailable
+from regatta.base.errors import NotFound, Outcome, PermissionDenied, Reason, Unavailable
+from regatta.pb.following_pb2 import TablePosition
 from regatta.replication.followed_table import FollowedTable
 from regatta.replication.go_regatta import PATH
 from regatta.replication.go_regatta.polling import Poller
@@ -235,6 +236,21 @@ class Follower:
     def is_gone(self, name: bytes) -> bool:
         """Return whether the leader no longer has a table."""
         return name in self.tables and self.tables[name].gone_s is not None
+
+    async def will_follow(
+        self, name: bytes, timeout_s: float = limits.leader_silence_s_max
+    ) -> bool:
+        """Ask whether a table will arrive that the leader has not listed. Raises RegattaError.
+
+        A new or undeleted table takes writes before the leader's next heartbeat lists it.
+        """
+        if not self.options.selected.selects(name):
+            return False
+        try:
+            await self.link.locate(TablePosition(table=name), timeout_s)
+        except (NotFound, PermissionDenied):
+            return False
+        return True
 
     def is_local(self, name: bytes) -> bool:
         """Return whether this cluster accepts writes to a table itself."""

@@ -9,7 +9,6 @@ from regatta.base import limits
 from regatta.base.errors import (
     DeadlineExceeded,
     FailedPrecondition,
-    NotFound,
     Outcome,
     PermissionDenied,
     Reason,
@@ -18,7 +17,6 @@ from regatta.base.errors import (
     Unavailable,
     handed_over,
 )
-from regatta.pb.following_pb2 import TablePosition
 from regatta.pb.regatta_pb2 import PutRequest, ResetResponse
 from regatta.replication.followed_table import DIVERGED, stop_reason
 from regatta.replication.follower_node import Follower
@@ -228,13 +226,8 @@ class UpstreamWriter:
             return table.state is not FollowState.HALTED
         if follower.accepts_writes or follower.follows_original:
             return True
-        if not follower.options.selected.selects(name):
-            return False
         with suppress(RegattaError):  # the leader may be too old to tell
-            try:
-                await follower.link.locate(TablePosition(table=name))
-            except (NotFound, PermissionDenied):
-                return False
+            return await follower.will_follow(name)
         return True
 
 

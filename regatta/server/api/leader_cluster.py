@@ -12,6 +12,7 @@ from regatta.base.errors import (
     PermissionDenied,
     Reason,
     ResourceExhausted,
+    Unimplemented,
     table_not_found,
     too_long,
 )
@@ -162,8 +163,8 @@ class Leader:
         """Return the last position of a table's history up to a revision; 0 if that is unknown."""
         engine, offers, name = self._engine, self.offers, request.table
         await engine.tables.look_up(name)
-        is_expected = name in self._follower.tables and not self._follower.is_gone(name)
-        if not (is_expected or (name in engine.tables and offers.is_listed(name))):
+        is_listed = name in engine.tables and offers.is_listed(name)
+        if not (is_listed or await self._is_expected(name, context)):
             raise table_not_found()
         if not request.revision:
             return TablePosition()
@@ -175,9 +176,18 @@ class Leader:
                 return position_up_to(snapshot, offer.replica, line, request.revision)
         if is_origin or self._follower.accepts_writes:
             return TablePosition()
-        return await self._follower.link.locate(
-            request, 0.9 * context.left_s(limits.read_timeout_s)
-        )
+        return await self._follower.link.locate(request, relay_timeout_s(context))
+
+    async def _is_expected(self, name: bytes, context: Context) -> bool:
+        """Return whether a table that is not offered yet will arrive from this cluster's leader."""
+        follower = self._follower
+        if name in follower.tables and not follower.is_gone(name):
+            return True
+        if follower.is_local(name) or follower.follows_original:
+            return False
+        with suppress(Unimplemented):
+            return await follower.will_follow(name, relay_timeout_s(context))
+        return False
 
     async def identify(self, request: IdentifyRequest, context: Context) -> IdentifyResponse:
         """Return the ID and role of this cluster, and the caller's permissions."""
@@ -199,6 +209,11 @@ class Leader:
             raise InvalidArgument("cluster must be set")
         context.proposed = not request.resumes
         return await self._hand_overs.hand_over(request, context.left_s(limits.write_timeout_s))
+
+
+def relay_timeout_s(context: Context) -> float:
+    """Return how long a request may wait for this cluster's own leader."""
+    return 0.9 * context.left_s(limits.read_timeout_s)
 
 
 def check_options(request: FollowRequest) -> None:
