@@ -6,17 +6,19 @@ unapplied writes of earlier terms never will be applied, and may be forwarded ag
 
 After a reconnect, all outstanding writes are sent again. Their numbers increase and a connection
 preserves their order, so the leader drops duplicates by comparing with the last number. The leader
-sends rejected writes back. If that message is lost, the writes wait until their deadline.
+sends rejected writes back. If that message is lost, the writes fail after a while, since not every
+caller has a deadline.
 
 A rejection has its gRPC code and text in the message's context, and its details in one more entry.
 That entry has no write's id, so versions up to 0.8 ignore it.
 """
 
 from collections.abc import Callable
+from itertools import takewhile
 
 from regatta.base import limits
 from regatta.base.error_encoding import encode_details, received_error
-from regatta.base.errors import Outcome, RegattaError
+from regatta.base.errors import Outcome, Reason, RegattaError, Unavailable
 from regatta.cluster.replica._pending import (
     Deadline,
     PendingWrite,
@@ -32,6 +34,8 @@ from regatta.cluster.replica.replica import Replica, Result
 from regatta.raft import Entry, Message, MessageType, ProposalDropped
 
 again = b"again"  # marks a message that may be a duplicate
+unanswered_ns = 15 * 10**9  # a write that is in no local entry fails after once or twice this time
+UNANSWERED = "the table's leader has not responded to this node: the write may still take effect"
 
 # Reserves space for writes, given their bytes, work and count. Raises if they are rejected.
 Reserve = Callable[[Replica, int, int, int], None]
@@ -64,6 +68,8 @@ class WriteForwarder:
         self._send = send
         self._reserve = reserve
         self._next = 1
+        # `_next` at the last two checks for unanswered writes, and when the next check is due.
+        self._old = self._recent = self._check_ns = 0
 
     def forward(self, replica: Replica) -> None:
         """Send proposed writes to the group's leader, if one is known."""
@@ -77,12 +83,31 @@ class WriteForwarder:
         for part in in_parts(entries):
             self._send(replica.id, message_to(replica, core.leader, part))
 
-    def forward_again(self, replica: Replica) -> None:
-        """Resend outstanding writes after reconnecting to the leader."""
+    def forward_again(self, replica: Replica, node: int) -> None:
+        """Resend outstanding writes after reconnecting to *node*, if it may be the leader.
+
+        This node forgets a leader that is silent, but the leader may keep its term. Any other node
+        ignores the message.
+        """
         core = replica.core
+        if core.leader and core.leader != node:
+            return
         for part in in_parts(forward_again(replica.forwarded, self._run, core.term)):
             if part:
-                self._send(replica.id, message_to(replica, core.leader, part, again))
+                self._send(replica.id, message_to(replica, node, part, again))
+
+    def fail_unanswered(self, replica: Replica, time_ns: int) -> list[PendingWrite]:
+        """Fail and return the writes that were forwarded long ago, and have not come back."""
+        if time_ns >= self._check_ns:
+            self._old, self._recent = self._recent, self._next
+            self._check_ns = time_ns + unanswered_ns
+        if not replica.core.leader or replica.applied < replica.core.last_index:
+            return []  # they may be waiting for an election, or for the disk
+        numbers = list(takewhile(lambda number: number < self._old, replica.forwarded))
+        writes = [replica.forwarded.pop(number) for number in numbers]
+        for write in writes:
+            write.fail(Unavailable(UNANSWERED, reason=Reason.NO_LEADER, outcome=Outcome.UNKNOWN))
+        return writes
 
     def take(self, replica: Replica, message: Message) -> list[PendingWrite]:
         """Propose another node's writes, or send them back with the reason.

@@ -213,8 +213,8 @@ class ReadyHandler:
 
     def on_connected(self, replica: Replica, node: int) -> None:
         """Resend forwarded writes after reconnecting to the leader."""
-        if replica.forwarded and replica.core.leader == node and self._forwarder is not None:
-            self._forwarder.forward_again(replica)
+        if replica.forwarded and self._forwarder is not None:
+            self._forwarder.forward_again(replica, node)
 
     def on_lost_message(self, replica: Replica, message: Message) -> None:
         """Handle a message that could not be sent."""
@@ -247,8 +247,9 @@ class ReadyHandler:
         left = check_deadlines(replica.proposed, time_ns) + check_deadlines(
             replica.pending, time_ns
         )
-        if replica.forwarded:
+        if replica.forwarded and self._forwarder is not None:
             self._release_backlog(replica, take_late_forwarded(replica.forwarded, time_ns))
+            self._release_backlog(replica, self._forwarder.fail_unanswered(replica, time_ns))
             left += len(replica.forwarded)
         if replica.in_doubt:
             self._release_backlog(replica, take_late(replica.in_doubt, time_ns))

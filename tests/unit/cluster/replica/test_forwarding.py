@@ -6,7 +6,7 @@ from typing import Any, cast
 import pytest
 
 from regatta.base.errors import TOO_BUSY, Reason, RegattaError, Unavailable
-from regatta.cluster.replica.forwarding import WriteForwarder
+from regatta.cluster.replica.forwarding import WriteForwarder, unanswered_ns
 from regatta.cluster.replica.replica import FutureWrite, Replica
 from regatta.raft import Entry, Message
 
@@ -29,7 +29,7 @@ class Node:
         )
         fake = SimpleNamespace(
             **{"id": 1, "node": node, "core": core, "failure": "", "taken": {}, "taken_term": 0},
-            **{"awaited": {}},
+            **{"awaited": {}, "applied": 7},
             **{"proposed": [], "forwarded": {}, "add_pending": lambda writes: None},
         )
         self.core: Any = core
@@ -77,16 +77,47 @@ def test_writes_lost_with_connection_are_resent(follower: Node, leader: Node) ->
     follower.write(b"first")
     leader.forwarder.take(leader.replica, follower.sent[0])
     follower.write(b"second")  # lost in transit
-    follower.forwarder.forward_again(follower.replica)
+    follower.forwarder.forward_again(follower.replica, 2)
     leader.forwarder.take(leader.replica, follower.sent[-1])
     assert commands(leader) == [b"first", b"second"]
+
+
+def test_writes_are_resent_to_forgotten_leader(follower: Node, leader: Node) -> None:
+    follower.write(b"first")  # lost in transit
+    follower.core.leader = 0
+    other = Node(3, 2, b"run of 3")
+    for node in other, leader:
+        follower.forwarder.forward_again(follower.replica, node.replica.node)
+        node.forwarder.take(node.replica, follower.sent[-1])
+    assert [message.to for message in follower.sent] == [2, 3, 2]
+    assert (commands(leader), other.log, other.sent) == ([b"first"], [], [])
+
+
+def test_write_whose_rejection_is_lost_fails(follower: Node) -> None:
+    def failed_at(time_ns: int) -> list[bytes]:
+        return [
+            one.command for one in follower.forwarder.fail_unanswered(follower.replica, time_ns)
+        ]
+
+    follower.write(b"first")
+    assert failed_at(5 * unanswered_ns) == []
+    follower.write(b"second")
+    assert failed_at(6 * unanswered_ns - 1) == []
+    assert failed_at(6 * unanswered_ns) == [b"first"]
+    assert [(error.reason, error.outcome) for error in follower.errors] == [
+        ("NO_LEADER", "UNKNOWN")
+    ]
+    follower.core.last_index += 1  # this entry may be the second write
+    assert failed_at(7 * unanswered_ns) == []
+    follower.replica.applied += 1
+    assert failed_at(7 * unanswered_ns) == [b"second"]
 
 
 def test_writes_for_earlier_term_are_not_resent(follower: Node) -> None:
     """The same node may be re-elected, and already have the write in its log."""
     follower.write(b"first")
     follower.core.term += 1
-    follower.forwarder.forward_again(follower.replica)
+    follower.forwarder.forward_again(follower.replica, 2)
     assert len(follower.sent) == 1
     assert len(follower.replica.forwarded) == 1
 
@@ -94,7 +125,7 @@ def test_writes_for_earlier_term_are_not_resent(follower: Node) -> None:
 def test_former_leader_returns_only_first_attempts(follower: Node, leader: Node) -> None:
     """A resent write may already be in the log, where the next leader may keep it."""
     follower.write(b"first")
-    follower.forwarder.forward_again(follower.replica)
+    follower.forwarder.forward_again(follower.replica, 2)
     leader.core.leads = False
     leader.forwarder.take(leader.replica, follower.sent[1])
     assert leader.sent == []
