@@ -76,6 +76,7 @@ class Ticker:
         self._awake: dict[Replica, Awake] = {}  # in the order of their next ticks
         self._asleep: dict[Replica, int] = {}  # with each group's leader
         self._leaderless: dict[Replica, int] = {}  # with the tick at which the leader was lost
+        self._lost_leaders: dict[Replica, int] = {}  # of groups in which this node cannot campaign
         self.set_nodes(cluster.nodes)
 
     def set_nodes(self, nodes: Iterable[int]) -> None:
@@ -138,6 +139,7 @@ class Ticker:
         """Fail requests that have waited for a leader for several election timeouts."""
         if replica.core.leader:
             self._leaderless.pop(replica, None)
+            self._lost_leaders.pop(replica, None)
             return
         passed = self._tick - self._leaderless.setdefault(replica, self._tick)
         if passed > elections_awaited * self._cluster.election_ticks:
@@ -214,7 +216,7 @@ class Ticker:
 
     def remove(self, replica: Replica) -> None:
         """Remove a replica whose table was deleted."""
-        known = self._awake, self._asleep, self._leaderless, self._broken
+        known = self._awake, self._asleep, self._leaderless, self._lost_leaders, self._broken
         for replicas in known:
             replicas.pop(replica, None)
         self._staleness.remove(replica)
@@ -228,13 +230,14 @@ class Ticker:
     def note_alive(self, node: int) -> None:
         """Record that a message from *node* has arrived.
 
-        If the node was down, tell it who leads the sleeping groups.
+        If the node was down, either side may have forgotten who leads the sleeping groups.
         """
         self._last_heard[node] = self._tick
         self._up.add(node)
         if node in self._down:
             self._down.discard(node)
             self._tell_leader(node)
+            self._ask_lost_leader(node)
 
     def copied_bytes(self, node: int) -> tuple[int, int]:
         """Return the received and total bytes of the snapshots that a node is receiving."""
@@ -262,6 +265,8 @@ class Ticker:
             self._handler.schedule(replica)
             replica.core.forget_leader()
             self.elections.add(replica, node)
+            if self._node not in replica.core.conf_state.voters:
+                self._lost_leaders[replica] = node
 
     @property
     def _is_isolated(self) -> bool:
@@ -299,6 +304,23 @@ class Ticker:
         """Tell a newly connected node, which may have restarted, which groups this node leads."""
         self.note_alive(node)
         self._tell_leader(node)
+        self._ask_lost_leader(node)
+
+    def _ask_lost_leader(self, node: int) -> None:
+        """Wake the groups that *node* has led, and that no campaign of this node would wake.
+
+        If only its own messages were lost, the leader does not know that it has been forgotten.
+        """
+        for replica, lost in self._lost_leaders.items():
+            if lost == node and not replica.core.leader:
+                awake = Message(
+                    MessageType.HEARTBEAT_RESP,
+                    to=node,
+                    sender=self._node,
+                    term=replica.core.term,
+                    context=sleep,
+                )
+                self._send(replica.id, awake)
 
     def _tell_leader(self, node: int) -> None:
         """Tell a node who leads the sleeping groups, and wake those in which it lacks entries."""
