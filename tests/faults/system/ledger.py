@@ -105,10 +105,12 @@ class Ledger:
         return next(reversed(self.logs[cluster].get(table, {}).values()), NO_ENTRY)
 
     def last_version(self, cluster: str, table: str) -> Version:
-        """Return a cluster's version of a table; its deletion if only a copy was removed here."""
+        """Return a cluster's version of a table; without a table, the last deletion of its line."""
         head = self.head(cluster, table).version
         newest = self.newest.get(table, head)
-        return head if head.parent or newest.state.exists else newest
+        if head.state.exists or newest.state.exists:
+            return head
+        return newest if not head.parent or head in newest.lineage() else head
 
     def at(self, table: str, revision: int) -> list[Version]:
         """Return the versions that were current at a revision: one for each line of history."""
