@@ -102,6 +102,7 @@ cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, cons
         return 0
     code = name_lookup(txn, tables.meta, name, &existing)
     if code != MDB_NOTFOUND:
+        status.failure_branch = True
         return code
     role_key(&key)
     code = record_index(tables, txn, &key, &role_index) or counters_need(tables, txn)

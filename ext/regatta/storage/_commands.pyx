@@ -127,6 +127,8 @@ cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, 
         run.comparison = command.comparison
     if command.type == COMMAND_CLOSE_TABLE:
         return table_close(run.tables, txn, group, &command, status)
+    if command.type == COMMAND_CREATE_TABLE and run.depth == 0:
+        status.failure_branch = not group.meta.is_hidden
     if is_allowed(run, group, &command, status) and group.meta.is_hidden:
         code = reveal_for_write(run.tables, txn, group, &command, status)
     if code != 0 or status.code != 0:

@@ -24,7 +24,7 @@ class Applied:
     """The result of an applied proposal."""
 
     index: int  # log index
-    failure_branch: bool  # a transaction's comparisons were false
+    failure_branch: bool  # a transaction's comparisons were false, or a created table existed
     result: bytes  # an encoded CommandResult
 
     @property

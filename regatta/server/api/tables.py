@@ -121,10 +121,8 @@ class TablesService:
                 "method Create not implemented for follower", reason=Reason.NOT_LEADER_CLUSTER
             )
         await self._engine.tables.look_up(name)
-        if self._engine.tables.has(name):
-            raise InvalidArgument("table already exists", reason=Reason.TABLE_EXISTS)
         context.proposed = True
-        group = await self._engine.tables.for_write(name, is_explicit=True, client=context.peer)
+        group = await self._engine.tables.create(name, context.peer)
         await self._engine.catch_up(name)
         return CreateTableResponse(id=str(group.id))
 

@@ -13,6 +13,7 @@ import struct
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from functools import partial
+from typing import NamedTuple
 
 from regatta.base import effects, limits
 from regatta.base.errors import (
@@ -63,6 +64,13 @@ cluster_id_key = b"\x02id"  # used in the catalogue's log instead of a table nam
 Deletion = struct.Struct(">QQ")  # a deleted table in the catalogue's log: group and last revision
 
 
+class Created(NamedTuple):
+    """The result of a request to create a table."""
+
+    replica: Replica
+    is_new: bool  # False if another request has created or revealed the table first
+
+
 class Tables:
     """All tables by name. Call its methods on the event loop's thread unless noted otherwise."""
 
@@ -89,8 +97,8 @@ class Tables:
         self._unopened: dict[bytes, None] = {}  # created in the catalogue, but not opened yet
         self._frozen_count = 0  # of tables, at the last gc.freeze()
         self._reopening: asyncio.TimerHandle | None = None
-        self._creating: dict[bytes, asyncio.Future[Replica]] = {}
-        self._creating_hidden: dict[bytes, asyncio.Future[Replica]] = {}
+        self._creating: dict[bytes, asyncio.Future[Created]] = {}
+        self._creating_hidden: dict[bytes, asyncio.Future[Created]] = {}
         self._creations = asyncio.Semaphore(limits.tables_made_together_max)
         self.emptied_log = PacedLog(log, limits.emptied_lines_max, limits.emptied_lines_s)
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -416,6 +424,25 @@ class Tables:
         creates = adds_data and (is_topic or is_explicit or self._table_limit.by_writes)
         if not (creates or name in self._creating):
             raise table_not_found()
+        return (await self._create_empty(name, client, kind, is_topic=is_topic)).replica
+
+    async def create(self, name: bytes, client: str) -> Replica:
+        """Create a table, after `look_up`.
+
+        Raises InvalidArgument if the table exists, even if it has only appeared during the call,
+        and the errors of `for_write`.
+        """
+        if not self.has(name):
+            created = await self._create_empty(name, client, Creation.NEW)
+            if created.is_new:
+                return created.replica
+        raise InvalidArgument(
+            "table already exists", reason=Reason.TABLE_EXISTS, outcome=Outcome.NOT_APPLIED
+        )
+
+    async def _create_empty(
+        self, name: bytes, client: str, kind: Creation, *, is_topic: bool = False
+    ) -> Created:
         if name in self.hidden:  # the log decides, but a rejected write must not change locality
             with ReadSnapshot(self._stores.data) as snapshot:
                 check_not_undeleting(snapshot, self.hidden[name].id)
@@ -424,7 +451,7 @@ class Tables:
 
     async def _share_creation(
         self, command: Command, client: str, kind: Creation, *, is_topic: bool = False
-    ) -> Replica:
+    ) -> Created:
         """Create a table within the limits, or wait for the request that is creating it."""
         name = command.kv.key
         running = self._creating_hidden if command.meta.is_hidden else self._creating
@@ -492,7 +519,7 @@ class Tables:
         command.revision_floor = revision_floor
         if self.can_hide():
             command.meta.is_hidden, kind = True, Creation.HIDDEN
-        return await self._share_creation(command, client, kind)
+        return (await self._share_creation(command, client, kind)).replica
 
     async def prepare_reveal(self, name: bytes, kind: Creation = Creation.NEW) -> None:
         """Decide whether a hidden table becomes local. Call it before the entry that fills it.
@@ -545,7 +572,7 @@ class Tables:
         """
         command = table_creation(name, bytes(incarnation_bytes))  # the copy sets the incarnation
         command.meta.role, command.revision_floor = TableMeta.FOLLOWED, base
-        return await self._create(command, "the leader cluster", Creation.FOLLOWED)
+        return (await self._create(command, "the leader cluster", Creation.FOLLOWED)).replica
 
     async def make_cluster_id(self) -> None:
         """Assign the cluster an id, unless another node does so first."""
@@ -583,55 +610,57 @@ class Tables:
         command.previous_revision = next_group
         await self._propose(self.catalogue, command)
 
-    async def _create(self, command: Command, creator: str, kind: Creation) -> Replica:
+    async def _create(self, command: Command, creator: str, kind: Creation) -> Created:
         name = command.kv.key
-        hidden_before = self.hidden.get(name)
         with effects.single_step():  # only its last proposal can make the table appear
-            replica = await self._create_or_reuse(command, kind)
-        if replica is hidden_before and name in self.hidden:
-            return replica
-        what = "hidden table" if name in self.hidden else "table"
-        log.info("created %s %s as group %d for %s", what, table_name(name), replica.id, creator)
-        return replica
+            created = await self._create_or_reuse(command, kind)
+        if created.is_new:
+            what, group = "hidden table" if name in self.hidden else "table", created.replica.id
+            log.info("created %s %s as group %d for %s", what, table_name(name), group, creator)
+        else:
+            effects.current().drop_step()
+        return created
 
-    async def _create_or_reuse(self, command: Command, kind: Creation) -> Replica:
-        name = command.kv.key
+    async def _create_or_reuse(self, command: Command, kind: Creation) -> Created:
+        name, is_new = command.kv.key, False
         for _ in range(creation_attempts_max):
             async with self._creations:
-                while not await self._propose_creation(command, kind):
+                while (applied := await self._propose_creation(command, kind)) is None:
                     await self.refresh()
+            is_new |= not applied.failure_branch
             self._open_new()
-            replica = self.intact.get(name) or self.hidden.get(name)
-            if replica is None:
+            if replica := self.intact.get(name):
+                return Created(replica, is_new)
+            if (replica := self.hidden.get(name)) is None:
                 continue
-            if name in self.hidden and kind is Creation.FOLLOWED:
+            if kind is Creation.FOLLOWED:
                 await self.discard(replica, cancels=True)
-            elif name in self.intact or await self._reuse(replica, hides=command.meta.is_hidden):
-                return replica
+            elif reused := await self._reuse(replica, hides=command.meta.is_hidden):
+                is_revealed = not (command.meta.is_hidden or reused.failure_branch)
+                return Created(replica, is_new or is_revealed)
         raise table_not_found()
 
-    async def _reuse(self, replica: Replica, *, hides: bool) -> bool:
-        """Reveal a hidden table, or confirm that its log is open. Return False if it is gone."""
+    async def _reuse(self, replica: Replica, *, hides: bool) -> Applied | None:
+        """Reveal a hidden table, or confirm that its log is open. Return None if it is gone."""
         command = Command(type=Command.CREATE_TABLE, meta={"is_hidden": hides})
         try:
-            await self._propose(replica, command)
+            applied = await self._propose(replica, command)
         except Unavailable as error:
             if error.reason != Reason.TABLE_GONE:
                 raise
             await self.discard(replica)  # the node that has closed its log may have crashed
-            return False
+            return None
         self._note_revealed(replica)
-        return True
+        return applied
 
-    async def _propose_creation(self, command: Command, kind: Creation) -> bool:
-        """Create a table in the catalogue; return False if the cluster's role has just changed."""
+    async def _propose_creation(self, command: Command, kind: Creation) -> Applied | None:
+        """Create a table in the catalogue; return None if the cluster's role has just changed."""
         await self._policy.prepare_creation(command.kv.key, kind)
         command.previous_revision = self.role_record.index
         try:
-            await self._propose(self.catalogue, command, adds_data=True)
+            return await self._propose(self.catalogue, command, adds_data=True)
         except Aborted:
-            return False
-        return True
+            return None
 
     async def delete(self, name: bytes, client: str = "", author: bytes = b"") -> None:
         """Delete a table and its keys. *client* is logged.

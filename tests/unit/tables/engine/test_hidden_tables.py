@@ -5,10 +5,18 @@ import asyncio
 import pytest
 
 from regatta.base import effects
-from regatta.base.errors import Aborted, NotFound, Outcome, ResourceExhausted, Unavailable
+from regatta.base.errors import (
+    Aborted,
+    InvalidArgument,
+    NotFound,
+    Outcome,
+    ResourceExhausted,
+    Unavailable,
+)
 from regatta.base.limits import leftovers_interval_s
 from regatta.pb.mvcc_pb2 import Command
 from regatta.tables.engine import Timeline
+from regatta.tables.engine.local_tables import table_creation
 from regatta.tables.kv.table_limit import TableLimit
 from testing import virtual_time
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, pairs, put, write
@@ -173,3 +181,31 @@ def test_reuse_is_not_logged_as_a_creation(tmp_path, caplog):
     with caplog.at_level("INFO", "regatta"):
         virtual_time.run(run())
     assert caplog.text.count("created hidden table") == 1
+
+
+@pytest.mark.parametrize("is_filled_first", [False, True])
+@on_engine
+async def test_creation_succeeds_only_if_it_reveals_the_table(engine, is_filled_first):
+    await stage(engine, replica := await hide(engine))
+    if not is_filled_first:
+        assert await engine.tables.create(TABLE, "") is replica
+        assert pairs(engine) == {}
+        return
+    filled = finish(engine, replica)
+    effects.track(request := effects.Effects())
+    assert not engine.tables.has(TABLE)
+    with pytest.raises(InvalidArgument, match="already exists") as caught:
+        await engine.tables.create(TABLE, "")
+    assert request.settle(caught.value).outcome is Outcome.NOT_APPLIED
+    await filled
+    assert pairs(engine) == {b"staged": b"1"}
+
+
+@on_engine
+async def test_creation_fails_if_another_node_is_first(engine):
+    other = engine.change(engine.tables.catalogue, table_creation(TABLE, ID))
+    assert not engine.tables.has(TABLE)
+    with pytest.raises(InvalidArgument, match="already exists"):
+        await engine.tables.create(TABLE, "")
+    await other
+    assert engine.snapshot().find(TABLE).incarnation == ID
