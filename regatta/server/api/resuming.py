@@ -87,7 +87,9 @@ class Resuming:
             return False
         if follower is not None and not follower.is_local(name):
             table = follower.tables.get(name)
-            if table is None:
+            # The copy of a deleted table receives nothing more, but may be newer than the position.
+            is_final = follower.is_gone(name) and position.revision < engine.revision_of(name)[0]
+            if table is None or (is_final and not table.is_stopped):
                 return follower.heard_s >= asked_s
             return not table.is_stopped and follower.measured_as_of(name) >= asked_s
         if engine.tables.is_followed(name):
