@@ -478,7 +478,7 @@ def test_table_is_created_only_once(applier: Applier) -> None:
     entries = [Entry(1, index, data=create(name)) for index, name in enumerate(names, 2)]
     applier.machine.apply(META_GROUP, entries)
     settle(applier.machine)
-    assert applier.machine.take_results() == [(0, False, b"")] * 3
+    assert applier.machine.take_results() == [(0, existed, b"") for existed in (True, False, True)]
     assert applier.state() == before
     found = ReadSnapshot(applier.machine.environment).find(b"other")
     assert found is not None
