@@ -171,6 +171,8 @@ class Receiver:
 
     async def _wait(self) -> None:
         """Wait until woken, or for the poll interval: changes of Raft leaders are not signalled."""
+        if self._follower.has_work.is_set():
+            await asyncio.sleep(0)  # the work may depend on what the event loop has yet to learn
         with suppress(TimeoutError):
             async with asyncio.timeout(limits.follower_look_s):
                 await self._follower.has_work.wait()
@@ -180,6 +182,7 @@ class Receiver:
         """Let each table start or stop its work, and forget deleted tables."""
         follower = self._follower
         follower.measure_changed()
+        follower.has_work.clear()  # the work that this has found is done below
         may_delete = follower.is_current and any(
             one.gone_s is None for one in follower.tables.values()
         )
