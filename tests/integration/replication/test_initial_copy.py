@@ -162,8 +162,13 @@ def test_follower_cluster_keeps_replicating_after_raft_leader_change(site: Site)
 
 def test_table_that_is_deleted_before_its_first_copy_does_not_block_backups(site, tmp_path):
     site.start(core := site.node("core", "--replication.max-send-bytes-per-second=1KiB"))
-    (there := site.client(core)).table("scratch").put_many({"a": bytes(2**20), "b": bytes(2**20)})
+    (there := site.client(core)).table("table").put("key", "0")
     site.start(region := site.node("region", leaders=(core,)))
+    # The first chunk of the large table delays all later copies by a quarter of an hour.
+    wait_until_equal(there, site.client(region), "table")
+    region.stop()
+    there.table("scratch").put_many({"a": bytes(2**20), "b": bytes(2**20)})
+    site.start(region)
     here = site.client(region)
     wait_until(lambda: "created table scratch" in region.stderr, "the start of the copy")
     there.table("table").put("key", "1")
