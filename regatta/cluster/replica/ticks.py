@@ -302,6 +302,7 @@ class Ticker:
 
     def on_connected(self, node: int) -> None:
         """Tell a newly connected node, which may have restarted, which groups this node leads."""
+        self._down.discard(node)
         self.note_alive(node)
         self._tell_leader(node)
         self._ask_lost_leader(node)
