@@ -133,7 +133,7 @@ cdef int pairs_discard(MDB_txn *txn, MDB_dbi dbi, uint64_t table, size_t *pairs_
 
 cdef struct CommandStatus:      # the status of a command, in addition to its result message
     int code                    # gRPC code, reason and outcome, as a packed status (_status.pxd)
-    bint failure_branch         # for a transaction: a comparison was false
+    bint failure_branch         # a comparison was false, or a table to create already existed
     const char *text            # outlives the batch; NULL if code is 0
 
 # Set *status* for one of the codes above or WORK_*, and return 0. Any other *code* is returned, and
