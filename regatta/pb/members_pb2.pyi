@@ -30,6 +30,7 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     STAGING_PURPOSES: _ClassVar[Feature]
     EMPTY_PARTITIONS: _ClassVar[Feature]
     REPLACED_PROMOTIONS: _ClassVar[Feature]
+    ORIGIN_CONDITIONS: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -51,6 +52,7 @@ ROLE_STATES: Feature
 STAGING_PURPOSES: Feature
 EMPTY_PARTITIONS: Feature
 REPLACED_PROMOTIONS: Feature
+ORIGIN_CONDITIONS: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained", "etcd_url", "etcd_table")

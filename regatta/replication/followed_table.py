@@ -16,6 +16,7 @@ from regatta.cluster.replica.table_commands import (
     quota_command,
     retention_command,
     upstream_command,
+    while_following,
 )
 from regatta.pb.following_pb2 import FollowResponse, LastWrite, TablePosition
 from regatta.pb.members_pb2 import HISTORY, QUOTAS
@@ -305,10 +306,10 @@ class FollowedTable:
                 self._mark_orphan(replica)
             elif leads and self._is_awaited:  # it has nothing to keep, and would fail backups
                 cause = "its leader, which has stopped offering it before the first copy"
-                self._start(FollowState.DELETING, partial(tables.delete, self.name, cause))
+                self._start(FollowState.DELETING, partial(tables.delete_followed, self.name, cause))
             elif leads and may_delete and is_due and not self._is_marked:
                 cause = "its leader, which has not had it for a day"
-                self._start(FollowState.DELETING, partial(tables.delete, self.name, cause))
+                self._start(FollowState.DELETING, partial(tables.delete_followed, self.name, cause))
         elif self.name not in tables and tables.catalogue.leads:
             self._start(FollowState.CREATING, partial(tables.create_followed, self.name, log_base))
         elif replica is not None and leads and self.lag.leader_revision:
@@ -354,7 +355,8 @@ class FollowedTable:
             commands.append(quota_command(*wanted.quotas))
         with suppress(RegattaError):
             for command in commands:
-                self._engine.change(replica, command).add_done_callback(asyncio.Future.exception)
+                applied = self._engine.change(replica, while_following(command, meta.upstream))
+                applied.add_done_callback(asyncio.Future.exception)
 
     def _is_retention_due(
         self, upstream: Upstream, own: TableOptions, wanted: TableOptions

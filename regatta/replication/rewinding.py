@@ -150,7 +150,7 @@ async def begin_rewind(engine: Engine, link: LeaderConnection, name: bytes, clie
         with suppress(Unimplemented):
             await link.locate(TablePosition(table=name))
     except NotFound:
-        return await engine.tables.delete(name, client)
+        return await engine.tables.delete_followed(name, client)
     replica = await engine.tables.for_write(name, adds_data=False)
     while True:
         with engine.snapshot() as snapshot:

@@ -209,8 +209,8 @@ class Switchovers:
         for name in tables.followed - {position.table for position in handed.positions}:
             await tables.refresh()
             if is_valid(self._roles.role, grant):  # the leader has deleted it
-                with unless_deleted():
-                    await tables.delete(name, "a switchover")
+                with suppress(Aborted), unless_deleted():
+                    await tables.delete_followed(name, "a switchover")
 
     def _has(self, position: TablePosition) -> bool:
         """Return whether a table has its final position, and the options that belong to it."""

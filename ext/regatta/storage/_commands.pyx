@@ -10,7 +10,8 @@ from regatta.base.wire._command cimport (
     COMMAND_DELETE_BATCH, COMMAND_ETCD_TXN, COMMAND_EXPIRE, COMMAND_FINISH_RESTORE,
     COMMAND_GRANT_LEASE, COMMAND_HAND_OVER, COMMAND_INCREMENT, COMMAND_INCREMENT_WITH_TTL, COMMAND_PUT, COMMAND_PUT_BATCH,
     COMMAND_RAISE_REVISION, COMMAND_REPLICATED, COMMAND_SEQUENCE, COMMAND_SEQUENCE_FIELD,
-    COMMAND_SET_ROLE, COMMAND_STAGE_KEYS, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT,
+    COMMAND_SET_OPTIONS, COMMAND_SET_QUOTA, COMMAND_SET_ROLE, COMMAND_STAGE_KEYS,
+    COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT,
     PURPOSE_DRY_RUN, PURPOSE_FOLLOWER_COPY, PURPOSE_ROLLBACK, PURPOSE_SYNC, PURPOSE_UNDELETE, PURPOSE_UNSTATED,
     RESULT_MORE_FIELD, RESULT_NUMBER_FIELD, RESULT_REST_FIELD, Command, Pair, Restore,
     changes_origin, changes_pairs, command_decode, count_version, empties_table, is_known, is_of_key_space,
@@ -19,7 +20,7 @@ from regatta.base.wire._command cimport (
 from regatta.base.wire._format6 cimport creation_upgrade
 from regatta.base.wire._status cimport status_in_doubt
 from regatta.base.wire._table_meta cimport (
-    ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, Promotion, has_handed_over,
+    CLUSTER_ID_SIZE, ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, Promotion, has_handed_over, is_awaited,
 )
 from regatta.base.wire._writer cimport message_begin, message_end, write_varint
 from regatta.storage._catalogue cimport (
@@ -125,6 +126,10 @@ cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, 
         return change_catalogue(run, txn, group, &command, revision, status)
     if command.type == COMMAND_COMPARE:
         run.comparison = command.comparison
+    if is_for_other_origin(group, &command):
+        status.code, status.text = CONFLICT, b"the table's role has changed: nothing was changed"
+        marks_set(&run.marks, MARK_NOTHING)
+        return 0
     if command.type == COMMAND_CLOSE_TABLE:
         return table_close(run.tables, txn, group, &command, status)
     if command.type == COMMAND_CREATE_TABLE and run.depth == 0:
@@ -258,6 +263,17 @@ cdef int raise_new_tables(Tables *tables, MDB_txn *txn, uint64_t floor) noexcept
                                             min(floor, REVISION_FLOOR_MAX))
         tables.counters_dirty = True
     return code
+
+
+cdef inline bint is_for_other_origin(const Group *group, const Command *command) noexcept nogil:
+    """Return whether a command was proposed for a cluster that the table no longer follows."""
+    if (command.meta.role != ROLE_FOLLOWED or group.closed_index
+            or command.type not in (COMMAND_SET_OPTIONS, COMMAND_SET_QUOTA, COMMAND_CLOSE_TABLE)):
+        return False
+    if group.meta.role != ROLE_FOLLOWED:
+        return True
+    return not is_awaited(&group.meta) and memcmp(
+        group.meta.upstream.cluster, command.meta.upstream.cluster, CLUSTER_ID_SIZE) != 0
 
 
 cdef inline bint is_allowed(const Execution *run, const Group *group, const Command *command,

@@ -24,6 +24,7 @@ from regatta.pb.members_pb2 import (
     KEY_SPACES,
     LAST_BACKUP,
     MEMBERS,
+    ORIGIN_CONDITIONS,
     QUOTAS,
     REPLACED_PROMOTIONS,
     REPLACEMENTS,
@@ -42,7 +43,7 @@ protocol_version = 1
 features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING | TABLE_META
 features |= ADDED_TTLS | REVISION_FLOORS | HISTORY | KEY_SPACES | SWITCHOVERS
 features |= DECODED_TOPICS | QUOTAS | REPLACEMENTS | LAST_BACKUP | COPIED_WRITES | ROLE_STATES
-features |= STAGING_PURPOSES | EMPTY_PARTITIONS | REPLACED_PROMOTIONS
+features |= STAGING_PURPOSES | EMPTY_PARTITIONS | REPLACED_PROMOTIONS | ORIGIN_CONDITIONS
 id_bytes = 16  # length of directory ids and run ids
 # Version 0.6 sends no rejection kind, so its rejections are recognized by these phrases.
 old_refusals = {

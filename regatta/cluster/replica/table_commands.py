@@ -46,6 +46,19 @@ def quota_command(quota_bytes: int, quota_keys: int) -> Command:
     return Command(type=Command.SET_QUOTA, meta={"options": options})
 
 
+def while_following(command: Command, upstream: Upstream) -> Command:
+    """Make a change of options or a CLOSE_TABLE fail once the table's origin has changed."""
+    command.meta.role, command.meta.upstream.cluster = mvcc_pb2.TableMeta.FOLLOWED, upstream.cluster
+    return command
+
+
+def drop_origin_condition(command: Command) -> None:
+    """Undo `while_following`, since members before format 20 would ignore the condition."""
+    if command.type in (Command.SET_OPTIONS, Command.SET_QUOTA, Command.CLOSE_TABLE):
+        command.meta.ClearField("role")
+        command.meta.ClearField("upstream")
+
+
 def sources_of(positions: Iterable[Position], *, in_turn: bool = False) -> list[Command.Source]:
     """Return Kafka positions for the field `positions` of a command.
 

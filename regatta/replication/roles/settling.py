@@ -93,7 +93,8 @@ async def settle_table(
         return True
     try:
         if table.closed_index or (table.meta.is_awaited and role.leads):
-            await tables.delete(name, "a change of the cluster's role")
+            delete = tables.delete if table.closed_index else tables.delete_followed
+            await delete(name, "a change of the cluster's role")
             return True
         if command := end_own_revisions(engine, role, table):
             await engine.change(replica, command)

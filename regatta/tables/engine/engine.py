@@ -25,11 +25,13 @@ from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.format6 import downgrade
 from regatta.cluster.replica.replica import Applied, Replica
 from regatta.cluster.replica.retention import LogBounds
+from regatta.cluster.replica.table_commands import drop_origin_condition
 from regatta.pb.members_pb2 import (
     ADDED_TTLS,
     DEADLINES,
     FOLLOWING,
     HISTORY,
+    ORIGIN_CONDITIONS,
     STAGING_PURPOSES,
     TABLE_META,
 )
@@ -336,6 +338,8 @@ class Engine:
         """Serialize a command so that all members can apply it, or raise FailedPrecondition."""
         if command.type == Command.SET_QUOTA:
             command.meta.has_logical_quota = self.peers.all_have(STAGING_PURPOSES)
+        if command.meta.role and not self.peers.all_have(ORIGIN_CONDITIONS):
+            drop_origin_condition(command)
         return (command if self.has_table_meta else downgrade(command)).SerializeToString()
 
     def change(self, group: Replica, command: Command) -> asyncio.Future[Applied]:

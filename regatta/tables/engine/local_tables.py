@@ -35,7 +35,12 @@ from regatta.cluster.members import backup_record, role_record
 from regatta.cluster.members.members_record import key as members_key
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.replica import Applied, Replica, Result
-from regatta.cluster.replica.table_commands import Encode, quota_command, retention_command
+from regatta.cluster.replica.table_commands import (
+    Encode,
+    quota_command,
+    retention_command,
+    while_following,
+)
 from regatta.pb.members_pb2 import ClusterRole
 from regatta.pb.mvcc_pb2 import Command, KeyValue, TableMeta
 from regatta.raft import Entry
@@ -676,10 +681,26 @@ class Tables:
         if name in self.hidden and await self.discard(self.hidden[name], cancels=True):
             log.info("%s deleted hidden table %s", client_name(client), table_name(name))
             return
+        await self._delete(name, Command(type=Command.CLOSE_TABLE), client, author)
+
+    async def delete_followed(self, name: bytes, client: str) -> None:
+        """Like `delete`, but raise Aborted unless the table keeps following its present origin."""
+        with ReadSnapshot(self._stores.data) as snapshot:
+            upstream = snapshot.table_meta(self._replica_of(name).id).upstream
+        if upstream is None:
+            raise Aborted("the table accepts writes: it was kept", reason=Reason.ROLE_CHANGED)
+        close = while_following(Command(type=Command.CLOSE_TABLE), upstream)
+        await self._delete(name, close, client)
+
+    def _replica_of(self, name: bytes) -> Replica:
         replica = self.intact.get(name) or self.damaged.get(name)
         if replica is None:
             raise table_not_found()
-        closed = await self._propose(replica, Command(type=Command.CLOSE_TABLE))
+        return replica
+
+    async def _delete(self, name: bytes, close: Command, client: str, author: bytes = b"") -> None:
+        replica = self._replica_of(name)
+        closed = await self._propose(replica, close)
         deleted = KeyValue(key=name, value=Deletion.pack(replica.id, closed.revision))
         await self._propose(self.catalogue, Command(type=Command.DELETE, kv=deleted, author=author))
         log.info(

@@ -8,8 +8,10 @@ from pathlib import Path
 import pytest
 
 from regatta.base import clock, limits
-from regatta.base.errors import Unavailable
+from regatta.base.errors import Aborted, Unavailable
+from regatta.cluster.replica.table_commands import upstream_command, while_following
 from regatta.pb.following_pb2 import CopyResponse, FollowResponse, TablePosition
+from regatta.pb.members_pb2 import ORIGIN_CONDITIONS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.followed_table import FollowedTable
 from regatta.replication.holding import hold, release
@@ -17,7 +19,7 @@ from regatta.replication.initial_copy import TableCopy
 from regatta.replication.proposals import Proposals
 from regatta.replication.table_states import Availability, FollowState
 from regatta.replication.throttle import Throttle
-from regatta.storage.table_meta import TableOptions
+from regatta.storage.table_meta import TableOptions, Upstream
 from regatta.tables.engine import HISTORY_OFF, Engine
 from regatta.tables.history.epochs import log_base
 from testing import virtual_time
@@ -171,5 +173,66 @@ def test_shorter_retention_waits(tmp_path: Path, shorter: int, *, is_held: bool)
             assert await retention_after(leader, shorter, wait_s=58) == week_ms
             await release(leader.engine, [NAME])
             assert await retention_after(leader, shorter) == shorter
+
+    virtual_time.run(run())
+
+
+def change_origin(engine: Engine, *, follows_again: bool) -> asyncio.Future:
+    """Propose a promotion. Until it is applied, the table still seems to follow CLUSTER."""
+    commands = [Command(type=Command.PROMOTE, previous_revision=REVISION)]
+    if follows_again:
+        commands.append(upstream_command(Command.HAND_OVER, Upstream(b"d" * 16, 0)))
+    return asyncio.gather(*(engine.change(engine.tables.intact[NAME], one) for one in commands))
+
+
+@pytest.mark.parametrize("follows_again", [False, True])
+def test_late_options_do_not_change_a_promoted_table(tmp_path, follows_again):
+    async def run():
+        async with streaming(tmp_path) as leader:
+            promoted = change_origin(leader.engine, follows_again=follows_again)
+            leader.table.set_options(TableOptions(1000, 300, 5), CLUSTER)
+            leader.advance()
+            await promoted
+            await asyncio.sleep(1)
+            with leader.engine.snapshot() as snapshot:
+                assert snapshot.find(NAME).meta.options == TableOptions()
+
+    virtual_time.run(run())
+
+
+@pytest.mark.parametrize("follows_again", [False, True])
+def test_late_deletion_keeps_a_promoted_table(tmp_path, follows_again):
+    async def run():
+        async with streaming(tmp_path) as leader:
+            promoted = change_origin(leader.engine, follows_again=follows_again)
+            with pytest.raises(Aborted, match="role has changed"):
+                await leader.engine.tables.delete_followed(NAME, "")
+            await promoted
+            with leader.engine.snapshot() as snapshot:
+                assert not snapshot.find(NAME).closed_index
+
+    virtual_time.run(run())
+
+
+def test_table_that_accepts_writes_is_not_deleted_as_a_copy(tmp_path):
+    async def run():
+        async with streaming(tmp_path) as leader:
+            await change_origin(leader.engine, follows_again=False)
+            with pytest.raises(Aborted, match="accepts writes"):
+                await leader.engine.tables.delete_followed(NAME, "")
+            assert NAME in leader.engine.tables
+
+    virtual_time.run(run())
+
+
+@pytest.mark.parametrize("kind", [Command.SET_OPTIONS, Command.SET_QUOTA, Command.CLOSE_TABLE])
+def test_origin_is_only_logged_if_all_members_compare_it(tmp_path, monkeypatch, kind):
+    async def run():
+        async with engine_in(tmp_path) as engine:
+            for expected in CLUSTER, b"":
+                command = while_following(Command(type=kind), Upstream(CLUSTER, REVISION))
+                meta = Command.FromString(engine.encode(command)).meta
+                assert (meta.upstream.cluster, bool(meta.role)) == (expected, bool(expected))
+                monkeypatch.setattr(engine.peers, "all_have", lambda one: one != ORIGIN_CONDITIONS)
 
     virtual_time.run(run())

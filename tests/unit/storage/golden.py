@@ -13,7 +13,12 @@ from google.protobuf.descriptor import Descriptor
 
 from regatta.cluster.members import backup_record, members_record as members, role_record
 from regatta.cluster.peer import state_file
-from regatta.cluster.replica.table_commands import quota_command, sources_of, upstream_command
+from regatta.cluster.replica.table_commands import (
+    quota_command,
+    sources_of,
+    upstream_command,
+    while_following,
+)
 from regatta.config.topic_settings import TopicSettings
 from regatta.etcd.pb import rpc_pb2 as rpc
 from regatta.kafka._topic_batch import Cursor, encode
@@ -213,6 +218,7 @@ def followed_log(upstream_entries: bytes) -> Log:
         "upstream entries": batch(COPIED, COPIED + 20, upstream_entries),
         "set the upstream position": upstream_command(Command.SET_UPSTREAM, diverged, COPIED + 20),
         "hold": Command(type=Command.HOLD),
+        "copy the quotas": while_following(quota_command(0, 1000), diverged),
     }
 
 
