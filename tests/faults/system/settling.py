@@ -14,7 +14,7 @@ from tests.faults.system.operations.members import repair_members
 from tests.faults.system.operations.readers import Readers
 from tests.faults.system.operations.registry import Place
 from tests.faults.system.saved_files import check_saved_files, saved_values
-from tests.faults.system.tree import PROBE_TABLE, Cluster
+from tests.faults.system.tree import PROBE_TABLE
 from tests.faults.system.world import World
 
 
@@ -25,9 +25,9 @@ async def settle(world: World) -> None:
         Invariant.HEALTH, "a deletion stays unfinished", partial(closed_tables, world)
     )
     await runbook.repair_roles(world)
-    for cluster in world.clusters.values():
-        if cluster is world.leader or not world.setup.delayed:  # a delayed table rejects writes
-            await world.retry("a cluster rejects writes", partial(write_probe, world, cluster))
+    # A delayed table rejects writes, and an abandoned switchover may still change the leader.
+    for role in ["leader"] if world.setup.delayed else world.clusters:
+        await world.retry("a cluster rejects writes", partial(write_probe, world, role))
     await runbook.repair_roles(world)
     await world.until(
         Invariant.ONE_WRITER, "a replica does not catch up", partial(lagging_replicas, world)
@@ -49,9 +49,9 @@ async def settle(world: World) -> None:
     ledger.newest = {table: ledger.last_version(world.leader.name, table) for table in world.tables}
 
 
-async def write_probe(world: World, cluster: Cluster) -> None:
+async def write_probe(world: World, role: str) -> None:
     try:
-        await writes.put(Place(world, cluster, 0, PROBE_TABLE), "a0")
+        await writes.put(Place(world, world.cluster(role), 0, PROBE_TABLE), "a0")
     except RegattaError:  # below a relay, a table takes some seconds to notice that it has diverged
         await runbook.repair_roles(world)
         raise
