@@ -19,6 +19,7 @@ cdef struct Execution:          # execution state; set the first three fields an
     Marks marks                 # marks of the current entry
     Deletions deletions         # keys deleted by the current entry
     uint64_t record_count       # puts and deletes executed
+    uint64_t swap_revision      # of the current entry, if it has finished a restore; else 0
     int depth                   # nesting depth of sequences
     bint in_source              # within a command that has a source
     Slice comparison            # borrowed from the current entry; NULL data for none

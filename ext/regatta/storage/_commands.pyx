@@ -831,6 +831,7 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
     if code == 0:
         code = role_update(txn, run.tables.meta, group)
     end = group_revision(group)
+    run.swap_revision = group.applied_index + group.meta.revision_offset
     last_write_restart(group, command.restore.last_write_ms if command.meta.upstream.revision else command.written_ms)
     if code == 0 and cause in (END_COPIED, END_UNRECORDED):
         return era_follow_copy(run.tables, txn, group, &old, cause, last, message)

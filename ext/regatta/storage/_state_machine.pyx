@@ -387,6 +387,7 @@ cdef class StateMachine(BatchWriter):
     cdef int _apply(self, MDB_txn *txn, const Item *item, CommandStatus *status) noexcept nogil:
         cdef Slice message
         cdef uint64_t revision
+        cdef size_t result_start = self.execution.results.size
         cdef CachedGroup *slot = NULL
         cdef int code = group_find(&self.tables.groups, txn, self.environment.meta, item.group, &slot)
         if code == MDB_NOTFOUND:
@@ -418,7 +419,7 @@ cdef class StateMachine(BatchWriter):
             marks_set(&self.execution.marks, MARK_NOTHING)
         else:
             message.data, message.size = item_data(item), <size_t>item.size
-            self.execution.depth = 0
+            self.execution.depth = self.execution.swap_revision = 0
             self.execution.in_source = False
             self.execution.comparison.data = NULL
             revision = item.index + slot.group.meta.revision_offset
@@ -426,6 +427,11 @@ cdef class StateMachine(BatchWriter):
                     &self.execution.results, RESULT_REVISION_FIELD, revision) < 0:
                 return ENOMEM
             code = self._execute(txn, item, &slot.group, message, revision, status)
+            if self.execution.swap_revision > revision:     # raised to the restore's floor
+                self.execution.results.size = result_start
+                if write_varint(&self.execution.results, RESULT_REVISION_FIELD,
+                                self.execution.swap_revision) < 0:
+                    return ENOMEM
             if self.execution.comparison.data != NULL and self.comparisons.is_open:
                 self._take_comparison(item)
         return self._store_outcome(txn, item) if code == 0 and item.group != META_GROUP else code

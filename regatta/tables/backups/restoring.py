@@ -161,7 +161,7 @@ async def finish(staged: StagedTable, info: RestoreInfo, floor: int) -> RestoreR
     locks = await asyncio.to_thread(held_locks, staged)
     # A failed attempt may use up the shift's allowance, so it precedes each one.
     shift = ExpiryShift(staged, stored.key_count, info.taken_ms)
-    revision = max(await staged.finish(Command(revision_floor=floor), shift.run), floor)
+    revision = await staged.finish(Command(revision_floor=floor), shift.run)
     if locks is not None:
         await asyncio.shield(revoke_lost_locks(staged, locks, info.taken_ms))
     return RestoreResponse(position=position, index=revision, key_count=stored.key_count)

@@ -9,11 +9,12 @@ from regatta.pb.maintenance_pb2 import RestoreInfo, RestoreMessage
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage.eras import HISTORY_OFF
 from regatta.storage.leases import lease_of
-from regatta.tables.backups.restoring import restore
+from regatta.tables.backups.restoring import restore, stored_id_of
+from regatta.tables.history.revisions import newest_revision
 from regatta.tables.staging.abandoned import unfinished
 from tests.unit.cluster.replica.nodes import TABLE, write
 from tests.unit.storage.key_spaces import etcd_put
-from tests.unit.tables.backups.streams import backup, put_back, with_end
+from tests.unit.tables.backups.streams import backup, messages, put_back, with_end
 from tests.unit.tables.replacement.running import on_engine
 from tests.unit.tables.staging.scene import LOCKS, Paused, delete, fill, now_ms, observe
 
@@ -65,8 +66,26 @@ async def test_newer_backup_revokes_nothing(engine, retention_ms):
 @on_engine
 async def test_failed_restore_is_kept_only_if_it_can_resume(engine, restore_id):
     await fill(engine)
-    messages = with_end(await backup(engine), RestoreMessage())
+    invalid = with_end(await backup(engine), RestoreMessage())
     with pytest.raises(InvalidArgument, match="chunk expected"):
-        await restore(engine, RestoreInfo(table=TABLE, id=restore_id), messages, "")
+        await restore(engine, RestoreInfo(table=TABLE, id=restore_id), invalid, "")
     await asyncio.sleep(1)
     assert bool(unfinished(engine)) == bool(restore_id)
+
+
+@on_engine
+async def test_revision_is_reported_even_if_another_request_has_raised_it(engine):
+    """Two requests for one backup share the staged table, but each has its own floor."""
+    await fill(engine)
+    info = RestoreInfo(table=TABLE, id=bytes(16))
+    restoring = restore(engine, info, messages(await backup(engine)), "")
+    paused = Paused(engine, restoring, lambda command: command.type == Command.FINISH_RESTORE)
+    assert await paused.reach()
+    with engine.snapshot() as snapshot:
+        record = snapshot.restoring(snapshot.find(TABLE).group)
+    floor = record.revision_floor + 1000
+    part = {"id": stored_id_of(info), "previous": record.position, "next": record.position}
+    await write(engine, Command(type=Command.PUT_BATCH, restore=part, revision_floor=floor))
+    response = await paused.finish()
+    with engine.snapshot() as snapshot:
+        assert response.index == newest_revision(snapshot.find(TABLE)) == floor
