@@ -193,7 +193,8 @@ def test_late_options_do_not_change_a_promoted_table(tmp_path, follows_again):
             leader.table.set_options(TableOptions(1000, 300, 5), CLUSTER)
             leader.advance()
             await promoted
-            await asyncio.sleep(1)
+            replica = leader.engine.tables.intact[NAME]
+            await leader.engine.change(replica, Command(type=Command.DUMMY))  # follows the options
             with leader.engine.snapshot() as snapshot:
                 assert snapshot.find(NAME).meta.options == TableOptions()
 
