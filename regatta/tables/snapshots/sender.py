@@ -74,8 +74,8 @@ class Sender:
         answer = await asyncio.shield(making)  # a cancellation doesn't stop the thread
         if answer.is_restoring:
             self._cancel_idle_restore(replica)
-        # A replica gets entries as fast as from Raft, or new writes could outrun its transfer.
-        if size := len(answer.piece) if request.for_backup else size_without_entries(answer.piece):
+        # Entries do not count, or new writes could outrun a transfer or a backup.
+        if size := size_without_entries(answer.piece):
             await self._pace(size)
         return answer
 

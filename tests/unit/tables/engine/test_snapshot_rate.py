@@ -11,13 +11,9 @@ from testing import virtual_time
 from tests.unit.cluster.replica.nodes import TABLE, engine_in
 
 
-@pytest.mark.parametrize(
-    ("has_pairs", "for_backup", "waits"),
-    [(True, False, True), (False, True, True), (False, False, False)],
-)
-def test_only_entries_for_a_replica_are_not_limited(
-    tmp_path, monkeypatch, has_pairs, for_backup, waits
-):
+@pytest.mark.parametrize("for_backup", [False, True])
+@pytest.mark.parametrize("has_pairs", [False, True])
+def test_pairs_are_limited_and_entries_are_not(tmp_path, monkeypatch, has_pairs, for_backup):
     monkeypatch.setattr(limits, "copy_bytes_per_second", 1)
 
     async def seconds_for_second_chunk():
@@ -34,4 +30,4 @@ def test_only_entries_for_a_replica_are_not_limited(
             assert (await engine.peers.sender.make(request)).is_last
             return loop.time() - begun_s
 
-    assert (virtual_time.run(seconds_for_second_chunk()) > 60) == waits
+    assert (virtual_time.run(seconds_for_second_chunk()) > 60) == has_pairs
