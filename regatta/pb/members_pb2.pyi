@@ -31,6 +31,7 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     EMPTY_PARTITIONS: _ClassVar[Feature]
     REPLACED_PROMOTIONS: _ClassVar[Feature]
     ORIGIN_CONDITIONS: _ClassVar[Feature]
+    DEFAULT_OPTIONS: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -53,6 +54,7 @@ STAGING_PURPOSES: Feature
 EMPTY_PARTITIONS: Feature
 REPLACED_PROMOTIONS: Feature
 ORIGIN_CONDITIONS: Feature
+DEFAULT_OPTIONS: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained", "etcd_url", "etcd_table")

@@ -40,13 +40,19 @@ cdef int meta_change(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *co
     elif command.type == COMMAND_RAISE_REVISION:
         return _raise_as_write(txn, meta, group, command)
     elif command.type == COMMAND_SET_OPTIONS:
-        group.meta.options.history_retention_ms = command.meta.options.history_retention_ms
+        if _may_set(group, command, group.meta.options.history_retention_ms != 0):
+            group.meta.options.history_retention_ms = command.meta.options.history_retention_ms
     elif command.type == COMMAND_SET_QUOTA:
-        group.meta.options.quota_bytes = command.meta.options.quota_bytes
-        group.meta.quota_keys = command.meta.quota_keys
+        if _may_set(group, command, group.meta.options.quota_bytes != 0 or group.meta.quota_keys != 0):
+            group.meta.options.quota_bytes = command.meta.options.quota_bytes
+            group.meta.quota_keys = command.meta.quota_keys
     if command.type in (COMMAND_SET_QUOTA, COMMAND_DUMMY) and command.meta.has_logical_quota:
         group.meta.has_logical_quota = True
     return 0
+
+
+cdef bint _may_set(const Group *group, const Command *command, bint is_set) noexcept nogil:
+    return not command.is_default or group.table.key_count == 0 and (group.meta.is_hidden or not is_set)
 
 
 cdef bint _is_at(uint64_t revision, const Command *command, CommandStatus *status) noexcept nogil:

@@ -18,6 +18,7 @@ from regatta.pb.members_pb2 import (
     COPIED_WRITES,
     DEADLINES,
     DECODED_TOPICS,
+    DEFAULT_OPTIONS,
     EMPTY_PARTITIONS,
     FOLLOWING,
     HISTORY,
@@ -44,6 +45,7 @@ features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING | TABLE_
 features |= ADDED_TTLS | REVISION_FLOORS | HISTORY | KEY_SPACES | SWITCHOVERS
 features |= DECODED_TOPICS | QUOTAS | REPLACEMENTS | LAST_BACKUP | COPIED_WRITES | ROLE_STATES
 features |= STAGING_PURPOSES | EMPTY_PARTITIONS | REPLACED_PROMOTIONS | ORIGIN_CONDITIONS
+features |= DEFAULT_OPTIONS
 id_bytes = 16  # length of directory ids and run ids
 # Version 0.6 sends no rejection kind, so its rejections are recognized by these phrases.
 old_refusals = {

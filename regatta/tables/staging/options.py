@@ -1,7 +1,8 @@
 """Gives a table that a restore or an undelete creates the retention and the quotas that it had."""
 
 from regatta.cluster.replica.table_commands import quota_command, retention_command
-from regatta.pb.members_pb2 import QUOTAS
+from regatta.pb.members_pb2 import DEFAULT_OPTIONS, QUOTAS
+from regatta.pb.mvcc_pb2 import Command
 from regatta.storage import TableState
 from regatta.storage._history_reads import era_before
 from regatta.storage.table_meta import TableOptions
@@ -15,7 +16,7 @@ async def restore_options(staged: StagedTable, saved: TableOptions) -> bool:
     This precedes the swap, so no restored value enters a history that was switched off. Whether the
     table is new follows from its state, since an interrupted restore may have created it.
     """
-    engine, replica = staged.engine, staged.replica
+    engine = staged.engine
     if not engine.peers.all_have(QUOTAS):  # the later of the two features
         return False
     if staged.name in engine.tables.damaged:  # it is not new, and cannot be read
@@ -25,10 +26,16 @@ async def restore_options(staged: StagedTable, saved: TableOptions) -> bool:
     if table is not None and is_new(table):
         own, wanted = table.meta.options, options_for(table, saved)
         if wanted.history_retention_ms != own.history_retention_ms:
-            await engine.change(replica, retention_command(wanted.history_retention_ms))
+            await set_default(staged, retention_command(wanted.history_retention_ms))
         if wanted.quotas != own.quotas:
-            await engine.change(replica, quota_command(*wanted.quotas))
+            await set_default(staged, quota_command(*wanted.quotas))
     return True
+
+
+async def set_default(staged: StagedTable, command: Command) -> None:
+    """Propose an option that yields to the keys or the option that the table gets meanwhile."""
+    command.is_default = staged.engine.peers.all_have(DEFAULT_OPTIONS)
+    await staged.engine.change(staged.replica, command)
 
 
 def drops_history(engine: Engine, name: bytes, saved: TableOptions) -> bool:

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from tests.faults.system import model
 from tests.faults.system.invariants import Invariant
 from tests.faults.system.model import Change, Effect
-from tests.faults.system.states import Sighting, State, difference
+from tests.faults.system.states import Options, Sighting, State, difference
 
 Position = tuple[int, int]  # a group, and an index of its log
 
@@ -84,6 +84,19 @@ class Entry:
 
 NO_ENTRY = Entry((0, 0), State(), Version())
 Log = dict[Position, Entry]  # oldest first
+
+
+def causes_of(before: State, after: State, asked: list[Request], time_ms: int) -> list[Request]:
+    """Return the requests that may have made a change."""
+
+    def causes(old: State, new: State) -> list[Request]:
+        return [one for one in asked if one.effect(Change(old, new, one.asked_ms, time_ms))]
+
+    if (found := causes(before, after)) or before.exists or after.records:
+        return found
+    # A creation may reveal a hidden table, to which a restore has given options.
+    created = after._replace(options=Options())
+    return causes(created, after) and causes(before, created)
 
 
 class Ledger:
@@ -244,11 +257,7 @@ class Ledger:
         if is_change:
             replayed = self.ended if cluster in self.replaying else []
             asked = [one for one in self.pending + replayed if one.table in ("", table)]
-            version.causes = [
-                one
-                for one in asked
-                if one.effect(Change(before, state, one.asked_ms, version.time_ms))
-            ]
+            version.causes = causes_of(before, state, asked, version.time_ms)
             Invariant.EFFECTS.check(
                 version.causes, "no request accounts for a change", table, version, asked
             )

@@ -198,6 +198,9 @@ def topic_log() -> Log:
         "raise the revision": Command(type=Command.RAISE_REVISION, revision_floor=5000),
         "set options": Command(type=Command.SET_OPTIONS, meta={"options": options}),
         "set quotas": quota_command(1 << 30, 1000),
+        "set default quotas": Command(
+            type=Command.SET_QUOTA, meta={"options": {"quota_keys": 1}}, is_default=True
+        ),
         "batch of a topic": topic_batch(),
         "batch of a decoded topic": decoded_batch(),
         "part of a restore": restore_part(),
