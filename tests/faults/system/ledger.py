@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from tests.faults.system import model
 from tests.faults.system.invariants import Invariant
 from tests.faults.system.model import Change, Effect
-from tests.faults.system.states import Options, Sighting, State, difference
+from tests.faults.system.states import Sighting, State, difference
 
 Position = tuple[int, int]  # a group, and an index of its log
 
@@ -86,17 +86,14 @@ NO_ENTRY = Entry((0, 0), State(), Version())
 Log = dict[Position, Entry]  # oldest first
 
 
-def causes_of(before: State, after: State, asked: list[Request], time_ms: int) -> list[Request]:
+def causes_of(change: Change, asked: list[Request]) -> list[Request]:
     """Return the requests that may have made a change."""
 
-    def causes(old: State, new: State) -> list[Request]:
-        return [one for one in asked if one.effect(Change(old, new, one.asked_ms, time_ms))]
+    def causes(part: Change) -> list[Request]:
+        return [one for one in asked if one.effect(part._replace(asked_ms=one.asked_ms))]
 
-    if (found := causes(before, after)) or before.exists or after.records:
-        return found
-    # A creation may reveal a hidden table, to which a restore has given options.
-    created = after._replace(options=Options())
-    return causes(created, after) and causes(before, created)
+    own = model.own_part(change)
+    return causes(change) or (causes(own) if causes(change._replace(before=own.after)) else [])
 
 
 class Ledger:
@@ -257,7 +254,7 @@ class Ledger:
         if is_change:
             replayed = self.ended if cluster in self.replaying else []
             asked = [one for one in self.pending + replayed if one.table in ("", table)]
-            version.causes = causes_of(before, state, asked, version.time_ms)
+            version.causes = causes_of(Change(before, state, 0, version.time_ms), asked)
             Invariant.EFFECTS.check(
                 version.causes, "no request accounts for a change", table, version, asked
             )

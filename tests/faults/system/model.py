@@ -118,6 +118,13 @@ def creation(change: Change) -> bool:
     return not change.before.exists and change.after[:3] == State(exists=True)[:3]
 
 
+def own_part(change: Change) -> Change:
+    """Leave out the options that a restore has given to a hidden table before its creation."""
+    if change.before.exists or change.after.records:
+        return change
+    return change._replace(after=change.after._replace(options=Options()))
+
+
 def deletion(change: Change) -> bool:
     return change.before.exists and not change.after.exists
 

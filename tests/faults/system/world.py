@@ -51,7 +51,8 @@ class Attempt:
         self.request.is_acknowledged = True
         changes = [one for one in self.window.changes() if revision in (0, one.after.revision)]
         details = [f"{self.request}, reported revision {revision}", *(one.after for one in changes)]
-        found = list(filter(self.request.effect, changes))
+        effect = self.request.effect
+        found = [one for one in changes if effect(one) or effect(model.own_part(one))]
         kind = self.request.name.split()[0]
         Invariant.EFFECTS.check(found, f"{kind} has succeeded without its effect", *details)
         found = list(filter(response_fits, found))
