@@ -32,6 +32,7 @@ from regatta.kafka.backoff import Backoff
 from regatta.kafka.catch_up import CatchUp, unknown
 from regatta.kafka.client import check_brokers, partitions_in
 from regatta.kafka.client_log import RepeatFilter, not_connected, repeat_s
+from regatta.kafka.closer import Closer
 from regatta.kafka.decoder import Decoder, Piece, place_of
 from regatta.kafka.decoding.protocol import TRUNCATE
 from regatta.kafka.descriptions import Description, Descriptions, unix_ms
@@ -194,16 +195,18 @@ class Consumer:
         self._decoder.close()
 
     def _consume(self, backoff: Backoff) -> None:
-        client = Client(
-            dict(self._properties) | {"error_cb": self._on_error, "stats_cb": self._on_statistics},
-            logger=client_log,
-        )
+        closer = Closer()
+        callbacks = {
+            "error_cb": closer.while_open(self._on_error),
+            "stats_cb": closer.while_open(self._on_statistics),
+        }
+        client = Client(dict(self._properties) | callbacks, logger=client_log)
         try:
             client.subscribe(
                 list(self._topics),
-                on_assign=self._on_assign,
-                on_revoke=self._on_revoke,
-                on_lost=self._on_lost,
+                on_assign=closer.while_open(self._on_assign),
+                on_revoke=closer.while_open(self._on_revoke),
+                on_lost=closer.while_open(self._on_lost),
             )
             while not self._stopping.is_set():
                 if self._run_once(client):
@@ -211,9 +214,9 @@ class Consumer:
                 check_brokers(self._statistics)
                 check_coordinator(self._statistics)
             self._settle(client)
-            self._commit(client, asynchronous=False)
+            self._commit(client)
         finally:
-            client.close()  # leaves the group
+            closer.close(client)
             self._drop_partitions()
             self._statistics = {}
 
@@ -577,7 +580,7 @@ class Consumer:
 
     def _on_revoke(self, client: Client, partitions: list[TopicPartition]) -> None:
         self._settle(client)
-        self._commit(client, asynchronous=False)
+        self._commit(client)
         self._drop_partitions()
         client.unassign()
 
@@ -599,8 +602,11 @@ class Consumer:
         while not self._feed.is_empty and clock.monotonic() < deadline_s:
             self._take_outcomes(client, poll_s)
 
-    def _commit(self, client: Client, *, asynchronous: bool) -> None:
-        """Commit the applied offsets to the group, for Kafka's tools, which show the lag."""
+    def _commit(self, client: Client) -> None:
+        """Commit the applied offsets to the group, for Kafka's tools, which show the lag.
+
+        This does not wait. librdkafka completes the commit before it rejoins or leaves the group.
+        """
         offsets = []
         for topic in self._topics.values():
             for partition, offset in topic.uncommitted().items():
@@ -609,7 +615,7 @@ class Consumer:
         if not offsets:
             return
         try:
-            client.commit(offsets=offsets, asynchronous=asynchronous)  # type: ignore[call-overload]
+            client.commit(offsets=offsets, asynchronous=True)
         except KafkaException as error:
             log.info("cannot commit offsets to the consumer group: %s", error)
             for topic_partition in offsets:
@@ -686,7 +692,7 @@ class Consumer:
                 self._unblock(topic)
         if now_s >= self._upkeep_at_s:
             self._upkeep_at_s = now_s + upkeep_s
-            self._commit(client, asynchronous=True)
+            self._commit(client)
             self._propose_positions()
             self._measure(client, now_s)
             for topic in self._topics.values():
