@@ -551,8 +551,14 @@ def empty_on_the_way(scene: Scene, topic: str) -> int:
         for _ in range(reset_count):
             wait_until(lambda: len(scene.daemon.table(topic)) > 200, "consumption has begun")
             Maintenance(channel).reset()
-    scene.wait_until_consumed(topic)
+    wait_until_consumed_again(scene, topic)
     return reset_count
+
+
+def wait_until_consumed_again(scene: Scene, topic: str) -> None:
+    """Wait for new records to be consumed, since the group keeps its offsets across a reset."""
+    fill(Writer(scene.broker.address, scene.account), topic, len(scene.account.ends(topic)), 1, 2)
+    scene.wait_until_consumed(topic)
 
 
 @pytest.mark.long
@@ -670,6 +676,7 @@ def test_table_reset_during_rebalances_is_refilled(
             with ForeignMember(broker.address, scene.daemon.group_id, topic) as foreigner:
                 Maintenance(channel).reset()
                 wait_until(lambda f=foreigner: bool(f.partition_count_max), "an assignment")  # type: ignore[misc]
-    scene.wait_until_consumed(topic)
+    scene.wait_until_equal(topic)  # without new records
+    wait_until_consumed_again(scene, topic)
     note = f"{visit_count} times, with batches in flight; every sync took a second longer"
     report(scene.judge("table emptied while members join and leave", topic, note))
