@@ -170,10 +170,14 @@ def test_table_that_is_deleted_before_its_first_copy_does_not_block_backups(site
     there.table("scratch").put_many({"a": bytes(2**20), "b": bytes(2**20)})
     site.start(region)
     here = site.client(region)
-    wait_until(lambda: "created table scratch" in region.stderr, "the start of the copy")
+
+    def has_scratch():
+        return "scratch" in [table.name for table in here.tables.list()]
+
+    wait_until(has_scratch, "the start of the copy")
     there.table("table").put("key", "1")
     there.tables.delete("scratch")
-    wait_until(lambda: "deleted table scratch" in region.stderr, "the deletion")
+    wait_until(lambda: not has_scratch(), "the deletion")
     assert "copied table scratch" not in region.stderr
     wait_until_equal(there, here, "table")
     assert [table.name for table in here.backup(tmp_path / "backup")] == ["table"]
