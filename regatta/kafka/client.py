@@ -29,6 +29,7 @@ ask_interval_s = 5.0  # between requests for missing topics
 ask_timeout_s_min, ask_timeout_s_max = 2.0, 30.0  # for one response
 silent_s_max = 600.0  # time without a response before the admin client is replaced
 admin_statistics_ms = 1_000
+statistics_ms_max = 60_000  # since only the statistics show that a client must be replaced
 metadata_timeout_s = 5.0
 
 # Defaults that --kafka.property can change.
@@ -80,7 +81,7 @@ def client_properties(
     properties from --kafka.property, which override defaults.
     """
     timeout_ms = min(max(round(timeout_s * 1000), setup_timeout_ms_min), setup_timeout_ms_max)
-    return {
+    properties = {
         **DEFAULTS,
         "socket.connection.setup.timeout.ms": str(timeout_ms),
         **(tls_properties(tls) if tls else {}),
@@ -89,6 +90,10 @@ def client_properties(
         "group.id": group_id,
         **FIXED,
     }
+    interval_ms = properties["statistics.interval.ms"].strip()
+    if interval_ms.isdecimal() and not 0 < int(interval_ms) <= statistics_ms_max:  # 0 means never
+        properties["statistics.interval.ms"] = str(statistics_ms_max)
+    return properties
 
 
 def tls_properties(files: TlsFiles) -> dict[str, str]:

@@ -101,6 +101,14 @@ def test_brokers_are_joined_into_one_list() -> None:
 
 
 @pytest.mark.parametrize(
+    ("given", "used"),
+    [("100", "100"), ("60000", "60000"), ("86400000", "60000"), ("0", "60000"), (" 00", "60000")],
+)
+def test_statistics_cannot_be_turned_off(given: str, used: str) -> None:
+    assert properties(statistics_interval_ms=given)["statistics.interval.ms"] == used
+
+
+@pytest.mark.parametrize(
     ("timeout_s", "told"),
     [(10.0, "10000"), (1.5, "1500"), (0.3, "1000"), (1e-9, "1000"), (1e9, "2147483647")],
 )
