@@ -545,7 +545,8 @@ FLAGS = Flags(
             "replication.max-snapshot-recv-bytes-per-second",
             SIZE,
             "0",
-            "combined receive rate limit for full table copies; 0 means no limit",
+            "combined receive rate limit for full table copies; writes since a copy began do not "
+            "count; 0 means no limit",
         ),
         Flag(
             "replication.max-send-bytes-per-second",

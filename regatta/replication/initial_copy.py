@@ -92,8 +92,9 @@ class TableCopy:
                         continue
                     if self._kept_id not in (b"", chunk.position.incarnation):
                         raise HistoryMismatch("the promoted cluster has another table of this name")
-                    self.byte_count += (size := len(chunk.entries) + len(chunk.pairs))
-                    throttle.count(size, is_copy=True)
+                    self.byte_count += len(chunk.entries) + len(chunk.pairs)
+                    # Entries do not count, or new writes could outrun the copy.
+                    throttle.count(len(chunk.pairs), is_copy=True)
                     await self._complete(chunk)
                     if self._is_required() != was_required:  # it may have the values to skip
                         raise Aborted("a newer copy was requested")
@@ -103,7 +104,8 @@ class TableCopy:
                     if chunk.is_last:
                         self._check_count(chunk)
                         return chunk
-                    await throttle.wait_for_copy()
+                    if chunk.pairs:
+                        await throttle.wait_for_copy()
         except (OutOfRange, DataLoss):
             await self.cancel()
             raise

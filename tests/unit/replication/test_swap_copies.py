@@ -151,6 +151,23 @@ async def test_copy_has_state_of_swap(engine, tmp_path_factory, kind):
         assert state_of(link.follower) == state_of(engine)
 
 
+@on_engine
+async def test_writes_during_copy_do_not_count_against_its_rate(engine, tmp_path_factory):
+    class Writer(Throttle):
+        counted = 0
+
+        def count(self, size, *, is_copy):
+            self.counted += size
+
+        async def wait_for_copy(self):
+            await write(engine, Command(kv=KeyValue(key=b"\x01", value=bytes(50_000))))
+
+    async with swapped(engine, tmp_path_factory) as link:
+        await link.copy(throttle := Writer(0), stops_at_swap=False)
+        assert state_of(link.follower) == state_of(engine)
+        assert 0 < throttle.counted < 50_000
+
+
 @pytest.mark.parametrize("chunk_count", range(1, 5))  # the last two have leases
 @pytest.mark.parametrize("event", ["resumed", "resumed by an older node", "history compacted"])
 @pytest.mark.quick_cases(2)
