@@ -39,10 +39,18 @@ from regatta.kafka.descriptions import Description, Descriptions, unix_ms
 from regatta.kafka.feed import Feed
 from regatta.kafka.hints import first_value, framing_hint
 from regatta.kafka.metrics import fetch_settings, measure
-from regatta.kafka.obstacles import SETTINGS, SPACE, UPGRADE, Obstacle, notices, obstacle_at
+from regatta.kafka.obstacles import (
+    FOLLOWED,
+    SETTINGS,
+    SPACE,
+    UPGRADE,
+    Obstacle,
+    notices,
+    obstacle_at,
+)
 from regatta.kafka.ordering import Ordering
 from regatta.kafka.refill import Refilled
-from regatta.kafka.refills import Refills, settings_obstacle
+from regatta.kafka.refills import Refills, is_followed, table_obstacle
 from regatta.kafka.skips import log_skips
 from regatta.kafka.topic import Topic
 from regatta.kafka.ttl import expiry_time_ms, mismatch_warning, stored_ttls
@@ -115,6 +123,7 @@ class Consumer:
             name: Topic(one, Backoff(random.Random()), CatchUp(begin_s), ttls_ms.get(name, 0))
             for name, one in zip(topics, settings, strict=True)
         }
+        self._wanted: list[str] = []  # the client is replaced if it subscribes to other topics
         self._has_ttls = any(ttls_ms.values())
         self._mixing: set[str] = set()  # topics whose next batch may mark the table's TTLs as mixed
         self._reached_s = begin_s  # time of the last connection to a broker
@@ -200,15 +209,17 @@ class Consumer:
             "error_cb": closer.while_open(self._on_error),
             "stats_cb": closer.while_open(self._on_statistics),
         }
+        subscribed = self._wanted = self._writable_topics()
         client = Client(dict(self._properties) | callbacks, logger=client_log)
         try:
-            client.subscribe(
-                list(self._topics),
-                on_assign=closer.while_open(self._on_assign),
-                on_revoke=closer.while_open(self._on_revoke),
-                on_lost=closer.while_open(self._on_lost),
-            )
-            while not self._stopping.is_set():
+            if subscribed:
+                client.subscribe(
+                    subscribed,
+                    on_assign=closer.while_open(self._on_assign),
+                    on_revoke=closer.while_open(self._on_revoke),
+                    on_lost=closer.while_open(self._on_lost),
+                )
+            while not self._stopping.is_set() and self._wanted == subscribed:
                 if self._run_once(client):
                     backoff.succeed()
                 check_brokers(self._statistics)
@@ -219,6 +230,15 @@ class Consumer:
             closer.close(client)
             self._drop_partitions()
             self._statistics = {}
+
+    def _writable_topics(self) -> list[str]:
+        """Return the topics whose tables are not followed.
+
+        The leader cluster may be in the same group, and would miss this node's partitions.
+        """
+        return [
+            name for name, topic in self._topics.items() if not is_followed(self._engine, topic)
+        ]
 
     def _run_once(self, client: Client) -> bool:
         """Process outcomes and poll records; return whether there were records."""
@@ -381,11 +401,11 @@ class Consumer:
         topic.obstacle = None
         log.info("topic %s resumed", topic.name)
 
-    def _check_settings(self, client: Client, topic: Topic) -> bool:
-        """Return whether records can be stored with the topic's settings; if not, block it."""
-        if obstacle := settings_obstacle(self._engine, topic):
+    def _check_table(self, client: Client, topic: Topic) -> bool:
+        """Return whether the table can store the topic's records; if not, block the topic."""
+        if obstacle := table_obstacle(self._engine, topic):
             self._block(client, topic, obstacle)
-        elif topic.obstacle and topic.obstacle.cause in (SETTINGS, UPGRADE):
+        elif topic.obstacle and topic.obstacle.cause in (SETTINGS, UPGRADE, FOLLOWED):
             self._unblock(topic)
         return obstacle is None
 
@@ -434,7 +454,7 @@ class Consumer:
 
     def _resume(self, client: Client, topic: Topic) -> None:
         """Continue reading from the stored positions."""
-        if not self._check_settings(client, topic):
+        if not self._check_table(client, topic):
             return
         self._feed.resume(topic.name)
         topic.note_stored(self._positions(topic))
@@ -548,7 +568,7 @@ class Consumer:
                 # _resume looks for a backlog. Here a request for metadata would abort the process,
                 # since confluent_kafka does not allow one in a callback.
                 topic.held = topic.may_have_backlog = True
-            if obstacle := settings_obstacle(self._engine, topic):
+            if obstacle := table_obstacle(self._engine, topic):
                 topic.block(obstacle, clock.monotonic())
         self._assign(client)
         for topic in self._topics.values():
@@ -700,6 +720,7 @@ class Consumer:
                 self._order_if_behind(client, topic)
         if now_s >= self._compare_at_s:
             self._compare_at_s = now_s + compare_s
+            self._wanted = self._writable_topics()
             self._compare(client)
             self._compare_ttls()
         for name, description in self._descriptions.take(now_s).items():
@@ -727,7 +748,7 @@ class Consumer:
     def _compare(self, client: Client) -> None:
         """Hold topics whose stored positions changed externally, to resume from the new ones."""
         for topic in self._topics.values():
-            if topic.held or not self._check_settings(client, topic) or not topic.cursors:
+            if topic.held or not self._check_table(client, topic) or not topic.cursors:
                 continue
             positions = self._positions(topic)
             topic.note_stored(positions)
@@ -771,7 +792,7 @@ class Consumer:
             # A recreated topic may have fewer partitions than before.
             stored = [one for one in self._positions(topic) if one.partition in description.ends]
             topic.add_marks(description.asked_ms, description.ends, stored)
-            is_blocked = topic.obstacle or settings_obstacle(self._engine, topic)
+            is_blocked = topic.obstacle or table_obstacle(self._engine, topic)
             if stored and topic.cursors and not is_blocked:
                 self._refills.start_if_incomplete(topic, stored)
 

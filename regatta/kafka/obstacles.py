@@ -9,7 +9,7 @@ from regatta.config.topic_settings import TopicSettings
 from regatta.kafka.decoder import Piece, place_of
 from regatta.kafka.decoding.protocol import DECODER, RECORD, REGISTRY, TRUNCATE
 
-SETTINGS, UPGRADE, SPACE = "settings", "upgrade", "space"
+SETTINGS, UPGRADE, SPACE, FOLLOWED = "settings", "upgrade", "space", "followed"
 # For /readyz, which names no topics because anybody may read it.
 STATES = {
     REGISTRY: "waiting for the Schema Registry",
@@ -19,6 +19,7 @@ STATES = {
     RECORD: "stopped at a record that cannot be decoded",
     TRUNCATE: "stopped at a truncate",
     SETTINGS: "stopped by changed settings, until `regatta tables refill` is run",
+    FOLLOWED: "left to the leader cluster",
 }
 
 
@@ -66,6 +67,15 @@ def changed_settings(settings: TopicSettings) -> Obstacle:
 def old_members() -> Obstacle:
     """Return the obstacle of a cluster in which some nodes cannot store a topic's settings."""
     return Obstacle(UPGRADE, f"{STATES[UPGRADE]}, since older ones do not support its settings")
+
+
+def followed_table(settings: TopicSettings) -> Obstacle:
+    """Return the obstacle of a table that only its leader cluster may change."""
+    return Obstacle(
+        FOLLOWED,
+        f"{STATES[FOLLOWED]}, from which table {settings.table} is replicated. Make sure that it "
+        "consumes the topic, and remove the topic from --kafka.topics here",
+    )
 
 
 def notices(obstacles: Iterable[Obstacle | None]) -> Iterator[str]:

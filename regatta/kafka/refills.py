@@ -9,10 +9,10 @@ from typing import Any, NamedTuple
 from confluent_kafka import Consumer as Client, KafkaException
 
 from regatta.base import clock
-from regatta.base.errors import FailedPrecondition, Outcome, Reason, Unavailable
+from regatta.base.errors import DataLoss, FailedPrecondition, Outcome, Reason, Unavailable
 from regatta.kafka.client import SILENT, partitions_in
 from regatta.kafka.descriptions import unix_ms
-from regatta.kafka.obstacles import Obstacle, changed_settings, old_members
+from regatta.kafka.obstacles import Obstacle, changed_settings, followed_table, old_members
 from regatta.kafka.refill import Refill
 from regatta.kafka.topic import Topic
 from regatta.pb.members_pb2 import DECODED_TOPICS, TOPIC_ENDS
@@ -136,8 +136,20 @@ class Refills:
         return refill
 
 
-def settings_obstacle(engine: Engine, topic: Topic) -> Obstacle | None:
-    """Return why records cannot be stored with a topic's settings, or None if they can."""
+def is_followed(engine: Engine, topic: Topic) -> bool:
+    """Return whether a topic's table is replicated from a leader cluster. Thread-safe."""
+    try:
+        with engine.snapshot() as snapshot:
+            table = snapshot.find(topic.table)
+    except DataLoss:  # reported when the table is used
+        return False
+    return table is not None and table.meta.upstream is not None
+
+
+def table_obstacle(engine: Engine, topic: Topic) -> Obstacle | None:
+    """Return why a topic's table cannot store its records, or None if it can."""
+    if is_followed(engine, topic):
+        return followed_table(topic.settings)
     if topic.has_other_settings(engine.positions(topic.table)):
         return changed_settings(topic.settings)
     if topic.fingerprint and not engine.peers.all_have(DECODED_TOPICS):
