@@ -59,4 +59,9 @@ def options_for(table: TableState, saved: TableOptions) -> TableOptions:
 
 def is_new(table: TableState) -> bool:
     """Return whether no key of a table has changed since its creation."""
-    return not table.key_count and table.era.changed < table.first_index
+    if table.key_count:
+        return False
+    if table.era.changed < table.first_index:
+        return True
+    # A snapshot, a follower's copy and a compaction restart the history, but keep the last write.
+    return table.era.changed <= table.era.floor and not table.last_write.written_ms

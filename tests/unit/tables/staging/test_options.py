@@ -8,7 +8,8 @@ from regatta.storage.table_meta import TableOptions
 from regatta.tables.staging.options import restore_options
 from regatta.tables.staging.policy import Purpose
 from regatta.tables.staging.staged_table import StagedTable
-from tests.unit.cluster.replica.nodes import TABLE, write
+from tests.unit.cluster.replica.nodes import TABLE, engine_in, write
+from tests.unit.replication.link import Link, revision_of
 from tests.unit.tables.replacement.running import on_engine
 from tests.unit.tables.staging.scene import Paused
 
@@ -59,3 +60,24 @@ async def test_condition_is_only_logged_if_all_members_check_it(engine, monkeypa
     assert not await paused.reach()
     await paused.finish()
     assert options_of(engine) == SAVED
+
+
+@pytest.mark.parametrize("was_written", [False, True])
+@pytest.mark.parametrize("event", ["compaction", "switchover"])
+@on_engine
+async def test_restart_of_the_history_does_not_matter(engine, tmp_path_factory, event, was_written):
+    await engine.tables.for_write(TABLE)
+    for kind in [Command.PUT, Command.DELETE] if was_written else [Command.DUMMY]:
+        await write(engine, Command(type=kind, kv={"key": b"a"}))
+    async with engine_in(tmp_path_factory.mktemp("follower")) as follower:
+        if event == "compaction":
+            await engine.tables.compact(TABLE, revision_of(engine))
+        else:
+            await follower.cluster_id()
+            replica = await follower.tables.create_followed(TABLE, 0)
+            await Link(engine, follower, await engine.cluster_id()).copy()
+            promotion = Command(type=Command.PROMOTE, previous_revision=revision_of(engine))
+            await follower.change(replica, promotion)
+            engine = follower
+        await give_options(engine, SAVED)
+        assert options_of(engine) == (TableOptions() if was_written else SAVED)
