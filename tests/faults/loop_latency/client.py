@@ -16,6 +16,8 @@ class Client:
     def grpc(self, path: str, message: bytes, coding: str = "") -> int:
         """Send a gRPC request, and return its status code."""
         headers = [(b"content-type", b"application/grpc"), (b"te", b"trailers")]
+        # On a busy machine, the slowest requests would exceed the default deadline.
+        headers.append((b"grpc-timeout", b"%dS" % TIMEOUT_S))
         if coding:
             headers += [
                 (name, coding.encode()) for name in (b"grpc-encoding", b"grpc-accept-encoding")
