@@ -50,8 +50,9 @@ from regatta.kafka.obstacles import (
 )
 from regatta.kafka.ordering import Ordering
 from regatta.kafka.refill import Refilled
-from regatta.kafka.refills import Refills, is_followed, table_obstacle
+from regatta.kafka.refills import Refills, table_obstacle
 from regatta.kafka.skips import log_skips
+from regatta.kafka.subscription import Subscription
 from regatta.kafka.topic import Topic
 from regatta.kafka.ttl import expiry_time_ms, mismatch_warning, stored_ttls
 from regatta.pb.members_pb2 import TOPIC_ENDS
@@ -123,7 +124,7 @@ class Consumer:
             name: Topic(one, Backoff(random.Random()), CatchUp(begin_s), ttls_ms.get(name, 0))
             for name, one in zip(topics, settings, strict=True)
         }
-        self._wanted: list[str] = []  # the client is replaced if it subscribes to other topics
+        self._subscription = Subscription(engine, self._topics.values())
         self._has_ttls = any(ttls_ms.values())
         self._mixing: set[str] = set()  # topics whose next batch may mark the table's TTLs as mixed
         self._reached_s = begin_s  # time of the last connection to a broker
@@ -209,7 +210,8 @@ class Consumer:
             "error_cb": closer.while_open(self._on_error),
             "stats_cb": closer.while_open(self._on_statistics),
         }
-        subscribed = self._wanted = self._writable_topics()
+        self._subscription.update(clock.monotonic())
+        subscribed = self._subscription.names  # a change replaces the client
         client = Client(dict(self._properties) | callbacks, logger=client_log)
         try:
             if subscribed:
@@ -219,7 +221,7 @@ class Consumer:
                     on_revoke=closer.while_open(self._on_revoke),
                     on_lost=closer.while_open(self._on_lost),
                 )
-            while not self._stopping.is_set() and self._wanted == subscribed:
+            while not self._stopping.is_set() and self._subscription.names == subscribed:
                 if self._run_once(client):
                     backoff.succeed()
                 check_brokers(self._statistics)
@@ -230,15 +232,6 @@ class Consumer:
             closer.close(client)
             self._drop_partitions()
             self._statistics = {}
-
-    def _writable_topics(self) -> list[str]:
-        """Return the topics whose tables are not followed.
-
-        The leader cluster may be in the same group, and would miss this node's partitions.
-        """
-        return [
-            name for name, topic in self._topics.items() if not is_followed(self._engine, topic)
-        ]
 
     def _run_once(self, client: Client) -> bool:
         """Process outcomes and poll records; return whether there were records."""
@@ -720,7 +713,7 @@ class Consumer:
                 self._order_if_behind(client, topic)
         if now_s >= self._compare_at_s:
             self._compare_at_s = now_s + compare_s
-            self._wanted = self._writable_topics()
+            self._subscription.update(now_s)
             self._compare(client)
             self._compare_ttls()
         for name, description in self._descriptions.take(now_s).items():

@@ -9,11 +9,12 @@ from typing import Any, NamedTuple
 from confluent_kafka import Consumer as Client, KafkaException
 
 from regatta.base import clock
-from regatta.base.errors import DataLoss, FailedPrecondition, Outcome, Reason, Unavailable
+from regatta.base.errors import FailedPrecondition, Outcome, Reason, Unavailable
 from regatta.kafka.client import SILENT, partitions_in
 from regatta.kafka.descriptions import unix_ms
 from regatta.kafka.obstacles import Obstacle, changed_settings, followed_table, old_members
 from regatta.kafka.refill import Refill
+from regatta.kafka.subscription import is_followed
 from regatta.kafka.topic import Topic
 from regatta.pb.members_pb2 import DECODED_TOPICS, TOPIC_ENDS
 from regatta.tables.engine import Engine, Position
@@ -134,16 +135,6 @@ class Refills:
         topic.has_lost = False
         self._started[topic.name] = Started(refill, clock.monotonic(), is_confirmed)
         return refill
-
-
-def is_followed(engine: Engine, topic: Topic) -> bool:
-    """Return whether a topic's table is replicated from a leader cluster. Thread-safe."""
-    try:
-        with engine.snapshot() as snapshot:
-            table = snapshot.find(topic.table)
-    except DataLoss:  # reported when the table is used
-        return False
-    return table is not None and table.meta.upstream is not None
 
 
 def table_obstacle(engine: Engine, topic: Topic) -> Obstacle | None:

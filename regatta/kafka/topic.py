@@ -150,6 +150,11 @@ class Topic:
         self.held, self.resume_at_s = True, now_s + wait_s
         return wait_s
 
+    def end_backoff(self) -> None:
+        """Allow the next attempt at once, since the cause of the failures has ended."""
+        self.resume_at_s = 0.0
+        self.backoff.succeed()
+
     def block(self, obstacle: Obstacle, now_s: float) -> None:
         """Hold the topic until the next attempt to pass an obstacle."""
         self.obstacle, self.held, self.resume_at_s = obstacle, True, now_s + obstacle.retry_s

@@ -52,8 +52,9 @@ class Conditions:
         return {node: said.made_up_ms for node, said in self._reported.items()}
 
     def is_reachable(self, node: int) -> bool:
-        """Return whether messages arrive in both directions between this node and *node*."""
-        return self._is_reachable(node) and self._node not in self._reported[node].unheard
+        """Return whether messages arrive both ways between this node and *node*. Thread-safe."""
+        said = self._reported.get(node)
+        return said is not None and self._is_reachable(node) and self._node not in said.unheard
 
     def obstacle(self, node: int) -> str:
         """Return a short reason why a node must not lead now, or "" if it may."""

@@ -112,6 +112,17 @@ class EngineStatus:
         copied = self._peers.fetcher.count if self._peers.fetcher is not None else 0
         return f"tables being copied from other nodes: {copied}" if copied else ""
 
+    def write_problem(self, table: bytes) -> str:
+        """Return why other nodes may be able to write to a table while this one is not, or ""."""
+        reconciler = self._peers.reconciler
+        if reconciler is None or self._peers.is_alone:
+            return ""
+        replica = self._tables.intact.get(table)
+        _, leader = self._driver.leaders.get(replica.id if replica else META_GROUP)
+        if leader != reconciler.own.id and not self._driver.conditions.is_reachable(leader):
+            return "this node cannot reach a leader of the table"
+        return reconciler.write_problem
+
     def replica(self, group: int) -> Replica | None:
         """Return this node's replica of a group, None if it has none."""
         return self._driver.handler.by_group.get(group)
