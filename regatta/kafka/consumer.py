@@ -52,7 +52,7 @@ from regatta.kafka.ordering import Ordering
 from regatta.kafka.refill import Refilled
 from regatta.kafka.refills import Refills, table_obstacle
 from regatta.kafka.skips import log_skips
-from regatta.kafka.subscription import Subscription
+from regatta.kafka.subscription import TopicSubscription
 from regatta.kafka.topic import Topic
 from regatta.kafka.ttl import expiry_time_ms, mismatch_warning, stored_ttls
 from regatta.pb.members_pb2 import TOPIC_ENDS
@@ -124,7 +124,7 @@ class Consumer:
             name: Topic(one, Backoff(random.Random()), CatchUp(begin_s), ttls_ms.get(name, 0))
             for name, one in zip(topics, settings, strict=True)
         }
-        self._subscription = Subscription(engine, self._topics.values())
+        self._subscription = TopicSubscription(engine, self._topics.values())
         self._has_ttls = any(ttls_ms.values())
         self._mixing: set[str] = set()  # topics whose next batch may mark the table's TTLs as mixed
         self._reached_s = begin_s  # time of the last connection to a broker

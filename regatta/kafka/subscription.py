@@ -16,7 +16,7 @@ log = logging.getLogger("regatta.consumer")
 unwritable_s_max = 10.0  # longer than an election, so that it causes no rebalance
 
 
-class Subscription:
+class TopicSubscription:
     """The topics whose tables this node can write to. Use it only on the consumer's thread."""
 
     def __init__(self, engine: Engine, topics: Iterable[Topic]) -> None:
