@@ -268,7 +268,12 @@ async def etcd_watch(place, prefix, roams):
     async def follow():
         nonlocal revision, lost_disks
         address = etcd.address(replace(place, cluster=next(clusters)))
-        if not revision or lost_disks != place.world.ledger.lost_disk_count:
+        # The request has only a revision, which a cluster without its disks has used again.
+        if (
+            not revision
+            or lost_disks != place.world.ledger.lost_disk_count
+            or (roams and lost_disks)
+        ):
             lost_disks, revision = place.world.ledger.lost_disk_count, 0
             listed = await rpc.call(address, f"{etcd.KV}/Range", serializable=True, **keys)
             reader.start_over({one.key: one.value for one in listed.kvs})
