@@ -233,15 +233,25 @@ class TablesService:
         await engine.catch_up(name)
         with engine.snapshot() as snapshot:
             timeline = Timeline(snapshot, name)
-            if not (timeline.table or timeline.deleted or timeline.remnant):
+            is_known = bool(timeline.table or timeline.deleted or timeline.remnant)
+            # Other nodes may have more of a deleted table, if this one lagged at its deletion.
+            drops_deleted = timeline.table is None and not any(moment)
+            if not (is_known or drops_deleted):
                 raise table_not_found()
-            revision = timeline.bound(moment)
+            revision = timeline.bound(moment) if is_known else 0
             if not revision and timeline.current and (replica := engine.tables.intact.get(name)):
                 # The time is before the history, but watches could read the log from there.
                 revision = revision_logged_by(snapshot, replica, timeline.current, moment.time_ms)
         context.proposed = True
         async with self._before_hand_over(name):
-            await engine.tables.compact(name, revision)
+            if drops_deleted:
+                await engine.tables.drop_deleted(
+                    name, revision, is_followed=self._is_followed(name)
+                )
+            else:
+                await engine.tables.compact(name, revision)
+        if not is_known:
+            raise table_not_found()
         log.info("compacted the history of table %s for %s", table_name(name), context.caller_name)
         with engine.snapshot() as snapshot:
             timeline = Timeline(snapshot, name)

@@ -52,6 +52,7 @@ from regatta.storage.opening import Stores
 from regatta.tables.engine.write_policy import CatalogueVersion, Creation, WritePolicy
 from regatta.tables.history import undo_points
 from regatta.tables.history.epochs import first_id
+from regatta.tables.history.log_reader import ENDLESS
 from regatta.tables.history.waiting import wait_for_revision
 from regatta.tables.kv._work import command_work_us
 from regatta.tables.kv.table_limit import TableLimit
@@ -767,6 +768,18 @@ class Tables:
         if replica is None:
             replica, command.kv.key = self.catalogue, name
         await self._propose(replica, command)
+
+    async def drop_deleted(self, name: bytes, known_revision: int, *, is_followed: bool) -> None:
+        """Drop the history that any node has of the tables of a name that were deleted so far.
+
+        This node's history ends at *known_revision*. The catalogue has a bound for the others,
+        except for the revisions of a leader cluster.
+        """
+        with ReadSnapshot(self._stores.data) as snapshot:
+            _, deleted_index = snapshot.counters()
+        command = Command(type=Command.COMPACT_HISTORY, kv=KeyValue(key=name))
+        command.compact_revision = ENDLESS if is_followed else max(known_revision, deleted_index)
+        await self._propose(self.catalogue, command)
 
     def _propose(
         self, replica: Replica, command: Command, *, adds_data: bool = False

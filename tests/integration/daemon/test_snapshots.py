@@ -203,32 +203,57 @@ def test_returning_node_learns_of_created_and_deleted_tables(
     assert "copying group 1000 from" in nodes[2].stderr
 
 
-def test_returning_node_drops_deleted_table_that_was_compacted(nodes: list[Daemon]) -> None:
-    def count_at(revision: int) -> int:
-        with nodes[2].channel() as channel:
-            try:
-                request = RangeRequest(table=b"secrets", key=b"key", revision=revision)
-                return KV(channel).range(request, timeout=TIMEOUT_S).count
-            except grpc.RpcError as error:
-                if error.code() != grpc.StatusCode.NOT_FOUND:
-                    raise
-                return 0
+def count_secrets(node: Daemon, **fields: int) -> int:
+    with node.channel() as channel:
+        try:
+            request = RangeRequest(table=b"secrets", key=b"key", **fields)
+            return KV(channel).range(request, timeout=TIMEOUT_S).count
+        except grpc.RpcError as error:
+            if error.code() != grpc.StatusCode.NOT_FOUND:
+                raise
+            return 0
 
-    nodes[2].start()
-    with nodes[2].channel() as channel:
+
+def put_and_delete_secret(node: Daemon, *witnesses: Daemon) -> int:
+    """Return the revision of the put, which *node* and the *witnesses* keep in their history."""
+    with node.channel() as channel:
         put = KV(channel).put(PutRequest(table=b"secrets", key=b"key"), timeout=TIMEOUT_S)
+        for witness in witnesses:
+            assert count_secrets(witness, linearizable=True) == 1
         delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
         delete(DeleteTableRequest(name="secrets"), timeout=TIMEOUT_S)
-    assert count_at(put.header.revision) == 1
-    nodes[2].stop()
-    with nodes[0].channel() as channel:
+    assert count_secrets(node, revision=put.header.revision) == 1
+    return put.header.revision
+
+
+def compact_secrets(node: Daemon) -> None:
+    with node.channel() as channel:
         compact = unary(channel, "regatta.v1.Tables", "Compact", CompactResponse)
         compact(CompactRequest(name="secrets"), timeout=TIMEOUT_S)
+
+
+def test_returning_node_drops_deleted_table_that_was_compacted(nodes: list[Daemon]) -> None:
+    nodes[2].start()
+    revision = put_and_delete_secret(nodes[2], nodes[0])
+    nodes[2].stop()
+    compact_secrets(nodes[0])
     fill(nodes[1], 1000, 1000, tables=7)  # compacts that entry out of every log
     nodes[2].start()
     wait_until(lambda: is_equal(nodes), "equal hashes")
     assert "copying group 1000 from" in nodes[2].stderr
-    assert count_at(put.header.revision) == 0
+    assert count_secrets(nodes[2], revision=revision) == 0
+
+
+def test_node_that_missed_a_deletion_compacts_the_table_on_the_others(nodes: list[Daemon]) -> None:
+    revision = put_and_delete_secret(nodes[0], nodes[1])
+    nodes[2].start()
+    with pytest.raises(grpc.RpcError) as caught:
+        compact_secrets(nodes[2])
+    assert caught.value.code() == grpc.StatusCode.NOT_FOUND
+    wait_until(
+        lambda: not any(count_secrets(node, revision=revision) for node in nodes),
+        "no node has the deleted value",
+    )
 
 
 def tables_of(node: Daemon) -> list[tuple[str, str]]:

@@ -4,10 +4,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from regatta_client import Compacted, FailedPrecondition, Table
+from regatta_client import Compacted, FailedPrecondition, NotFound, Table
+from testing.nodes import set_members
 from testing.waiting import wait_until
 from tests.integration.auth import files
-from tests.integration.replication.clusters import Site, wait_until_equal
+from tests.integration.replication.clusters import Site, wait_for_state, wait_until_equal
 
 pytestmark = pytest.mark.long
 
@@ -64,6 +65,33 @@ def test_retention_and_compaction_reach_every_level_of_tree(site: Site) -> None:
     with pytest.raises(Compacted):
         follower.get("a", at=first)
     assert follower.get("a", at=second).value == b"2"
+
+
+def test_node_that_missed_a_deletion_compacts_the_followed_table(site: Site) -> None:
+    site.start(core := site.node("core"))
+    nodes = [site.node(f"region-{number}", leaders=(core,)) for number in range(3)]
+    set_members(nodes, lambda _, called: nodes[called - 1].raft_port)
+    site.start(*nodes)
+    there, here = site.client(core), site.client(nodes[0])
+    there.table("other").put("a", "1")
+    wait_until_equal(there, here, "other")
+    nodes[2].stop()
+    there.table(NAME).put("password", "leaked")
+    wait_until_equal(there, here, NAME)
+    there.tables.raise_revision(NAME, 1_000_000)  # above the follower's own log
+    revision = there.table(NAME).put("a", "1").revision
+    wait_until_equal(there, here, NAME)
+    there.tables.delete(NAME)
+    wait_for_state(here, NAME, "no longer has it")
+    here.tables.delete(NAME)
+    assert here.table(NAME).get("password", at=revision).value == b"leaked"
+
+    site.start(nodes[2])
+    with pytest.raises(NotFound):
+        site.client(nodes[2]).table(NAME).compact()
+    here.tables.list()  # waits for the catalogue
+    with pytest.raises(NotFound):
+        here.table(NAME).count(at=revision)
 
 
 def test_undeleted_table_returns_to_follower(site: Site) -> None:
