@@ -14,10 +14,9 @@ from regatta.base import limits
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage._expiry_reader import shifted_batch
 from regatta.tables.engine import ReadSnapshot
-from regatta.tables.staging.staged_table import StagedTable
+from regatta.tables.staging.staged_table import StagedTable, final_position
 from regatta.tables.staging.steps import StagingStep
 
-first_position = 1 << 62  # lowest position of a shift step: above any byte offset in a backup
 batch_keys_max = 250  # keys per log entry; each may be on a different page
 batch_ms = 4  # time allowed for each entry of the first pass
 swap_ms_min = 250  # reserved for committing the swap
@@ -30,7 +29,7 @@ IndexEntry = tuple[int, bytes]  # expiry time and key
 
 def is_shift_position(position: int) -> bool:
     """Return whether a restore at *position* has begun to shift its expiry times."""
-    return position >= first_position
+    return position >= final_position
 
 
 class ExpiryShift:
@@ -41,7 +40,7 @@ class ExpiryShift:
         self._staged, self._engine = staged, staged.engine
         self._is_needed = bool(taken_ms and key_count)
         # Each RPC uses its own positions, so that it cannot mistake another's steps for its own.
-        self._next_position = first_position + secrets.randbits(61)
+        self._next_position = final_position + secrets.randbits(61)
         self._exact_ms = taken_ms  # a swap at this time leaves every key exactly its TTL
         self._swap_ms = swap_ms_min
         self._began_ms = self._allowance_ms = 0  # start and allowance of the last pass

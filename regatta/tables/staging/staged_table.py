@@ -50,6 +50,7 @@ SUPERSEDED = (
     "this restore was cancelled, or superseded by another restore of the table or by a switchover"
 )
 retry_s = 0.1
+final_position = 1 << 62  # above any byte offset in a backup, so no restore resumes from here on
 
 
 class StagedTable:
@@ -274,7 +275,9 @@ class StagedTable:
         *fields* has further fields of the last command; *prepare* runs before each attempt. Raises
         Aborted with another reason than STAGING_DISCARDED if a condition in *fields* is false.
         """
-        await self.append([])
+        # A swap at position 0 needs no staged table, so a retry could be applied as a second one.
+        needs_step = not self.position and POLICIES[self.purpose].retries
+        await self.append([self.step(NOTHING, final_position)] if needs_step else [])
         await self._prepare_reveal()
         incarnation = fields.restore.incarnation or new_id()
         with self.engine.snapshot() as snapshot:
