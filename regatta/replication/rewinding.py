@@ -24,15 +24,16 @@ from regatta.base.printable import table_name
 from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
 from regatta.pb.members_pb2 import SWITCHOVERS
-from regatta.pb.mvcc_pb2 import Command
+from regatta.pb.mvcc_pb2 import Command, KeyValue, StoredKeyValue
+from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.replication.initial_copy import HistoryMismatch, TableCopy
 from regatta.replication.known_values import PAIRS_FIELD
 from regatta.replication.leader_connection import LeaderConnection
 from regatta.replication.throttle import Throttle
-from regatta.storage import ReadSnapshot, TableState
+from regatta.storage import ReadSnapshot, TableState, leases
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine, Moment, Replica, Timeline, newest_revision, readable
-from regatta.tables.history import chunk_after
+from regatta.tables.history import chunk_after, pairs_from
 from regatta.tables.history.continuation import WriteMatch, compare_writes
 from regatta.tables.history.entry_batches import last_change_message, position_in, position_message
 from regatta.tables.history.lineage import last_revision_up_to
@@ -194,12 +195,12 @@ def earlier_chunk(
     """Return the next chunk of a table as of a position. Raises OutOfRange. Runs in a thread."""
     timeline = Timeline(snapshot, at.table)
     view, table = timeline.view(Moment(at.revision)), readable(timeline.table)
+    table = table._replace(table_id=view.table_id)
     pairs, has_more = chunk_after(
-        *(snapshot, table._replace(table_id=view.table_id), previous.last_key),
-        *(PAIRS_FIELD, limits.follower_piece_bytes, view.past),
+        snapshot, table, previous.last_key, PAIRS_FIELD, limits.follower_piece_bytes, view.past
     )
     batch = Command.FromString(pairs).batch
-    if table.meta.key_space.changed or any(pair.deadline_ms for pair in batch):
+    if may_have_leases(snapshot, table) or any(map(can_expire, batch)):
         raise OutOfRange("the history has neither leases nor the renewals of TTLs")
     return CopyResponse(
         position=at,
@@ -208,3 +209,14 @@ def earlier_chunk(
         is_last=not has_more,
         key_count=previous.key_count + len(batch),
     )
+
+
+def may_have_leases(snapshot: ReadSnapshot, table: TableState) -> bool:
+    """Return whether a table has a key space, or leases from the backup of a table that had one."""
+    query = RangeRequest(key=leases.PREFIX, range_end=leases.PREFIX_END, limit=1)
+    return bool(table.meta.key_space.changed or pairs_from(snapshot, table, query, PAIRS_FIELD)[0])
+
+
+def can_expire(pair: KeyValue) -> bool:
+    """Return whether a stored pair has a TTL or a lease."""
+    return bool(pair.deadline_ms or StoredKeyValue.FromString(pair.SerializeToString()).lease)
