@@ -217,7 +217,8 @@ class StagedTable:
             self._propose(NOTHING + self._head(0, 0).SerializeToString())
         self.position = step.next
         head = self._head(step.previous, step.next).SerializeToString()
-        self._pending.append((step, self._propose(step.command + head)))
+        applied = self._propose(step.command + head, adds_data=step.command != NOTHING)
+        self._pending.append((step, applied))
 
     def _head(self, previous: int, position: int) -> Command:
         head = Command(is_replacement=POLICIES[self.purpose].is_from_client)

@@ -1,9 +1,10 @@
-"""A node may propose a swap again, even if nothing was staged."""
+"""The swap of a staged table that has no keys."""
 
 import pytest
 
-from regatta.base.errors import Aborted
+from regatta.base.errors import Aborted, ResourceExhausted
 from regatta.pb.mvcc_pb2 import Command
+from regatta.storage.disk_reserve import DiskReserve
 from regatta.tables.staging.policy import Purpose
 from regatta.tables.staging.staged_table import StagedTable
 from tests.unit.cluster.replica.nodes import TABLE, write
@@ -27,3 +28,16 @@ async def test_swap_of_an_empty_table_is_applied_only_once(engine, monkeypatch, 
         await propose(replica, swaps[0], adds_data=False)
     with engine.snapshot() as snapshot:
         assert snapshot.find(TABLE).key_count == 1
+
+
+@pytest.mark.parametrize("purpose", [Purpose.RESTORE, Purpose.REFILL])
+@on_engine
+async def test_empty_table_is_swapped_in_on_a_nearly_full_disk(engine, monkeypatch, purpose):
+    replica = await engine.tables.for_write(TABLE)
+    await write(engine, Command(kv={"key": b"earlier"}))
+    monkeypatch.setattr(DiskReserve, "_fits", lambda *_, adds_data, **__: not adds_data)
+    with pytest.raises(ResourceExhausted):
+        await write(engine, Command(kv={"key": b"rejected", "value": bytes(100_000)}))
+    await StagedTable(engine, replica, purpose).finish(Command())
+    with engine.snapshot() as snapshot:
+        assert snapshot.find(TABLE).key_count == 0
