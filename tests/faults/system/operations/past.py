@@ -82,9 +82,12 @@ class Past:
 
     def changes(self, before, after, keys_only=False):
         """Return the old and the new record of each key that has changed."""
-        old, new = self.records(before, keys_only), self.records(after, keys_only)
-        pairs = {key: (old.get(key), new.get(key)) for key in sorted(old | new)}
-        return {key: pair for key, pair in pairs.items() if pair[0] != pair[1]}
+        # Omitted values count too, since a migration can change a value but not its revisions.
+        old, new = self.records(before), self.records(after)
+        keys = [key for key in sorted(old | new) if old.get(key) != new.get(key)]
+        if keys_only:
+            old, new = self.records(before, keys_only), self.records(after, keys_only)
+        return {key: (old.get(key), new.get(key)) for key in keys}
 
     def between(self, since, until):
         """Return the versions after one revision up to another that have changed the keys."""
