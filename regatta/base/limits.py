@@ -307,6 +307,7 @@ copy_entries_bytes_max = 4 * MIB  # of log entries sent with one chunk of a snap
 copy_bytes_per_second = 128 * MIB  # of all snapshot transfers that a node sends
 copies_at_once_max = 2  # snapshot transfers that a node receives at once
 copy_answer_s_max = 30.0  # for one chunk
+copy_log_hold_s = 30.0  # how long the log is kept for the next chunk of a transfer or a full copy
 copy_offer_s = 1.0  # between offers of a snapshot to a lagging member
 copy_retry_s_max = 2.0  # until a failed snapshot transfer resumes
 compared_part_bytes = 8 * MIB  # of a table, which all nodes read as of one entry: about 6 ms

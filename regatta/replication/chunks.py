@@ -5,7 +5,7 @@ Each chunk starts with the log entries since the previous one, so any node can r
 
 import asyncio
 from collections.abc import AsyncGenerator
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 from regatta.base import limits
 from regatta.base.errors import FailedPrecondition, Reason, Unavailable
@@ -45,15 +45,23 @@ class TableSender:
         await self._check_origin()
         with suppress(Unavailable):  # `_cursor_of` then treats the table as replaced
             await self._engine.wait_for_revision(position.table, position.revision)
-        chunk, throttle = CopyResponse(), self._offers.throttle
+        chunk = await self._next_or_keepalive()
         while not chunk.is_last:
-            chunk = CopyResponse()  # an empty chunk is a keepalive
-            if await throttle.wait_for_copy(limits.leader_silence_s_max / 3):
-                await self._check_origin()
-                # Not closed here: after a cancellation a thread may still read it.
-                chunk = await self._next(self._engine.snapshot())
-                throttle.count(len(chunk.entries) + len(chunk.pairs), is_copy=True)
-            yield chunk
+            with self._cursor.holding_log() if self._cursor else nullcontext():
+                yield chunk
+                chunk = await self._next_or_keepalive()
+        yield chunk
+
+    async def _next_or_keepalive(self) -> CopyResponse:
+        """Return the next chunk, or an empty one if the rate limit delays it for long."""
+        throttle = self._offers.throttle
+        if not await throttle.wait_for_copy(limits.leader_silence_s_max / 3):
+            return CopyResponse()
+        await self._check_origin()
+        # Not closed here: after a cancellation a thread may still read it.
+        chunk = await self._next(self._engine.snapshot())
+        throttle.count(len(chunk.entries) + len(chunk.pairs), is_copy=True)
+        return chunk
 
     async def _check_origin(self) -> None:
         if (await self._offers.path())[0] != self._origin:

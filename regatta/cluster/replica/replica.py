@@ -12,6 +12,7 @@ from regatta.base.error_encoding import native_error
 from regatta.base.errors import Internal, Outcome, Reason, RegattaError, Unavailable
 from regatta.base.wire._command import revision_of_result
 from regatta.cluster.replica._pending import Backlog, Deadline, PendingWrite, assign_indexes
+from regatta.cluster.replica.log_holds import LogHolds
 from regatta.raft import Core, Entry, Message, ProposalDropped, Role, StableLog
 
 rounds_max = 10  # rounds of 0.1 s until a read index request counts as lost
@@ -94,6 +95,7 @@ class Replica:
         self.node = node
         self.core = core
         self.log = stable
+        self.log_holds = LogHolds()
         self.applied = applied
         self.first_term = core.term  # the term when this node started
         # The state machine may be ahead of the core: the last index that was queued in it, and the

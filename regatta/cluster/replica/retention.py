@@ -16,7 +16,7 @@ class LogBounds:
     """Limits on a node's logs. The two entry counts apply per group."""
 
     kept_bytes: int = limits.log_kept_bytes  # newest entries to keep, across all groups
-    bytes_max: int = limits.log_bytes_max  # above this size, the entry counts are ignored
+    bytes_max: int = limits.log_bytes_max  # above this size, the entry counts and holds are ignored
     entries_min: int = limits.log_entries_min  # shorter logs are not compacted
     entries_kept: int = limits.log_entries_kept
 
@@ -50,7 +50,7 @@ class Retention:
         self._bounds = bounds
         self._bytes = 0  # of all segments
         self._segments = deque([LogSegment()])
-        # Entries retained only because of the entry counts; same layout as LogSegment.ends.
+        # Entries retained only because of entry counts or holds; same layout as LogSegment.ends.
         self._held: dict[Replica, tuple[int, int]] = {}
         self._held_bytes = 0
 
@@ -82,7 +82,7 @@ class Retention:
             segment.ends.pop(replica, None)
 
     def _release_segment(self, oldest: LogSegment, leaving: list[tuple[Replica, int]]) -> None:
-        """Add the compactions that the entry counts allow to *leaving*, and retain the rest."""
+        """Add the compactions that counts and holds allow to *leaving*, and retain the rest."""
         self._bytes -= oldest.bytes
         for replica, (end, size) in oldest.ends.items():
             held_bytes = self._held.pop(replica, (0, 0))[1]
@@ -90,7 +90,8 @@ class Retention:
             begin = replica.log.compacted_index
             target = begin
             if replica.done - begin >= self._bounds.entries_min:
-                target = max(begin, min(end, replica.done - self._bounds.entries_kept))
+                unneeded = replica.log_holds.limit(replica.done - self._bounds.entries_kept)
+                target = max(begin, min(end, unneeded))
                 leaving.append((replica, target))
             if target < end:
                 left_bytes = (held_bytes + size) * (end - target) // (end - begin)

@@ -1,5 +1,8 @@
 """Reads the log entries of a table for a follower cluster."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from regatta.cluster.replica.replica import Replica
 from regatta.pb import following_pb2
 from regatta.pb.following_pb2 import TablePosition
@@ -57,6 +60,16 @@ class BatchCursor:
         self.revision = position.revision
         self.index = open_log(snapshot, replica, table, position, clearance).index
         self.withheld_ms = 0  # the time of the write before which the last `read` stopped, if any
+
+    @contextmanager
+    def holding_log(self) -> Iterator[None]:
+        """Keep the entries after the current position during the block, or for a limited time."""
+        holds, index = self._replica.log_holds, self.index
+        holds.add(index)
+        try:
+            yield
+        finally:
+            holds.remove(index)
 
     def open(self, snapshot: ReadSnapshot, table: TableState) -> LogReader:
         """Return a reader of the next entries. Raises the errors of `open_log`."""

@@ -188,6 +188,11 @@ def encode_head(previous: int, table: TableState, flags: int, entries: bytes) ->
     )
 
 
+def index_of(piece: bytes) -> int:
+    """Return the index to which a chunk brings the receiver."""
+    return int(HEAD.unpack_from(piece)[1])
+
+
 def size_without_entries(piece: bytes) -> int:
     """Return the size of a chunk's header and key-value pairs; 0 if it has no pairs."""
     size = len(piece) - HEAD.unpack_from(piece)[-1] if piece else 0

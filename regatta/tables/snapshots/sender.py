@@ -16,13 +16,18 @@ from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
 from regatta.storage import META_GROUP, ReadSnapshot
 from regatta.storage._env import Environment
 from regatta.storage._read_snapshot import RestoreState
-from regatta.tables.snapshots.chunks import make_catalogue, make_piece, size_without_entries
+from regatta.tables.snapshots.chunks import (
+    index_of,
+    make_catalogue,
+    make_piece,
+    size_without_entries,
+)
 
 logger = logging.getLogger("regatta.copies")
 
 
 class Sender:
-    """Serves requests for chunks, and keeps no transfer state between requests."""
+    """Serves requests for chunks. Between them, a transfer has only a hold on the log."""
 
     def __init__(self, driver: Driver, data: Environment, encode: Encode) -> None:
         self._driver = driver
@@ -57,9 +62,24 @@ class Sender:
 
     async def _answer(self, request: bytes) -> PieceAnswer:
         try:
-            return await self.make(PieceRequest.FromString(request))
+            return await self._continue_transfer(PieceRequest.FromString(request))
         except (DecodeError, RegattaError) as error:
             return PieceAnswer(problem=str(error))
+
+    async def _continue_transfer(self, request: PieceRequest) -> PieceAnswer:
+        """Return a chunk, and move the transfer's hold on the log to the end of the chunk."""
+        if (replica := self._driver.handler.by_group.get(request.group)) is None:
+            return await self.make(request)
+        holds, applied = replica.log_holds, replica.done
+        holds.add(applied)  # the chunk is read before it waits for its turn
+        try:
+            answer = await self.make(request)
+        finally:
+            holds.remove(applied)
+            holds.remove(request.index)
+        if answer.piece and not answer.is_last:
+            holds.add(index_of(answer.piece))
+        return answer
 
     async def make(
         self, request: PieceRequest, snapshot: ReadSnapshot | None = None

@@ -36,6 +36,7 @@ cdef class Replica:
     cdef public PendingReads reads
     cdef public list held_appends
     cdef readonly list listeners
+    cdef readonly object log_holds
     cdef public object on_members
     cdef public tuple last_write
     cdef public uint64_t dropped_proposal_count

@@ -3,6 +3,8 @@
 from types import SimpleNamespace
 from typing import cast
 
+from regatta.base import limits
+from regatta.cluster.replica.log_holds import LogHolds
 from regatta.cluster.replica.replica import Replica
 from regatta.cluster.replica.retention import LogBounds, Retention
 
@@ -13,6 +15,7 @@ class Group:
     def __init__(self) -> None:
         self.done = 0
         self.log = SimpleNamespace(compacted_index=0)
+        self.log_holds = LogHolds()
 
 
 class Node:
@@ -75,3 +78,33 @@ def test_removed_log_no_longer_counts() -> None:
     node.apply(busy, 10, 400)
     assert gone.log.compacted_index == 0
     assert not node.retention._held_bytes
+
+
+def held_log(bytes_max=100_000):
+    node, replica = Node(kept_bytes=1, bytes_max=bytes_max, entries_min=1, entries_kept=0), Group()
+    node.apply(replica, 100, 10)
+    replica.log_holds.add(10)
+    return node, replica
+
+
+def test_entries_are_retained_until_their_last_hold_is_removed():
+    node, replica = held_log()
+    replica.log_holds.add(10)
+    for compacted_index in (10, 10, 69):
+        node.apply(replica, 100, 20)
+        assert replica.log.compacted_index == compacted_index
+        replica.log_holds.remove(10)
+
+
+def test_hold_expires(monkeypatch):
+    monkeypatch.setattr(limits, "copy_log_hold_s", -1)
+    node, replica = held_log()
+    node.apply(replica, 100, 20)
+    assert node.kept(replica) == 100
+
+
+def test_hold_applies_only_up_to_byte_limit():
+    node, replica = held_log(bytes_max=1_000)
+    for _ in range(50):
+        node.apply(replica, 100)
+        assert node.kept(replica) <= 1_000
