@@ -52,6 +52,7 @@ class Follower:
         self.lagging: set[FollowedTable] = set()  # the tables that may lag
         self.hidden: set[bytes] = set()  # the leader's tables whose names are reserved here
         self.unverified: set[bytes] = set()  # tables whose stream began without their last write
+        self._unlisted_s: dict[bytes, float] = {}  # when a table was found that is not in `tables`
         self.has_work = asyncio.Event()  # a table may have to start or stop its work
 
         self.path: Sequence[bytes] = []  # for `path`, `names` and `version`, see Ancestry
@@ -232,6 +233,18 @@ class Follower:
         tables = self._engine.tables
         names = self.tables.keys() - tables.intact.keys() - tables.damaged.keys()
         return {one for one in names if not self.is_gone(one)}
+
+    def find_unlisted(self) -> list[bytes]:
+        """Return the followed tables that this node has not heard of, and that the leader lacks.
+
+        Another node may have created one just before the leader stopped listing it. But a new table
+        is also unknown until the next heartbeat, so only a later list counts.
+        """
+        tables, now_s = self._engine.tables, clock.monotonic()
+        unknown = tables.followed - self.tables.keys() - self.hidden
+        self._unlisted_s = {name: self._unlisted_s.get(name, now_s) for name in unknown}
+        due = (name for name, found_s in self._unlisted_s.items() if found_s < self.heard_s)
+        return sorted(filter(tables.is_followed, filter(self.options.selected.selects, due)))
 
     def is_gone(self, name: bytes) -> bool:
         """Return whether the leader no longer has a table."""

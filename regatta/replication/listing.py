@@ -58,6 +58,8 @@ def note_beat(follower: Follower, response: FollowResponse, begun_s: float) -> N
     follower.heard_s = min(listed_s(response, begun_s), now_s)
     if response.origin_time_ms:
         follower.origin_offset_s = response.origin_time_ms / 1000 - begun_s
+    for name in follower.find_unlisted():
+        note_gone(follower, follower.add_table(name))
     follower.lagging = {one for one in follower.lagging if one.measure(follower.heard_s)}
     follower.notify_waiters()
     # A young stream proves nothing about the node: the follower may have read it slowly.
