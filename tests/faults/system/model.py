@@ -225,10 +225,20 @@ def differences(
 
 
 def publishing(writes_for: Callable[[Records], Writes]) -> Effect:
-    """Write, and create the table in the same step."""
-    return lambda change: writing(writes_for)(
-        change._replace(before=change.before._replace(exists=True))
-    )
+    """Write, and create the table in the same step. A key may expire while it is staged."""
+
+    def effect(change: Change) -> bool:
+        writes, age_ms = writes_for(change.before.records), change.applied_ms - change.asked_ms
+        expired = [
+            key
+            for key, put in writes.items()
+            if put and 0 < put.ttl_s * 1000 <= age_ms and key not in change.after.records
+        ]
+        return writing(lambda _: {**writes, **dict.fromkeys(expired)})(
+            change._replace(before=change.before._replace(exists=True))
+        )
+
+    return effect
 
 
 def counts(records: Records, writes: Mapping[bytes, object]) -> tuple[int, int, int]:
