@@ -44,7 +44,8 @@ class CopyWriter:
     async def install(self, replica: Replica, copied: Snapshot) -> None:
         """Install a complete snapshot, unless the replica has caught up from the log."""
         core = replica.core
-        while not (core.leader or replica.failure):
+        # The core rejects a snapshot from a term that it has yet to hear of.
+        while not ((core.leader and core.term >= copied.term) or replica.failure):
             await asyncio.sleep(poll_s)
         if core.leader != replica.node:  # a leader has all committed entries
             message = Message(

@@ -12,6 +12,7 @@ from regatta.raft import MessageType
 from regatta.tables.engine import Engine
 from testing import virtual_time
 from testing.waiting import wait_until_async
+from tests.unit.cluster.replica.neighbours import Neighbours
 from tests.unit.cluster.replica.nodes import TABLE, pairs, put, write
 from tests.unit.cluster.replica.wire import Ask, Wire
 
@@ -156,6 +157,36 @@ def test_new_member_is_probed_once_per_heartbeat_during_its_transfer(tmp_path: P
         await joining
         await nodes.engines[3].catch_up(TABLE)
         assert pairs(nodes.engines[3]) == pairs(nodes.engines[1])
+        await nodes.close()
+
+    virtual_time.run(run())
+
+
+def test_snapshot_of_a_later_term_is_installed_once_that_term_is_known(tmp_path, monkeypatch):
+    monkeypatch.setattr(limits, "copy_hold_s_max", 0)
+
+    async def run():
+        nodes = Neighbours(tmp_path, (1, 2, 3))
+        await nodes.start(1, 2, 3)
+        await write_all(nodes.engines[1], 0, 1)
+        for engine in nodes.engines.values():
+            await engine.catch_up(TABLE)
+        replicas = {node: engine.tables.intact[TABLE] for node, engine in nodes.engines.items()}
+        leader = replicas[1].core.leader
+        successor, late = sorted(replicas.keys() - {leader})
+        nodes.deaf.add(late)
+        nodes.engines[leader]._driver.transfer(replicas[leader], successor)
+        await write_all(nodes.engines[successor], 1, 5)
+        await nodes.engines[leader].catch_up(TABLE)
+        assert replicas[late].core.leader == leader != replicas[leader].core.leader
+
+        # Only the snapshot can bring the entries, as after a compaction.
+        nodes.delays_s[MessageType.APP] = 60
+        copying = asyncio.create_task(nodes.engines[late].peers.copy_tables(only=TABLE))
+        await asyncio.sleep(0.05)
+        nodes.deaf.clear()
+        await asyncio.wait_for(copying, 30)
+        assert pairs(nodes.engines[late]) == pairs(nodes.engines[leader])
         await nodes.close()
 
     virtual_time.run(run())
