@@ -131,6 +131,8 @@ class TablesService:
         name = name_in(request)
         if name in self._read_only:
             raise table_read_only()
+        # The deletion of a copy does not make later tables continue above its revisions.
+        await self._engine.tables.require_takeover(name)
         if self._follower is not None and not self._follower.may_delete(name):
             raise Unimplemented(
                 "method Delete not implemented for follower", reason=Reason.NOT_LEADER_CLUSTER

@@ -483,6 +483,18 @@ class Tables:
                     while self.is_followed(name) and not replica.failure:
                         await wait_for_revision(replica, replica.done + 1)
 
+    async def require_takeover(self, name: bytes) -> None:
+        """Wait for a table that is about to accept writes. Raises Unavailable after a while."""
+        if name in self.followed and (replica := self.intact.get(name)):
+            await self._wait_for_takeover(name, replica)
+            if self._policy.is_starting_writes and self.is_followed(name):
+                raise Unavailable(
+                    "a switchover or a promotion has yet to reach the table, and nothing was "
+                    "changed: retry",
+                    reason=Reason.ROLE_CHANGED,
+                    outcome=Outcome.NOT_APPLIED,
+                )
+
     async def for_staging(
         self,
         name: bytes,
