@@ -92,6 +92,11 @@ def is_one_change(world, tip, prefix, since):
         )
         return view(old) != view(new)
 
+    def replaces_keys(version):
+        old, new = version.before, version.state
+        is_swap = old.incarnation != new.incarnation
+        return is_swap and selected(old.records, prefix) != selected(new.records, prefix)
+
     lineage = list(tip.lineage())
     count = next((at for at, one in enumerate(lineage) if revision_of(one) <= since), len(lineage))
     later, earlier = (
@@ -102,8 +107,8 @@ def is_one_change(world, tip, prefix, since):
         ]
         for versions in (lineage[:count], lineage[count:])
     )
-    if not later:  # a client may have written the same values
-        return any(differs(one, dict) for one in lineage[:count])
+    if not later:  # a client may have written the same values, or a restore removed only locks
+        return any(differs(one, dict) or replaces_keys(one) for one in lineage[:count])
     return any(
         {one} not in earlier or not one.name.startswith(SPLIT_CHANGES)
         for one in set.intersection(*later)
