@@ -27,7 +27,8 @@ def test_unknown_table_is_gone_unless_a_later_heartbeat_lists_it(tmp_path, is_li
                 note_beat(follower, FollowResponse(as_of_ms=0), earlier_s)
                 assert not follower.tables
 
-            await asyncio.sleep(0.001)
+            found_s = clock.monotonic()
+            await wait_until_async(lambda: clock.monotonic() > found_s, "a later time")
             later = FollowResponse(as_of_ms=0, tables=[{"name": TABLE}] * is_listed)
             note_beat(follower, later, clock.monotonic())
             table = follower.tables[TABLE]
