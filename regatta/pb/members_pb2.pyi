@@ -32,6 +32,7 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     REPLACED_PROMOTIONS: _ClassVar[Feature]
     ORIGIN_CONDITIONS: _ClassVar[Feature]
     DEFAULT_OPTIONS: _ClassVar[Feature]
+    HOLD_CONDITIONS: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -55,6 +56,7 @@ EMPTY_PARTITIONS: Feature
 REPLACED_PROMOTIONS: Feature
 ORIGIN_CONDITIONS: Feature
 DEFAULT_OPTIONS: Feature
+HOLD_CONDITIONS: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained", "etcd_url", "etcd_table")

@@ -171,6 +171,6 @@ async def adopt(engine: Engine, follower: Follower, planned: AdoptResponse, clie
     for table in planned.tables:
         with unless_deleted():
             if table.name in diverged and follower.is_gone(table.name):
-                await engine.tables.delete_followed(table.name, client)
+                await engine.tables.delete_followed(table.name, client, unless_held=True)
             elif table.name in diverged:
-                await begin_rewind(engine, follower.link, table.name, client)
+                await begin_rewind(engine, follower.link, table.name, client, unless_held=True)

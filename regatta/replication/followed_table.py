@@ -309,7 +309,8 @@ class FollowedTable:
                 self._start(FollowState.DELETING, partial(tables.delete_followed, self.name, cause))
             elif leads and may_delete and is_due and not self._is_marked:
                 cause = "its leader, which has not had it for a day"
-                self._start(FollowState.DELETING, partial(tables.delete_followed, self.name, cause))
+                delete = partial(tables.delete_followed, self.name, cause, unless_held=True)
+                self._start(FollowState.DELETING, delete)
         elif self.name not in tables and tables.catalogue.leads:
             self._start(FollowState.CREATING, partial(tables.create_followed, self.name, log_base))
         elif replica is not None and leads and self.lag.leader_revision:
@@ -351,6 +352,7 @@ class FollowedTable:
         commands = []
         if all_have(HISTORY) and self._is_retention_due(meta.upstream, own, wanted):
             commands.append(retention_command(wanted.history_retention_ms))
+            commands[-1].unless_held = not meta.upstream.is_held
         if wanted.quotas != own.quotas and all_have(QUOTAS):
             commands.append(quota_command(*wanted.quotas))
         with suppress(RegattaError):

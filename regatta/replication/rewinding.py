@@ -143,7 +143,9 @@ async def diverged_names(engine: Engine, names: Sequence[bytes]) -> list[bytes]:
     )
 
 
-async def begin_rewind(engine: Engine, link: LeaderConnection, name: bytes, client: str) -> None:
+async def begin_rewind(
+    engine: Engine, link: LeaderConnection, name: bytes, client: str, *, unless_held: bool = False
+) -> None:
     """Make a table's Raft leader rewind it, or delete it if the leader cluster does not have it."""
     if not engine.peers.all_have(SWITCHOVERS):
         raise FailedPrecondition(NO_SWITCHOVERS, reason=Reason.UPGRADE_REQUIRED)
@@ -151,13 +153,16 @@ async def begin_rewind(engine: Engine, link: LeaderConnection, name: bytes, clie
         with suppress(Unimplemented):
             await link.locate(TablePosition(table=name))
     except NotFound:
-        return await engine.tables.delete_followed(name, client)
+        return await engine.tables.delete_followed(name, client, unless_held=unless_held)
     replica = await engine.tables.for_write(name, adds_data=False)
     while True:
         with engine.snapshot() as snapshot:
             upstream = snapshot.table_meta(replica.id).upstream
         if upstream is None or not upstream.has_diverged:
             return None
+        if unless_held and upstream.is_held:
+            text = f"table {table_name(name)} is held: release it first"
+            raise Aborted(text, reason=Reason.CONFLICT)
         with suppress(Aborted):  # another request or node has changed the table
             return await require_copy(engine, replica, upstream)
 
@@ -165,6 +170,7 @@ async def begin_rewind(engine: Engine, link: LeaderConnection, name: bytes, clie
 async def require_copy(engine: Engine, replica: Replica, upstream: Upstream) -> None:
     """Allow a copy to replace a table. Raises Aborted unless it is still at *upstream*."""
     command = upstream_command(Command.REQUIRE_COPY, upstream, upstream.revision)
+    command.unless_held = not upstream.is_held
     await engine.change(replica, command)
 
 

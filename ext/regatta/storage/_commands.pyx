@@ -130,6 +130,10 @@ cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, 
         status.code, status.text = CONFLICT, b"the table's role has changed: nothing was changed"
         marks_set(&run.marks, MARK_NOTHING)
         return 0
+    if command.unless_held and group.meta.upstream.is_held:
+        status.code, status.text = CONFLICT, b"the table is held: release it first"
+        marks_set(&run.marks, MARK_NOTHING)
+        return 0
     if command.type == COMMAND_CLOSE_TABLE:
         return table_close(run.tables, txn, group, &command, status)
     if command.type == COMMAND_CREATE_TABLE and run.depth == 0:

@@ -22,6 +22,7 @@ from regatta.pb.members_pb2 import (
     EMPTY_PARTITIONS,
     FOLLOWING,
     HISTORY,
+    HOLD_CONDITIONS,
     KEY_SPACES,
     LAST_BACKUP,
     MEMBERS,
@@ -45,7 +46,7 @@ features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING | TABLE_
 features |= ADDED_TTLS | REVISION_FLOORS | HISTORY | KEY_SPACES | SWITCHOVERS
 features |= DECODED_TOPICS | QUOTAS | REPLACEMENTS | LAST_BACKUP | COPIED_WRITES | ROLE_STATES
 features |= STAGING_PURPOSES | EMPTY_PARTITIONS | REPLACED_PROMOTIONS | ORIGIN_CONDITIONS
-features |= DEFAULT_OPTIONS
+features |= DEFAULT_OPTIONS | HOLD_CONDITIONS
 id_bytes = 16  # length of directory ids and run ids
 # Version 0.6 sends no rejection kind, so its rejections are recognized by these phrases.
 old_refusals = {

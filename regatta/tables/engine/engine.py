@@ -31,6 +31,7 @@ from regatta.pb.members_pb2 import (
     DEADLINES,
     FOLLOWING,
     HISTORY,
+    HOLD_CONDITIONS,
     ORIGIN_CONDITIONS,
     STAGING_PURPOSES,
     TABLE_META,
@@ -340,6 +341,8 @@ class Engine:
             command.meta.has_logical_quota = self.peers.all_have(STAGING_PURPOSES)
         if command.meta.role and not self.peers.all_have(ORIGIN_CONDITIONS):
             drop_origin_condition(command)
+        if command.unless_held and not self.peers.all_have(HOLD_CONDITIONS):
+            command.unless_held = False
         return (command if self.has_table_meta else downgrade(command)).SerializeToString()
 
     def change(self, group: Replica, command: Command) -> asyncio.Future[Applied]:

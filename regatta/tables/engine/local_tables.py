@@ -696,13 +696,15 @@ class Tables:
             return
         await self._delete(name, Command(type=Command.CLOSE_TABLE), client, author)
 
-    async def delete_followed(self, name: bytes, client: str) -> None:
+    async def delete_followed(self, name: bytes, client: str, *, unless_held: bool = False) -> None:
         """Like `delete`, but raise Aborted unless the table keeps following its present origin."""
         with ReadSnapshot(self._stores.data) as snapshot:
             upstream = snapshot.table_meta(self._replica_of(name).id).upstream
         if upstream is None:
             raise Aborted("the table accepts writes: it was kept", reason=Reason.ROLE_CHANGED)
-        close = while_following(Command(type=Command.CLOSE_TABLE), upstream)
+        close = while_following(
+            Command(type=Command.CLOSE_TABLE, unless_held=unless_held), upstream
+        )
         await self._delete(name, close, client)
 
     def _replica_of(self, name: bytes) -> Replica:

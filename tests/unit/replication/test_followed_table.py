@@ -8,15 +8,16 @@ from pathlib import Path
 import pytest
 
 from regatta.base import clock, limits
-from regatta.base.errors import Aborted, Unavailable
+from regatta.base.errors import Aborted, NotFound, Unavailable
 from regatta.cluster.replica.table_commands import upstream_command, while_following
 from regatta.pb.following_pb2 import CopyResponse, FollowResponse, TablePosition
-from regatta.pb.members_pb2 import ORIGIN_CONDITIONS
+from regatta.pb.members_pb2 import HOLD_CONDITIONS, ORIGIN_CONDITIONS
 from regatta.pb.mvcc_pb2 import Command
-from regatta.replication.followed_table import FollowedTable
+from regatta.replication.followed_table import FollowedTable, divergence_command
 from regatta.replication.holding import hold, release
 from regatta.replication.initial_copy import TableCopy
 from regatta.replication.proposals import Proposals
+from regatta.replication.rewinding import begin_rewind, require_copy
 from regatta.replication.table_states import Availability, FollowState
 from regatta.replication.throttle import Throttle
 from regatta.storage.table_meta import TableOptions, Upstream
@@ -34,7 +35,7 @@ class Leader:
 
     def __init__(self, engine: Engine) -> None:
         self.engine, self.proposals = engine, Proposals(engine)
-        self.is_up = True
+        self.is_up = self.has_table = True
         self.table = FollowedTable(engine, NAME, lambda: None)
         self.table.lag.hear(REVISION, clock.monotonic())
 
@@ -47,6 +48,11 @@ class Leader:
     async def _copy(self, replica, name) -> None:
         copy = TableCopy(self.engine, replica, name, CLUSTER)
         await copy.finish(await copy.stage(self._chunks, Throttle(0)))
+
+    async def locate(self, position: TablePosition) -> TablePosition:
+        if not self.has_table:
+            raise NotFound("table not found")
+        return position
 
     def advance(self) -> FollowState:
         self.table.advance(self._copy, may_delete=True, log_base=log_base(REVISION, 1))
@@ -173,6 +179,66 @@ def test_shorter_retention_waits(tmp_path: Path, shorter: int, *, is_held: bool)
             assert await retention_after(leader, shorter, wait_s=58) == week_ms
             await release(leader.engine, [NAME])
             assert await retention_after(leader, shorter) == shorter
+
+    virtual_time.run(run())
+
+
+async def rewind(leader: Leader) -> None:
+    replica = leader.engine.tables.intact[NAME]
+    with pytest.raises(Aborted, match="is held"):
+        await require_copy(leader.engine, replica, leader.table.origin()[0])
+
+
+async def delete_after_a_day(leader: Leader) -> None:
+    leader.table.stop()
+    leader.table.gone_s = clock.monotonic() - limits.gone_table_kept_s - 1
+    await leader.run(FollowState.DELETING)
+
+
+async def shorten_retention(leader: Leader) -> None:
+    await retention_after(leader, 1000)
+
+
+@pytest.mark.parametrize("change", [rewind, delete_after_a_day, shorten_retention])
+def test_change_yields_to_a_hold_that_is_not_applied_yet(tmp_path, change):
+    async def run():
+        async with streaming(tmp_path) as leader:
+            engine, upstream = leader.engine, leader.table.origin()[0]
+            held = engine.change(engine.tables.intact[NAME], Command(type=Command.HOLD))
+            await change(leader)
+            await held
+            with engine.snapshot() as snapshot:
+                table = snapshot.find(NAME)
+            assert table.meta.upstream == upstream._replace(is_held=True)
+            assert (table.meta.options, table.closed_index) == (TableOptions(), 0)
+
+    virtual_time.run(run())
+
+
+@pytest.mark.parametrize("has_table", [True, False])
+def test_adoption_stops_at_a_held_table_and_a_rewind_does_not(tmp_path, has_table):
+    async def run():
+        async with streaming(tmp_path) as leader:
+            engine, leader.has_table = leader.engine, has_table
+            diverged = divergence_command(leader.table.origin()[0], checksum=0)
+            await engine.change(engine.tables.intact[NAME], diverged)
+            await hold(engine, [NAME])
+            with pytest.raises(Aborted, match="is held"):
+                await begin_rewind(engine, leader, NAME, "", unless_held=True)
+            assert leader.table.origin()[0].is_held
+            await begin_rewind(engine, leader, NAME, "")
+            assert leader.table.origin()[0].needs_copy if has_table else NAME not in engine.tables
+
+    virtual_time.run(run())
+
+
+def test_hold_condition_is_only_logged_if_all_members_check_it(tmp_path, monkeypatch):
+    async def run():
+        async with engine_in(tmp_path) as engine:
+            for expected in True, False:
+                encoded = engine.encode(Command(type=Command.REQUIRE_COPY, unless_held=True))
+                assert Command.FromString(encoded).unless_held is expected
+                monkeypatch.setattr(engine.peers, "all_have", lambda one: one != HOLD_CONDITIONS)
 
     virtual_time.run(run())
 

@@ -220,6 +220,7 @@ def followed_log(upstream_entries: bytes) -> Log:
         "finish a copy": timed_copy_end(),
         "upstream entries": batch(COPIED, COPIED + 20, upstream_entries),
         "set the upstream position": upstream_command(Command.SET_UPSTREAM, diverged, COPIED + 20),
+        "set options unless held": Command(type=Command.SET_OPTIONS, unless_held=True),
         "hold": Command(type=Command.HOLD),
         "copy the quotas": while_following(quota_command(0, 1000), diverged),
     }
