@@ -36,13 +36,14 @@ def may_be_lost(table: TableState, revision: int) -> bool:
     return changed < revision < newest and block_of(changed) < block_of(newest)
 
 
-def is_after_jump(table: TableState, revision: int) -> bool:
-    """Return whether a table can reach a revision only through a restore or a promotion.
+def is_possible(table: TableState, revision: int) -> bool:
+    """Return whether a table can have a revision. grpc-proxy watches a higher one on purpose."""
+    return revision <= max(limits.revision_floor_max, newest_revision(table))
 
-    Higher revisions than any table can have do not count: grpc-proxy watches one on purpose.
-    """
-    is_possible = revision <= limits.revision_floor_max
-    return is_possible and block_of(newest_revision(table)) < block_of(revision)
+
+def is_after_jump(table: TableState, revision: int) -> bool:
+    """Return whether a table can reach a revision only through a restore or a promotion."""
+    return is_possible(table, revision) and block_of(newest_revision(table)) < block_of(revision)
 
 
 class WatchHub:
@@ -158,7 +159,7 @@ class WatchHub:
         watcher.reached = newest
         if watcher.revision > newest and not is_waiting:  # the table has lost revisions
             raise EventsLost(changed + 1)
-        if table.group != watcher.group or (has_ended and watcher.revision <= newest):
+        if table.group != watcher.group or (has_ended and is_possible(table, watcher.revision)):
             raise EventsLost(changed + 1)
         is_doubtful = may_be_lost(table, watcher.revision)
         if watcher.revision >= changed and not is_doubtful:
