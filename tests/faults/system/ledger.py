@@ -159,9 +159,10 @@ class Ledger:
             version = Version(cluster) if head.state.exists else head.version
         else:
             version = self._new_version(cluster, head, sighting)
+        had_copy = head.state.is_followed and head.state.exists
         if state.exists:
             version.reclaim()
-        elif self.forks and head.state.is_followed and (cluster, table) in self.dropped:
+        elif self.forks and had_copy and (cluster, table) in self.dropped:
             self.forfeit_table(cluster, table)
         entry = log[position] = Entry(position, state, version)
         self.shown[cluster, table].append(entry)
