@@ -33,6 +33,7 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ORIGIN_CONDITIONS: _ClassVar[Feature]
     DEFAULT_OPTIONS: _ClassVar[Feature]
     HOLD_CONDITIONS: _ClassVar[Feature]
+    REWIND_ORIGINS: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -57,6 +58,7 @@ REPLACED_PROMOTIONS: Feature
 ORIGIN_CONDITIONS: Feature
 DEFAULT_OPTIONS: Feature
 HOLD_CONDITIONS: Feature
+REWIND_ORIGINS: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained", "etcd_url", "etcd_table")

@@ -130,7 +130,7 @@ class CopyGap(_message.Message):
     def __init__(self, old_until: _Optional[int] = ..., old_until_ms: _Optional[int] = ..., new_since: _Optional[int] = ..., new_since_ms: _Optional[int] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("table", "type", "kv", "leader_index", "batch", "txn", "range_end", "prev_kvs", "sequence", "count", "source", "pairs_max", "closes_table", "waiter", "restore", "answer_bytes_max", "comparison", "time_ms", "by", "marks", "deleted_keys", "checksum", "meta", "previous_revision", "revision_floor", "positions", "author", "written_ms", "compact_revision", "etcd_txn", "has_leases", "is_replacement", "drops_positions", "change_id", "compares_all_positions", "is_default", "unless_held", "gap", "staged_state", "inherited_write_ms")
+    __slots__ = ("table", "type", "kv", "leader_index", "batch", "txn", "range_end", "prev_kvs", "sequence", "count", "source", "pairs_max", "closes_table", "waiter", "restore", "answer_bytes_max", "comparison", "time_ms", "by", "marks", "deleted_keys", "checksum", "meta", "previous_revision", "revision_floor", "positions", "author", "written_ms", "compact_revision", "etcd_txn", "has_leases", "is_replacement", "drops_positions", "change_id", "compares_all_positions", "is_default", "unless_held", "sets_origin", "gap", "staged_state", "inherited_write_ms")
     class CommandType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         PUT: _ClassVar[Command.CommandType]
@@ -325,6 +325,7 @@ class Command(_message.Message):
     COMPARES_ALL_POSITIONS_FIELD_NUMBER: _ClassVar[int]
     IS_DEFAULT_FIELD_NUMBER: _ClassVar[int]
     UNLESS_HELD_FIELD_NUMBER: _ClassVar[int]
+    SETS_ORIGIN_FIELD_NUMBER: _ClassVar[int]
     GAP_FIELD_NUMBER: _ClassVar[int]
     STAGED_STATE_FIELD_NUMBER: _ClassVar[int]
     INHERITED_WRITE_MS_FIELD_NUMBER: _ClassVar[int]
@@ -365,10 +366,11 @@ class Command(_message.Message):
     compares_all_positions: bool
     is_default: bool
     unless_held: bool
+    sets_origin: bool
     gap: CopyGap
     staged_state: bytes
     inherited_write_ms: int
-    def __init__(self, table: _Optional[bytes] = ..., type: _Optional[_Union[Command.CommandType, str]] = ..., kv: _Optional[_Union[KeyValue, _Mapping]] = ..., leader_index: _Optional[int] = ..., batch: _Optional[_Iterable[_Union[KeyValue, _Mapping]]] = ..., txn: _Optional[_Union[Txn, _Mapping]] = ..., range_end: _Optional[bytes] = ..., prev_kvs: _Optional[bool] = ..., sequence: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., count: _Optional[bool] = ..., source: _Optional[_Union[Command.Source, _Mapping]] = ..., pairs_max: _Optional[int] = ..., closes_table: _Optional[bool] = ..., waiter: _Optional[bytes] = ..., restore: _Optional[_Union[Command.Restore, _Mapping]] = ..., answer_bytes_max: _Optional[int] = ..., comparison: _Optional[_Union[Command.Comparison, _Mapping]] = ..., time_ms: _Optional[int] = ..., by: _Optional[int] = ..., marks: _Optional[bytes] = ..., deleted_keys: _Optional[bytes] = ..., checksum: _Optional[int] = ..., meta: _Optional[_Union[TableMeta, _Mapping]] = ..., previous_revision: _Optional[int] = ..., revision_floor: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[Command.Source, _Mapping]]] = ..., author: _Optional[bytes] = ..., written_ms: _Optional[int] = ..., compact_revision: _Optional[int] = ..., etcd_txn: _Optional[bytes] = ..., has_leases: _Optional[bool] = ..., is_replacement: _Optional[bool] = ..., drops_positions: _Optional[bool] = ..., change_id: _Optional[int] = ..., compares_all_positions: _Optional[bool] = ..., is_default: _Optional[bool] = ..., unless_held: _Optional[bool] = ..., gap: _Optional[_Union[CopyGap, _Mapping]] = ..., staged_state: _Optional[bytes] = ..., inherited_write_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, table: _Optional[bytes] = ..., type: _Optional[_Union[Command.CommandType, str]] = ..., kv: _Optional[_Union[KeyValue, _Mapping]] = ..., leader_index: _Optional[int] = ..., batch: _Optional[_Iterable[_Union[KeyValue, _Mapping]]] = ..., txn: _Optional[_Union[Txn, _Mapping]] = ..., range_end: _Optional[bytes] = ..., prev_kvs: _Optional[bool] = ..., sequence: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., count: _Optional[bool] = ..., source: _Optional[_Union[Command.Source, _Mapping]] = ..., pairs_max: _Optional[int] = ..., closes_table: _Optional[bool] = ..., waiter: _Optional[bytes] = ..., restore: _Optional[_Union[Command.Restore, _Mapping]] = ..., answer_bytes_max: _Optional[int] = ..., comparison: _Optional[_Union[Command.Comparison, _Mapping]] = ..., time_ms: _Optional[int] = ..., by: _Optional[int] = ..., marks: _Optional[bytes] = ..., deleted_keys: _Optional[bytes] = ..., checksum: _Optional[int] = ..., meta: _Optional[_Union[TableMeta, _Mapping]] = ..., previous_revision: _Optional[int] = ..., revision_floor: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[Command.Source, _Mapping]]] = ..., author: _Optional[bytes] = ..., written_ms: _Optional[int] = ..., compact_revision: _Optional[int] = ..., etcd_txn: _Optional[bytes] = ..., has_leases: _Optional[bool] = ..., is_replacement: _Optional[bool] = ..., drops_positions: _Optional[bool] = ..., change_id: _Optional[int] = ..., compares_all_positions: _Optional[bool] = ..., is_default: _Optional[bool] = ..., unless_held: _Optional[bool] = ..., sets_origin: _Optional[bool] = ..., gap: _Optional[_Union[CopyGap, _Mapping]] = ..., staged_state: _Optional[bytes] = ..., inherited_write_ms: _Optional[int] = ...) -> None: ...
 
 class CommandResult(_message.Message):
     __slots__ = ("responses", "revision", "more", "number", "rest", "etcd_response")

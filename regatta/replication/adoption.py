@@ -173,4 +173,4 @@ async def adopt(engine: Engine, follower: Follower, planned: AdoptResponse, clie
             if table.name in diverged and follower.is_gone(table.name):
                 await engine.tables.delete_followed(table.name, client, unless_held=True)
             elif table.name in diverged:
-                await begin_rewind(engine, follower.link, table.name, client, unless_held=True)
+                await begin_rewind(engine, follower, table.name, client, unless_held=True)

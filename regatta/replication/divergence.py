@@ -77,7 +77,7 @@ async def rewind(engine: Engine, follower: Follower, names: Sequence[bytes], cli
     if others := [name for name in names if name in engine.tables or name not in deleted]:
         for name in await diverged_names(engine, others):
             with unless_deleted():
-                await begin_rewind(engine, follower.link, name, client)
+                await begin_rewind(engine, follower, name, client)
             log.warning("%s is rewinding table %s", client_name(client), table_name(name))
     await follower.roles.handle(DeletionsSaved(deleted))
 
@@ -168,8 +168,9 @@ async def rewind_lossless_tables(engine: Engine, follower: Follower) -> None:
                 continue
             with suppress(RegattaError):  # retried in the next round
                 if may_rewind_by_itself(engine, table):
+                    origin = follower.origin
                     if await describe(engine, follower, table.name) is None:
-                        await require_copy(engine, replica, upstream)
+                        await require_copy(engine, replica, upstream, origin)
                         log.warning("rewinding table %s: no write is lost", table_name(table.name))
                     checks[table] = check.repeated(state)
         await asyncio.sleep(limits.follower_beat_s)

@@ -21,7 +21,7 @@ from regatta.cluster.replica.table_commands import (
 from regatta.pb.following_pb2 import FollowResponse, LastWrite, TablePosition
 from regatta.pb.members_pb2 import HISTORY, QUOTAS
 from regatta.pb.mvcc_pb2 import Command
-from regatta.replication.initial_copy import HistoryMismatch, predates
+from regatta.replication.initial_copy import HistoryMismatch, is_rewind_outdated, predates
 from regatta.replication.lag import Lag, Shortfall
 from regatta.replication.proposals import Proposals, check_entries
 from regatta.replication.table_states import Availability, FollowState, can_change
@@ -68,7 +68,7 @@ def divergence_command(upstream: Upstream, checksum: int) -> Command:
 
     With a *checksum*, the table resumes if the leader turns out to have its last entry.
     """
-    marked = Upstream(upstream.cluster, upstream.revision, checksum, has_diverged=True)
+    marked = upstream._replace(checksum=checksum, has_diverged=True, needs_copy=False)
     return upstream_command(Command.SET_UPSTREAM, marked, upstream.revision)
 
 
@@ -220,6 +220,10 @@ class FollowedTable:
             return "is held" if self.is_held else "is stopped"
         return "is stalled" if self.is_stalled else ""
 
+    def is_unverified(self, upstream: Upstream | None, origin: bytes) -> bool:
+        """Return whether *origin*, since its promotion, may lack writes that nobody has saved."""
+        return predates(upstream, origin) or is_rewind_outdated(self._engine, upstream, origin)
+
     def needs_operator(self, upstream: Upstream | None) -> bool:
         """Return whether following is stopped until an operator acts."""
         return bool(stop_reason(upstream)) or self.state is FollowState.HALTED or self._is_local
@@ -319,7 +323,7 @@ class FollowedTable:
     def _mark_orphan(self, replica: Replica) -> None:
         """Propose to keep the table until it is rewound. `advance` retries this."""
         upstream = self.origin()[0]
-        if upstream is None or upstream.has_diverged:
+        if upstream is None or (upstream.has_diverged and not upstream.needs_copy):
             self.is_orphan = False
             self._log_divergence("the promoted cluster does not have it")
             return
@@ -343,7 +347,7 @@ class FollowedTable:
             meta = snapshot.table_meta(replica.id)
         if meta.upstream is None or (meta.upstream.has_diverged and not meta.upstream.needs_copy):
             return  # a rewind saves the options first
-        if predates(meta.upstream, self._options_origin):
+        if self.is_unverified(meta.upstream, self._options_origin):
             return  # it may yet turn out to have diverged
         own = meta.options
         wanted, all_have = self.leader_options or own, self._engine.peers.all_have

@@ -12,7 +12,7 @@ from contextlib import aclosing
 from regatta.base.errors import Aborted, DataLoss, OutOfRange
 from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, LastWrite, TablePosition
-from regatta.pb.members_pb2 import ADDED_TTLS, COPIED_WRITES, HISTORY, KEY_SPACES
+from regatta.pb.members_pb2 import ADDED_TTLS, COPIED_WRITES, HISTORY, KEY_SPACES, REWIND_ORIGINS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.known_values import put_back
 from regatta.replication.proposals import check_entries
@@ -43,6 +43,13 @@ def predates(upstream: Upstream | None, origin: bytes) -> bool:
     if upstream is None or upstream.has_diverged or not upstream.revision:
         return False
     return replaces(origin, upstream.cluster)
+
+
+def is_rewind_outdated(engine: Engine, upstream: Upstream | None, origin: bytes) -> bool:
+    """Return whether a table's rewind began before *origin* was promoted, which may lack more."""
+    if upstream is None or not (upstream.has_diverged and upstream.needs_copy):
+        return False
+    return replaces(origin, upstream.cluster) and engine.peers.all_have(REWIND_ORIGINS)
 
 
 class TableCopy:
@@ -122,7 +129,7 @@ class TableCopy:
         return bool(table and table.meta.upstream and table.meta.upstream.needs_copy)
 
     def _request(self, *, is_verified: bool) -> CopyRequest:
-        """Return the request for the rest of the copy."""
+        """Return the request for the rest of the copy. Raises HistoryMismatch."""
         incarnation = b""
         with self._engine.snapshot() as snapshot:
             table, known = snapshot.find(self._name), copied_revision(snapshot, self._name)
@@ -133,6 +140,8 @@ class TableCopy:
             if begun and running_purpose(snapshot, table) == Purpose.FOLLOWER_COPY:
                 incarnation, self._staged.position = begun.id, begun.position
                 self._last_key = snapshot.last_restored_key(self._replica.id)
+        if table and is_rewind_outdated(self._engine, table.meta.upstream, self._cluster):
+            raise HistoryMismatch("another cluster was promoted during its rewind")
         revision = self._staged.position // STEPS
         position = TablePosition(table=self._name, incarnation=incarnation, revision=revision)
         if revision:

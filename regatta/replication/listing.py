@@ -9,7 +9,6 @@ from regatta.base.printable import printable, table_name
 from regatta.pb.following_pb2 import FollowResponse
 from regatta.replication.followed_table import GONE, UNSELECTED, FollowedTable
 from regatta.replication.follower_node import Follower
-from regatta.replication.initial_copy import predates
 from regatta.replication.lag import UNKNOWN, Lag, Shortfall, absolute_s, listed_s
 from regatta.replication.reports import name_characters_max
 from regatta.replication.roles.role import Generation
@@ -106,7 +105,7 @@ def note_listed(
 def note_gone(follower: Follower, table: FollowedTable) -> None:
     """Record that the leader does not list a table."""
     upstream, is_selected = table.origin()[0], follower.options.selected.selects(table.name)
-    table.is_orphan = is_selected and predates(upstream, follower.origin)
+    table.is_orphan = is_selected and table.is_unverified(upstream, follower.origin)
     if table.is_orphan:  # the cluster looks healthy until the table is marked
         follower.has_work.set()
     if table.gone_s is None:

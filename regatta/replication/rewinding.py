@@ -23,9 +23,10 @@ from regatta.base.errors import (
 from regatta.base.printable import table_name
 from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
-from regatta.pb.members_pb2 import SWITCHOVERS
+from regatta.pb.members_pb2 import REWIND_ORIGINS, SWITCHOVERS
 from regatta.pb.mvcc_pb2 import Command, KeyValue, StoredKeyValue
 from regatta.pb.regatta_pb2 import RangeRequest
+from regatta.replication.follower_node import Follower
 from regatta.replication.initial_copy import HistoryMismatch, TableCopy
 from regatta.replication.known_values import PAIRS_FIELD
 from regatta.replication.leader_connection import LeaderConnection
@@ -144,14 +145,15 @@ async def diverged_names(engine: Engine, names: Sequence[bytes]) -> list[bytes]:
 
 
 async def begin_rewind(
-    engine: Engine, link: LeaderConnection, name: bytes, client: str, *, unless_held: bool = False
+    engine: Engine, follower: Follower, name: bytes, client: str, *, unless_held: bool = False
 ) -> None:
     """Make a table's Raft leader rewind it, or delete it if the leader cluster does not have it."""
     if not engine.peers.all_have(SWITCHOVERS):
         raise FailedPrecondition(NO_SWITCHOVERS, reason=Reason.UPGRADE_REQUIRED)
+    origin = follower.origin
     try:
         with suppress(Unimplemented):
-            await link.locate(TablePosition(table=name))
+            await follower.link.locate(TablePosition(table=name))
     except NotFound:
         return await engine.tables.delete_followed(name, client, unless_held=unless_held)
     replica = await engine.tables.for_write(name, adds_data=False)
@@ -164,13 +166,20 @@ async def begin_rewind(
             text = f"table {table_name(name)} is held: release it first"
             raise Aborted(text, reason=Reason.CONFLICT)
         with suppress(Aborted):  # another request or node has changed the table
-            return await require_copy(engine, replica, upstream)
+            return await require_copy(engine, replica, upstream, origin)
 
 
-async def require_copy(engine: Engine, replica: Replica, upstream: Upstream) -> None:
-    """Allow a copy to replace a table. Raises Aborted unless it is still at *upstream*."""
+async def require_copy(
+    engine: Engine, replica: Replica, upstream: Upstream, origin: bytes = b""
+) -> None:
+    """Allow a copy to replace a table. Raises Aborted unless it is still at *upstream*.
+
+    For a rewind, *origin* is the cluster that has all writes of the table that were not saved.
+    """
     command = upstream_command(Command.REQUIRE_COPY, upstream, upstream.revision)
     command.unless_held = not upstream.is_held
+    if origin and engine.peers.all_have(REWIND_ORIGINS):
+        command.sets_origin, command.meta.upstream.cluster = True, origin
     await engine.change(replica, command)
 
 

@@ -85,6 +85,8 @@ cdef void _require_copy(Upstream *upstream, const Command *command, CommandStatu
         status.code, status.text = ABORTED, b"the table's replication state has changed"
     elif _is_at(upstream.revision, command, status):
         upstream.is_held, upstream.needs_copy = False, True
+        if command.sets_origin:
+            memcpy(upstream.cluster, command.meta.upstream.cluster, CLUSTER_ID_SIZE)
 
 
 cdef void _hand_over(Group *group, const Command *command, CommandStatus *status) noexcept nogil:

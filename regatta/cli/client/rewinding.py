@@ -55,6 +55,7 @@ def rewind(client: "Client", options: argparse.Namespace) -> int:
     elif not save_and_confirm(client, tables, options, f"Rewind {counted(len(tables), 'table')}?"):
         return SUCCESS if options.dry_run else FAILED
     else:
+        check_still_saved(tables, client.divergence(*map(os.fsencode, options.tables)))
         names = [os.fsencode(table.name) for table in tables]
         for first in range(0, len(names), request_tables_max):
             client.rewind(*names[first : first + request_tables_max])
@@ -157,6 +158,17 @@ def row_of(line: bytes) -> Sequence[str]:
     key, value = record.get("key", "(binary)"), after.get("value", "(binary)" if after else "")
     texts = (clipped(text[: 2 * shown_columns_max], shown_columns_max) for text in (key, value))
     return f"  {record['revision']:,}", record["event"], *texts
+
+
+def check_still_saved(saved: Sequence["DivergedTable"], now: Sequence["DivergedTable"]) -> None:
+    """Raise StartError if the leader lacks more of a table than when its writes were saved."""
+    by_name = {table.name: table for table in saved}
+    for table in now:
+        old = by_name.get(table.name, table)
+        has_more_options = bool(table.lost_options.keys() - old.lost_options.keys())
+        if table.shared_revision < old.shared_revision or has_more_options:
+            problem = f"the leader cluster now lacks more of table {printable(table.name)}"
+            raise StartError(f"nothing was rewound: {problem}", "Run the command again.")
 
 
 def check_not_diverged_again(client: "Client", names: set[str]) -> None:

@@ -1,5 +1,6 @@
 """A rewind saves the writes that the leader cluster lacks, and makes the tables follow again."""
 
+import argparse
 import json
 import subprocess
 import threading
@@ -8,6 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from regatta.base.errors import StartError
+from regatta.cli.client import rewinding
 from regatta_client import FailedPrecondition
 from testing.waiting import wait_until
 from tests.integration.auth import files
@@ -202,6 +205,33 @@ def test_nothing_is_discarded_unless_it_is_saved_and_confirmed(site):
     [(name, revision, *rest)] = split.there.divergence()
     assert (name, *rest) == ("table", split.shared, False)
     assert revision >= split.table.revision
+
+
+@pytest.mark.parametrize("change", ["deletion", "quota"])
+def test_nothing_is_rewound_if_the_leader_lacks_more_after_the_question(site, monkeypatch, change):
+    split = Split(site)
+    split.cut_off()
+    split.table.put("lost", "1")
+    split.promote()
+    before, found = content(split.there, "table"), split.there.divergence()
+
+    def described():
+        return [(one.is_missing, one.lost_options) for one in split.there.divergence()]
+
+    def answer(_question):
+        if change == "deletion":
+            split.here.tables.delete("table")
+        else:
+            split.here.tables.set_quota("table", max_keys=100)
+        wait_until(lambda: described() != [(False, found[0].lost_options)], "the change")
+        return True
+
+    monkeypatch.setattr(rewinding, "check_can_confirm", lambda: None)
+    monkeypatch.setattr(rewinding, "is_confirmed", answer)
+    options = argparse.Namespace(tables=[], save=site.directory / "saved", yes=False, dry_run=False)
+    with pytest.raises(StartError, match="nothing was rewound"):
+        rewinding.rewind(split.there, options)
+    assert content(split.there, "table") == before
 
 
 @pytest.mark.parametrize("rights", [["read"], ["read", "failover"]])

@@ -11,7 +11,7 @@ from regatta.base import clock, limits
 from regatta.base.errors import Aborted, NotFound, Unavailable
 from regatta.cluster.replica.table_commands import upstream_command, while_following
 from regatta.pb.following_pb2 import CopyResponse, FollowResponse, TablePosition
-from regatta.pb.members_pb2 import HOLD_CONDITIONS, ORIGIN_CONDITIONS
+from regatta.pb.members_pb2 import HOLD_CONDITIONS, ORIGIN_CONDITIONS, REWIND_ORIGINS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.followed_table import FollowedTable, divergence_command
 from regatta.replication.holding import hold, release
@@ -22,7 +22,7 @@ from regatta.replication.table_states import Availability, FollowState
 from regatta.replication.throttle import Throttle
 from regatta.storage.table_meta import TableOptions, Upstream
 from regatta.tables.engine import HISTORY_OFF, Engine
-from regatta.tables.history.epochs import log_base
+from regatta.tables.history.epochs import log_base, next_id
 from testing import virtual_time
 from testing.waiting import wait_until_async
 from tests.unit.cluster.replica.nodes import engine_in
@@ -36,6 +36,7 @@ class Leader:
     def __init__(self, engine: Engine) -> None:
         self.engine, self.proposals = engine, Proposals(engine)
         self.is_up = self.has_table = True
+        self.link, self.origin = self, CLUSTER
         self.table = FollowedTable(engine, NAME, lambda: None)
         self.table.lag.hear(REVISION, clock.monotonic())
 
@@ -46,7 +47,7 @@ class Leader:
         yield CopyResponse(position=position, is_last=True)
 
     async def _copy(self, replica, name) -> None:
-        copy = TableCopy(self.engine, replica, name, CLUSTER)
+        copy = TableCopy(self.engine, replica, name, self.origin)
         await copy.finish(await copy.stage(self._chunks, Throttle(0)))
 
     async def locate(self, position: TablePosition) -> TablePosition:
@@ -228,6 +229,50 @@ def test_adoption_stops_at_a_held_table_and_a_rewind_does_not(tmp_path, has_tabl
             assert leader.table.origin()[0].is_held
             await begin_rewind(engine, leader, NAME, "")
             assert leader.table.origin()[0].needs_copy if has_table else NAME not in engine.tables
+
+    virtual_time.run(run())
+
+
+async def begin_rewind_after_promotion(leader: Leader) -> None:
+    """Mark the table as that of an old leader, and allow its rewind at the next cluster."""
+    engine, leader.origin = leader.engine, next_id(CLUSTER)
+    own = Upstream(CLUSTER, REVISION, has_diverged=True, was_own=True)
+    mark = upstream_command(Command.SET_UPSTREAM, own, REVISION)
+    await engine.change(engine.tables.intact[NAME], mark)
+    await begin_rewind(engine, leader, NAME, "")
+    leader.table.stop()
+
+
+@pytest.mark.parametrize("has_table", [True, False])
+def test_promotion_withdraws_a_rewind(tmp_path, has_table):
+    async def run():
+        async with streaming(tmp_path) as leader:
+            await begin_rewind_after_promotion(leader)
+            table, compared, leader.origin = leader.table, leader.origin, next_id(leader.origin)
+            if not has_table:
+                table.gone_s = clock.monotonic()
+                table.is_orphan = table.is_unverified(table.origin()[0], leader.origin)
+            table.set_options(TableOptions(0, 300, 5), leader.origin)
+            await wait_until_async(lambda: leader.advance() and not table.origin()[0].needs_copy)
+            with leader.engine.snapshot() as snapshot:
+                meta = snapshot.find(NAME).meta
+            assert meta.upstream == Upstream(compared, REVISION, has_diverged=True, was_own=True)
+            assert meta.options == TableOptions()
+
+    virtual_time.run(run())
+
+
+@pytest.mark.parametrize("has_older_member", [False, True])
+def test_rewind_ends_at_the_cluster_that_it_began_with(tmp_path, monkeypatch, has_older_member):
+    async def run():
+        async with streaming(tmp_path) as leader:
+            if has_older_member:
+                peers = leader.engine.peers
+                monkeypatch.setattr(peers, "all_have", lambda one: one != REWIND_ORIGINS)
+            await begin_rewind_after_promotion(leader)
+            assert (leader.table.origin()[0].cluster == CLUSTER) is has_older_member
+            await leader.run(FollowState.COPYING)
+            assert leader.table.origin()[0] == Upstream(leader.origin, REVISION, checksum=1)
 
     virtual_time.run(run())
 

@@ -230,6 +230,8 @@ def promoted_log() -> Log:
     fenced = upstream_command(Command.HAND_OVER, Upstream(CLUSTER, 0))
     fenced.revision_floor = 10**14 + 3
     own = Upstream(CLUSTER, 1, has_diverged=True, was_own=True)
+    compared = upstream_command(Command.REQUIRE_COPY, Upstream(CLUSTER, 0), 10**14 + 3)
+    compared.sets_origin = True
     return {
         "finish its copy": timed_copy_end(),
         "hold it": Command(type=Command.HOLD),
@@ -241,6 +243,7 @@ def promoted_log() -> Log:
         ),
         "hand over again": fenced,
         "require a copy": Command(type=Command.REQUIRE_COPY, previous_revision=10**14 + 3),
+        "require a copy from an origin": compared,
         "step down": upstream_command(Command.SET_UPSTREAM, own, 10**14 + 3),
         "end its own revisions": upstream_command(Command.HAND_OVER, own),
     }

@@ -105,6 +105,8 @@ cdef int _fields_decode(Slice message, Command *command) noexcept nogil:
                 command.is_default = field.value != 0
             elif field.number == 126:
                 command.unless_held = field.value != 0
+            elif field.number == 127:
+                command.sets_origin = field.value != 0
             elif field.number == 132:
                 command.inherited_write_ms = field.value
         elif field.kind == KIND_BYTES:
