@@ -14,6 +14,7 @@ from regatta.cli.output.text import counted
 from regatta.storage import leases
 from regatta.storage._reads import extend_hash
 from regatta.tables.engine import is_table_name
+from regatta.tables.history.epochs import REVISION_BLOCK, block_of
 from regatta_client import NotFound, OutOfRange, PermissionDenied, Unavailable, Unimplemented
 from regatta_client.backup_files import Folder, SavedTable, name_of
 from regatta_client.backup_manifest import StoredBackup
@@ -174,5 +175,15 @@ def is_unrelated(client: "Client", table: SavedTable, revision: int) -> bool:
             watch.next_update(watch_wait_s)
     except OutOfRange as error:
         cluster = prepare(client._nodes).cluster.hex()
-        return error.oldest is None or table.cluster not in ("", cluster)
+        if error.oldest is None or table.cluster not in ("", cluster):
+            return True
+        has_jumped = block_of(error.oldest) > block_of(revision)
+        return has_jumped and not has_changed_in_block(client, table, revision)
     return False
+
+
+def has_changed_in_block(client: "Client", table: SavedTable, revision: int) -> bool:
+    """Return whether a table's history has a change from a revision on, before the next jump."""
+    until = (block_of(revision) + 1) * REVISION_BLOCK - 1
+    last = client.table(name_of(table.name)).history(until=until, limit=1, keys_only=True)
+    return any(change.revision >= revision for change in last)

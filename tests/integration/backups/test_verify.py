@@ -7,6 +7,7 @@ from dataclasses import asdict
 
 import pytest
 
+from regatta.tables.history.epochs import REVISION_BLOCK
 from regatta_client import FailedPrecondition
 from regatta_client.backup_files import md5
 from tests.integration.backups.sites import BackupSite, needs_weed
@@ -139,6 +140,16 @@ def test_comparison_names_the_key_that_differs(site: BackupSite, others: Site) -
     assert [event["compared"] for event in verified(site, address)] == [False]
     table.compact(table.put("c", "3").revision)
     assert b"history does not have" in site.succeed("backup", "--verify", site.url, address).out
+
+
+def test_difference_is_found_after_a_jump_of_the_revision(site: BackupSite) -> None:
+    site.db.table("t").put("key", "1")
+    site.back_up()
+    revision = site.db.table("t").put("key", "2").revision
+    [end] = site.reader().newest().tables["t"].ends
+    edit_manifest(site, index=revision, ends=[asdict(end) | {"revision": revision}])
+    site.db.tables.raise_revision("t", 2 * REVISION_BLOCK)
+    assert b"the key key differs" in site.run("backup", "--verify", site.url).out
 
 
 def test_failed_verification_deletes_and_records_nothing(site: BackupSite) -> None:
