@@ -61,6 +61,7 @@ class Follower:
         self.heard_generation = Generation()
         self.heard_s = UNKNOWN  # when the revisions that the leader reported were current
         self.origin_offset_s: float | None = None  # the origin's time minus the monotonic clock
+        self._taken_over_s = self._as_of_takeover_s = UNKNOWN  # see `note_takeover`
 
         self.problem = NO_RESPONSE  # empty while connected
         self.has_lost_leader = False  # a connection has failed, and not because of a hand-over
@@ -174,6 +175,16 @@ class Follower:
         if as_of_s == UNKNOWN and table.changed_ms and offset_s is not None and is_from_origin:
             return table.changed_ms / 1000 - offset_s  # it has all writes up to its last change
         return as_of_s
+
+    def note_takeover(self) -> None:
+        """Record that the cluster has just begun to lead, and how current this node was then."""
+        self._taken_over_s, self._as_of_takeover_s = clock.monotonic(), self.as_of_s
+
+    def own_as_of(self) -> float:
+        """Return a time up to which this node has all writes, while its cluster accepts them."""
+        as_of_s = self._engine.status.as_of_s
+        # Before a takeover, the cluster's own logs may have lagged too.
+        return as_of_s if as_of_s >= self._taken_over_s else min(as_of_s, self._as_of_takeover_s)
 
     def measured_as_of(self, name: bytes) -> float:
         """Return `as_of` for the present state of a table that is not local; it need not exist."""

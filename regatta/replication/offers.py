@@ -50,6 +50,9 @@ class Ancestry(Protocol):
     def lagging_names(self) -> set[bytes]:
         """The tables that may have a shortfall, other than their delay."""
 
+    def own_as_of(self) -> float:
+        """Return a time up to which this node has all writes, if `accepts_writes` holds."""
+
     def origin_time_ms(self) -> int:
         """Return the time of the first cluster; 0 if that is not known."""
 
@@ -154,7 +157,8 @@ class Offers:
         """When the tables that should not lag were up to date, and those without a shortfall."""
         if self._upstream is not None:
             return self._upstream.as_of_s, self._upstream.heard_s
-        return (as_of_s := self._engine.status.as_of_s), as_of_s
+        as_of_s = self._follower.own_as_of() if self._follower else self._engine.status.as_of_s
+        return as_of_s, as_of_s
 
     @property
     def lagging_names(self) -> set[bytes]:

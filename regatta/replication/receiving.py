@@ -24,7 +24,7 @@ from regatta.replication.leader_connection import NO_ADDRESS
 from regatta.replication.listing import note_beat, note_stream, undo_points_in
 from regatta.replication.offers import write_time_ms
 from regatta.replication.proposals import Proposals
-from regatta.replication.roles.role import ReplicationRole, RoleState
+from regatta.replication.roles.role import ReplicationRole, RoleCause, RoleState
 from regatta.tables.engine import Engine
 from regatta.tables.history.epochs import log_base
 
@@ -59,10 +59,12 @@ class Receiver:
         """Start over if the cluster has begun or ceased to lead, or has another leader."""
         follower, role = self._follower, self._follower.roles.role
         if role.source != before.source:
+            if role.leads and not before.leads and role.cause is RoleCause.SWITCHOVER:
+                follower.note_takeover()
             follower.heard_s, follower.origin_offset_s = UNKNOWN, None
             if before.leads and role.state is RoleState.HANDING_OVER:
                 # It has all writes so far, and its clock stands in until the successor responds.
-                follower.heard_s = self._engine.status.as_of_s
+                follower.heard_s = follower.own_as_of()
                 if time_ms := write_time_ms(self._engine):
                     follower.origin_offset_s = time_ms / 1000 - clock.monotonic()
             follower.version += 1
