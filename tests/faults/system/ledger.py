@@ -93,7 +93,8 @@ def causes_of(change: Change, asked: list[Request]) -> list[Request]:
         return [one for one in asked if one.effect(part._replace(asked_ms=one.asked_ms))]
 
     own = model.own_part(change)
-    return causes(change) or (causes(own) if causes(change._replace(before=own.after)) else [])
+    is_revealed = own != change and causes(change._replace(before=own.after))
+    return list(dict.fromkeys(causes(change) + (causes(own) if is_revealed else [])))
 
 
 class Ledger:
