@@ -21,7 +21,12 @@ from regatta.cluster.replica.table_commands import (
 from regatta.pb.following_pb2 import FollowResponse, LastWrite, TablePosition
 from regatta.pb.members_pb2 import HISTORY, QUOTAS
 from regatta.pb.mvcc_pb2 import Command
-from regatta.replication.initial_copy import HistoryMismatch, is_rewind_outdated, predates
+from regatta.replication.initial_copy import (
+    HistoryMismatch,
+    is_rewind_outdated,
+    is_rewinding,
+    predates,
+)
 from regatta.replication.lag import Lag, Shortfall
 from regatta.replication.proposals import Proposals, check_entries
 from regatta.replication.table_states import Availability, FollowState, can_change
@@ -44,11 +49,6 @@ HELD = "is held: run `regatta replication release` to resume"
 IS_LOCAL = "a local table has the same name: delete it, or list it in --replication.local-tables"
 COPY_STATES = FollowState.NEEDS_COPY, FollowState.COPYING
 INTERNAL_ERROR = "internal error: see this node's log"
-
-
-def is_rewinding(upstream: Upstream | None) -> bool:
-    """Return whether a diverged table may be replaced."""
-    return upstream is not None and upstream.has_diverged and upstream.needs_copy
 
 
 def stop_reason(upstream: Upstream | None) -> str:

@@ -45,9 +45,14 @@ def predates(upstream: Upstream | None, origin: bytes) -> bool:
     return replaces(origin, upstream.cluster)
 
 
+def is_rewinding(upstream: Upstream | None) -> bool:
+    """Return whether a diverged table may be replaced."""
+    return upstream is not None and upstream.has_diverged and upstream.needs_copy
+
+
 def is_rewind_outdated(engine: Engine, upstream: Upstream | None, origin: bytes) -> bool:
     """Return whether a table's rewind began before *origin* was promoted, which may lack more."""
-    if upstream is None or not (upstream.has_diverged and upstream.needs_copy):
+    if upstream is None or not is_rewinding(upstream):
         return False
     return replaces(origin, upstream.cluster) and engine.peers.all_have(REWIND_ORIGINS)
 
