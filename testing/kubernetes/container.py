@@ -1,7 +1,7 @@
 """Builds a container's file system, drops privileges, and executes its command.
 
-It runs as a script, as the first process of new mount and PID namespaces. Its argument is a JSON
-file with the fields that `main` reads.
+It runs as a script, as the first process of new mount and PID namespaces. Its arguments are a JSON
+file with the fields that `main` reads, and the descriptor of a pipe.
 """
 
 import ctypes
@@ -23,8 +23,8 @@ def mount(source: str, target: Path, kind: str = "", flags: int = 0, options: st
         raise OSError(ctypes.get_errno(), f"cannot mount {source} on {target}")
 
 
-def main(path: str) -> None:
-    """Start the container that the file at *path* describes."""
+def main(path: str, pipe: int) -> None:
+    """Start the container that the file at *path* describes; write to *pipe* once it is set up."""
     spec = json.loads(Path(path).read_text())
     root = Path(spec["root"])
     os.umask(0o022)
@@ -50,8 +50,10 @@ def main(path: str) -> None:
     os.setgid(spec["group"])
     os.setuid(spec["user"])
     libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)  # changing the user has cleared it
+    os.write(pipe, b"\n")
+    os.close(pipe)
     os.execvpe(spec["command"][0], spec["command"], spec["environment"])
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    main(sys.argv[1], int(sys.argv[2]))

@@ -135,6 +135,7 @@ class Pod(threading.Thread):
         return code
 
     def _start(self, namespace: str) -> "subprocess.Popen[bytes]":
+        """Start the container, and wait until it is set up or has failed."""
         container, user = self._container, self.object["spec"]["securityContext"]
         directories = self._volumes.refresh()
         self._environment = VARIABLES | self._volumes.environment(container)
@@ -157,11 +158,20 @@ class Pod(threading.Thread):
         (self._directory / "container.json").write_text(json.dumps(spec))
         script = sys.executable, "-I", "-S", Path(__file__).with_name("container.py")
         command = contained(namespace, *script, self._directory / "container.json")
-        with self.log_path.open("ab") as log:
-            self._process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
-            )
-        return self._process
+        read_end, write_end = os.pipe()
+        with open(read_end, "rb") as started:
+            with open(write_end, "wb"), self.log_path.open("ab") as log:
+                process = subprocess.Popen(
+                    [*command, str(write_end)],
+                    stdin=subprocess.DEVNULL,
+                    stdout=log,
+                    stderr=log,
+                    start_new_session=True,
+                    pass_fds=[write_end],
+                )
+            started.read(1)  # until then, `execute` would enter the machine's file system
+        self._process = process
+        return process
 
     def _supervise(self, process: "subprocess.Popen[bytes]") -> int:
         """Probe the container until it exits, and return its exit code."""
