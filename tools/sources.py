@@ -48,8 +48,8 @@ PY_LMDB_PATCHES = [
     "validate-freedb-record",
 ]
 LMDB_PATCHES = [ROOT / f"ext/regatta/storage/lmdb-{name}.patch"
-                for name in ("damage", "leaves", "seals", "freelist", "spares", "ready", "abandon")
-                ]  # fmt: skip
+                for name in ("damage", "leaves", "seals", "freelist", "spares", "ready", "abandon",
+                             "uncached")]  # fmt: skip
 NGHTTP2_PATCHES = [ROOT / f"ext/regatta/base/http2/nghttp2-{name}.patch"
                    for name in ("latest", "repeated", "authority")]  # fmt: skip
 NGHTTP2_VERSION = {"@PACKAGE_VERSION@": "1.70.0", "@PACKAGE_VERSION_NUM@": "0x014600"}

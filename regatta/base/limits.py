@@ -192,6 +192,15 @@ native_call_bytes_max = 256 * KIB
 native_batch_pairs_max = 8 * slice_pairs_max
 native_batch_bytes_max = 2 * MIB
 
+# Reads of pages that are not in the page cache.
+cold_s = 2.0  # after a thread has missed a page, it checks its reads and reads ahead for this long
+# Reads and page checks of an event loop that is not cold. Each takes about 1 us.
+cache_samples_per_s = 4000
+page_loader_threads = 4  # each has up to 64 reads, or 256 KiB, at the disk
+disk_waits_max = 16  # of a read on the event loop; then it is left to a reader thread
+disk_waiters_bytes_max = 8 * MIB  # of memory for the reads that wait: about 20,000 single keys
+disk_deadline_check_s_min = 0.01  # between two checks of their deadlines
+
 # Python calls of all connections that begin in one iteration of the event loop. Each takes about
 # 0.3 ms, and as much again in later iterations.
 calls_begun_together_max = 8

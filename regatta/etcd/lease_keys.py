@@ -1,12 +1,32 @@
-"""Reads the keys of leases. Using a lease requires a permission on all of its keys."""
+"""Reads leases and their keys. Using a lease requires a permission on all of its keys."""
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Hashable, Iterable, Sequence
 
 from regatta.etcd.callers import WRITE, Caller
 from regatta.etcd.key_space import KeySpace
 from regatta.etcd.validation import NO_END
-from regatta.storage._leases import attached_keys
+from regatta.storage import ReadSnapshot
+from regatta.storage._leases import attached_keys, read_lease
+
+LeaseRecords = dict[int, tuple[bytes, int, int]]  # by id, as `read_lease` returns them
+
+
+async def records_of(
+    space: KeySpace, leases: Sequence[int], client: Hashable
+) -> tuple[int, LeaseRecords]:
+    """Return the revision, and the record of each lease that exists."""
+
+    def read(snapshot: ReadSnapshot) -> tuple[int, LeaseRecords]:
+        table = space.state(snapshot)
+        found = {lease: read_lease(snapshot, table.table_id, lease) for lease in leases}
+        return table.meta.key_space.changed, {lease: one for lease, one in found.items() if one}
+
+    def read_blocking() -> tuple[int, LeaseRecords]:
+        with space.engine.snapshot() as snapshot:
+            return read(snapshot)
+
+    return await space.engine.loader.read(read, client) or await asyncio.to_thread(read_blocking)
 
 
 async def keys_of(space: KeySpace, lease: int, caller: Caller, right: int) -> list[bytes]:

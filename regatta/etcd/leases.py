@@ -10,7 +10,7 @@ from regatta.etcd import errors
 from regatta.etcd.callers import READ, Caller
 from regatta.etcd.duplex import Duplex
 from regatta.etcd.key_space import KeySpace
-from regatta.etcd.lease_keys import keys_of, require_use
+from regatta.etcd.lease_keys import keys_of, records_of, require_use
 from regatta.etcd.pb.rpc_pb2 import (
     LeaseGrantRequest,
     LeaseGrantResponse,
@@ -27,7 +27,6 @@ from regatta.etcd.validation import NO_END
 from regatta.pb import regatta_pb2
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.storage import RangeScan, leases
-from regatta.storage._leases import read_lease
 from regatta.tables.engine import ReadSnapshot
 
 
@@ -81,10 +80,8 @@ class EtcdLease:
         """Return the remaining time of a lease, and its keys if they are requested."""
         space = self._space
         await space.catch_up()
-        with space.engine.snapshot() as snapshot:
-            table = space.state(snapshot)
-            record = read_lease(snapshot, table.table_id, request.ID)
-        header = space.header(table.meta.key_space.changed)
+        revision, records = await records_of(space, [request.ID], caller.client)
+        header, record = space.header(revision), records.get(request.ID)
         response = LeaseTimeToLiveResponse(header=header, ID=request.ID, TTL=-1)
         if record is not None:
             response.grantedTTL = leases.ttl_of(record[0])

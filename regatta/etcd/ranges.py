@@ -84,20 +84,28 @@ class RangeRead:
     async def pages(self) -> AsyncGenerator[bytes]:
         """Yield the encoded field `kvs` in parts. Each further call reads the same keys again."""
         self._position = RangePosition(self._request.key)
-        with self._space.engine.snapshot() as snapshot:
+        engine, count_key = self._space.engine, self._count_key
+
+        def read(snapshot: ReadSnapshot) -> tuple[bytes, tuple[bytes, int, int, bool]] | None:
+            self._count_key = count_key  # an attempt that has missed a page fixes no revision
             _, scan = self._scan(snapshot)
-            page = self._take(scan) if scan.work(0) else None
-        if page is not None:
-            yield page
+            return scan.take() if scan.work(0) else None
+
+        if (found := await engine.loader.read(read, self._caller.client)) is None:
+            self._count_key = count_key
+        else:
+            self._position = RangePosition(*found[1])
+            yield found[0]
         if not self._position.key:
             return
-        engine = self._space.engine
         async with engine.history.holds.hold(self._space.name) as hold:
-            assert self._count_key is not None
-            hold.revision = self._count_key[2]
+            if self._count_key is not None:
+                hold.revision = self._count_key[2]
             while self._position.key:
                 async with engine.reading(self._caller.client) as reading:
                     page = self._take((await reading.begin(self._scan))[1])
+                assert self._count_key is not None
+                hold.revision = self._count_key[2]
                 yield page
 
     def head(self) -> bytes:
@@ -113,7 +121,7 @@ class RangeRead:
         return self._position.counted if self._known_count is None else self._known_count
 
     def _scan(self, snapshot: ReadSnapshot) -> tuple[None, EtcdScan]:
-        """Begin the next page. After the first one, this runs in a thread."""
+        """Begin the next page. Unless it is the first one and short, this runs in a thread."""
         request, table = self._request, self._space.state(snapshot)
         if self._count_key is None:
             check_revision(table, request.revision)

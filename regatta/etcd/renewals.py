@@ -12,12 +12,11 @@ from regatta.etcd import errors
 from regatta.etcd.callers import Caller
 from regatta.etcd.duplex import Duplex
 from regatta.etcd.key_space import KeySpace
-from regatta.etcd.lease_keys import may_use_all, require_use
+from regatta.etcd.lease_keys import may_use_all, records_of, require_use
 from regatta.etcd.pb.forwarding_pb2 import Renewals
 from regatta.etcd.pb.rpc_pb2 import LeaseKeepAliveRequest, LeaseKeepAliveResponse
 from regatta.etcd.validation import decoded
 from regatta.pb.mvcc_pb2 import Command, KeyValue
-from regatta.storage._leases import read_lease
 from regatta.storage.leases import lease_key, ttl_of
 
 
@@ -179,10 +178,10 @@ class LeaseRenewer:
 
     async def _renew_here(self, leases: list[int]) -> Renewals:
         space = self._space
-        revision, records = self._read(leases)
+        revision, records = await self._read(leases)
         if len(records) < len(leases):  # another node may have granted them
             await space.catch_up()
-            revision, records = self._read(leases)
+            revision, records = await self._read(leases)
         if records:
             now_ms, command = space.engine.time_ms(), Command(type=Command.TOUCH_BATCH)
             command.batch.extend(
@@ -192,15 +191,12 @@ class LeaseRenewer:
                 for lease, (ttl_s, created) in records.items()
             )
             if (await space.propose(command, None)).number < len(records):
-                revision, left = self._read(list(records))
+                revision, left = await self._read(list(records))
                 records = {lease: one for lease, one in records.items() if left.get(lease) == one}
         ttls_s = [records[one][0] if one in records else 0 for one in leases]
         return Renewals(revision=revision, ttls_s=ttls_s)
 
-    def _read(self, leases: list[int]) -> tuple[int, dict[int, tuple[int, int]]]:
+    async def _read(self, leases: list[int]) -> tuple[int, dict[int, tuple[int, int]]]:
         """Return the revision, and the TTL and create revision of each lease that exists."""
-        with self._space.engine.snapshot() as snapshot:
-            table = self._space.state(snapshot)
-            found = {lease: read_lease(snapshot, table.table_id, lease) for lease in leases}
-        records = {lease: (ttl_of(one[0]), one[2]) for lease, one in found.items() if one}
-        return table.meta.key_space.changed, records
+        revision, records = await records_of(self._space, leases, self)
+        return revision, {lease: (ttl_of(one[0]), one[2]) for lease, one in records.items()}

@@ -150,13 +150,16 @@ class Transactions:
             changed = table.meta.key_space.changed
             return changed, EtcdReadTxn(snapshot, table.table_id, changed, encoded, size_max)
 
+        def read_short(snapshot: ReadSnapshot) -> tuple[int, bytes]:
+            changed, read = start(snapshot)
+            read.work(0)
+            return changed, read.result()
+
         engine, parts = self._space.engine, plan.request
         is_short = len(encoded) <= inline_bytes_max and size_max <= limits.etcd_small_bytes_max
-        if is_short and not (plan.has_ranges or parts.compare):  # a compared value may be large
-            with engine.snapshot() as snapshot:
-                changed, read = start(snapshot)
-                read.work(0)
-                return changed, read.result()
+        is_short &= not (plan.has_ranges or parts.compare)  # a compared value may be large
+        if is_short and (found := await engine.loader.read(read_short, caller.client)):
+            return found
         async with engine.reading(caller.client) as reading:
             changed, read = await reading.begin(start)
             return changed, read.result()

@@ -2,7 +2,8 @@
 
 `opening` opens a node's two environments. `RaftLog` and `StateMachine` each have a thread that
 commits in batches, and a `Checkpointer` that makes the commits durable. `BatchReader` and
-`ReadSnapshot` read what the state machine has committed.
+`ReadSnapshot` read what the state machine has committed; on the event loop, a `PageLoader` loads
+the pages that they miss.
 
 The source of the compiled modules is in the same directory under ext/: ext/regatta/storage.
 """
@@ -16,16 +17,19 @@ from regatta.storage._reads import HashScan, ReadTxn
 from regatta.storage._state_machine import StateMachine
 from regatta.storage._writer_thread import BatchWriter
 from regatta.storage.checkpointer import Checkpointer
+from regatta.storage.page_loader import DiskWaits, PageLoader
 
 __all__ = [
     "META_GROUP",
     "BatchReader",
     "BatchWriter",
     "Checkpointer",
+    "DiskWaits",
     "FreedPages",
     "GroupLog",
     "GroupState",
     "HashScan",
+    "PageLoader",
     "Position",
     "RaftLog",
     "RangeScan",

@@ -1,6 +1,7 @@
 from typing import NamedTuple, Protocol, Self, final
 
 from regatta.storage._env import Environment
+from regatta.storage._load_queue import LoadQueue
 from regatta.storage.eras import Era
 from regatta.storage.table_meta import LastWrite, TableMeta
 
@@ -100,7 +101,8 @@ class ReadSnapshot:
     time.
     """
 
-    def __new__(cls, environment: Environment) -> Self: ...
+    def __new__(cls, environment: Environment, loader: LoadQueue | None = None) -> Self:
+        """With a *loader*, reads fail instead of waiting for the disk; see `PageLoader.read`."""
     def __enter__(self) -> Self: ...
     def __exit__(self, *_: object) -> None: ...
     def close(self) -> None:

@@ -31,13 +31,15 @@ from regatta.cluster.replica._leaders cimport Leader, Leaders
 from regatta.cluster.replica._pending cimport OVER, TAKEN, WAITS, Backlog, PendingWrite
 from regatta.etcd._header cimport HEADER_SIZE_MAX, header_write
 from regatta.etcd._requests cimport Permit, WriteShape, identify, is_plain_range, is_plain_write
-from regatta.storage._batch_reader cimport BatchReader
+from regatta.storage._batch_reader cimport BatchReader, read_begin, read_has_missed
 from regatta.storage._etcd_range cimport ETCD_KVS_FIELD, etcd_range_begin, etcd_range_end, etcd_range_step
 from regatta.storage._lmdb_h cimport MDB_cursor
+from regatta.storage._load_queue cimport PageWaiter
 from regatta.storage._names cimport Named, is_in_era
 from regatta.storage._scan cimport Scan, Work, scan_end, scan_look_back
 from regatta.storage._undo cimport Past
 from regatta.tables.kv._permissions cimport Access, Rights
+from regatta.tables.kv._set_aside cimport DiskTimeout, set_aside
 from regatta.tables.kv._work cimport WORK_SINGLE_US
 
 from regatta.base import limits
@@ -65,6 +67,8 @@ cdef size_t call_bytes_max = limits.native_call_bytes_max
 cdef size_t batch_pairs_max = limits.native_batch_pairs_max
 cdef size_t batch_bytes_max = limits.native_batch_bytes_max
 cdef int64_t wait_ns_max = int(limits.etcd_wait_s_max * 1e9)
+cdef int waits_max = limits.disk_waits_max
+cdef DiskTimeout disk_timeout = DiskTimeout(wait_ns_max, wait_ns_max, UNAVAILABLE | STATUS_WITHOUT_DETAILS, timed_out)
 cdef Buffer made                # shared by pending calls: each response is sent before the next is built
 
 
@@ -130,7 +134,7 @@ cdef class PendingCall:
 
 
 @cython.final
-cdef class ConfirmedRead:
+cdef class ConfirmedRead(PageWaiter):
     """A linearizable read that waits for the leader's confirmation; a PendingRead."""
 
     cdef EtcdHandler handler
@@ -139,17 +143,35 @@ cdef class ConfirmedRead:
 
     def begin(self):
         """Read from a new snapshot, and send the response."""
+        self.resume()
+
+    cpdef int resume(self) except -1:
         cdef Slice message = Slice(<const uint8_t *>PyBytes_AS_STRING(self.message), len(self.message))
         cdef const Named *table = NULL
         cdef EtcdOperation request
         etcd_request_decode(ETCD_RANGE, message, &request)
+        read_begin(self.handler.view)
         if (self.call.stream != NULL and self.handler.find(&table)
                 and self.handler.read(table, &request, CONFIRMED_PAIRS_MAX, &made)):
             self.call.end(&made, OK, NULL)
-        else:
+        elif not self.wait_for_disk():
             self.call.decline(message)
         self.handler.on_batch_end()
         buffer_recycle(&made)
+        return 0
+
+    cdef bint wait_for_disk(self) except -1:
+        """Set the read aside if it has failed because of uncached pages. Returns whether it waits."""
+        cdef Stream *stream = self.call.stream
+        if not read_has_missed(self.handler.view) or stream.wait_count == waits_max:
+            return False
+        self.deadline_ns = self.call.deadline_ns
+        stream.wait_count += 1
+        return self.handler.view.loader.add(self, <size_t><void *>self.call.responder, stream.wait_count == 1)
+
+    cpdef int expire(self) except -1:
+        self.call.end(&made, UNAVAILABLE, timed_out)
+        return 0
 
     def fail(self, error):
         """Send an error."""
@@ -262,7 +284,14 @@ cdef class EtcdHandler(NativeHandler):
     cdef int on_call(self, const char *path, size_t path_size,
                      const uint8_t *message, size_t message_size, Reply *reply) except -1 nogil:
         cdef int type = type_of(path, path_size)
-        cdef Slice request = Slice(message, message_size)
+        read_begin(self.view)
+        cdef int outcome = self.serve_call(type, Slice(message, message_size), reply)
+        if outcome != FALLBACK or type != ETCD_RANGE or not read_has_missed(self.view):
+            return outcome
+        with gil:
+            return set_aside(self.view.loader, reply, self.ranges, &disk_timeout)
+
+    cdef int serve_call(self, int type, Slice request, Reply *reply) except -1 nogil:
         cdef Permit permit = Permit(NULL, self.table_name)
         cdef Leader leader = self.leaders.find(self.group)
         cdef const Named *table = NULL
@@ -270,7 +299,7 @@ cdef class EtcdHandler(NativeHandler):
         if self.batch_begun_ns == 0:
             self.batch_begun_ns = clock_ns()
         # The router returns all errors that are known in advance.
-        if (message_size > request_bytes_max or reply.timeout_ns == 0 or leader.node == 0
+        if (request.size > request_bytes_max or reply.timeout_ns == 0 or leader.node == 0
                 or not identify(self.access, reply, &permit) or not self.find(&table)):
             return FALLBACK
         if type == ETCD_RANGE:
@@ -328,7 +357,10 @@ cdef class EtcdHandler(NativeHandler):
         if not is_read:
             reply_shrink(reply)
             return FALLBACK
-        self.ranges.count(OK)
+        if reply.stream.set_aside_ns:
+            self.ranges.count_timed(OK, clock_ns() - reply.stream.set_aside_ns)
+        else:
+            self.ranges.count(OK)
         return ANSWERED
 
     cdef int read_when_confirmed(self, Slice message, Reply *reply) except -1:
@@ -360,7 +392,7 @@ cdef class EtcdHandler(NativeHandler):
         scan_end(&scan)
         self.budget.pairs_left -= pairs - work.pairs_left
         self.budget.bytes_left -= min(size, max(size - work.bytes_left, out.size))
-        return code == 0 and etcd_range_end(&scan, out) == 0
+        return code == 0 and not read_has_missed(self.view) and etcd_range_end(&scan, out) == 0
 
     # Writes.
 

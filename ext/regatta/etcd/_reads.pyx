@@ -13,6 +13,7 @@ from regatta.storage._etcd_range cimport ETCD_KVS_FIELD, RANGE_PAUSED, etcd_rang
 from regatta.storage._etcd_txn cimport EtcdRun, etcd_transact
 from regatta.storage._lmdb_h cimport MDB_cursor
 from regatta.storage._pairs cimport PAIRS_DAMAGED, CommandStatus, Table
+from regatta.storage._prefetch cimport prefetch_txn
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
 from regatta.storage._record cimport USER_KEY_MAX
 from regatta.storage._scan cimport Scan, scan_end, scan_look_back
@@ -130,6 +131,8 @@ cdef class EtcdReadTxn:
         cdef int code
         self.snapshot.check_open()
         with nogil:
+            if self.snapshot.loader is None:
+                prefetch_txn(self.snapshot.environment, self.table.id, request, True)
             code = etcd_transact(&self.run, request)
         check_read(code)
         return True

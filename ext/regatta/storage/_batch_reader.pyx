@@ -4,13 +4,13 @@ from libc.errno cimport ENOMEM
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._table_meta cimport ROLE_FOLLOWED
 from regatta.storage._catalogue cimport (
-    CATALOGUE_DAMAGED, LEVEL_HISTORY, NAME_SIZE_MAX, TABLE_AWAITED, TABLE_DAMAGED, Counters, Group,
+    CATALOGUE_DAMAGED, LEVEL_HISTORY, NAME_SIZE_MAX, TABLE_AWAITED, TABLE_DAMAGED, Counters,
     counters_load, group_load, group_revision, has_upstream_revisions, table_load, table_next,
     table_seek,
 )
 from regatta.storage._damage cimport damage_covers
 from regatta.storage._env cimport (
-    cursor_close, cursor_open, cursor_renew, error_text, txn_id, txn_renew, txn_reset,
+    cursor_close, cursor_open, cursor_renew, error_text, txn_check, txn_id, txn_renew, txn_reset,
 )
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND
 from regatta.storage._lookup cimport pages_load
@@ -29,8 +29,8 @@ cdef size_t view_tables_max = limits.view_tables_max
 cdef class BatchReader:
     """One thread's read snapshot; the .pxd documents its methods."""
 
-    def __cinit__(self, Environment environment not None):
-        self.environment = environment
+    def __cinit__(self, Environment environment not None, LoadQueue loader=None):
+        self.environment, self.loader = environment, loader
         cdef uint64_t before = 0
         cdef int code = environment.begin_reading(&self.txn)
         if code != 0:
@@ -43,6 +43,9 @@ cdef class BatchReader:
             before = self.next_table
         if self.live:
             self.release()
+        if loader is not None:
+            self.check = &loader.check
+            txn_check(self.txn, self.check)
 
     def __dealloc__(self):
         names_free(&self.names)
@@ -63,7 +66,10 @@ cdef class BatchReader:
         self.live = True
         if self.loaded and txn_id(self.txn) == self.transaction:
             return 0
-        return self._load()
+        txn_check(self.txn, NULL)       # the last commit has just written these pages
+        code = self._load()
+        txn_check(self.txn, self.check)
+        return code
 
     cdef void release(self) noexcept nogil:
         if self.live:
@@ -113,6 +119,12 @@ cdef class BatchReader:
         found.promotion = group.meta.promotion
         found.key_space, found.is_followed = group.meta.key_space, group.meta.role == ROLE_FOLLOWED
         return 0
+
+    cdef int load_group(self, uint64_t id, Group *group) noexcept nogil:
+        txn_check(self.txn, NULL)
+        cdef int code = group_load(self.txn, self.environment.meta, id, group)
+        txn_check(self.txn, self.check)
+        return code
 
     cdef int _load(self) noexcept nogil:
         """Update the cached tables to this snapshot, if the catalogue has changed."""

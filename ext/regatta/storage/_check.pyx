@@ -23,7 +23,7 @@ from regatta.storage._page cimport (
     DEPTH_MAX, NODE_LARGE, PAGE_HEAD, PAGE_SIZE_MIN, Node, PageHead, Tree, child_of, value_size,
 )
 from regatta.storage._page_faults cimport (
-    NO_PAGE, TREE_FREE, TREE_MAIN, TREE_PAIRS, Key, Meta, TreeKind, file_read, large_fault,
+    NO_PAGE, TREE_FREE, TREE_MAIN, TREE_PAIRS, Key, Meta, TreeKind, file_read, file_read_ahead, large_fault,
     large_page_count, large_page_of, meta_fault, meta_read, page_fault, page_node, page_nodes,
 )
 from regatta.storage._pairs cimport Table, count_added, empty_table
@@ -35,6 +35,7 @@ from typing import NamedTuple
 from regatta.base.errors import StartError
 
 cdef enum:
+    READ_AHEAD_BYTES = 1 << 20
     FAULTS_MAX = 1000           # maximum number of faults reported
     ENTRY_KEY_SIZE = 16         # key of a log entry: group and index
     ENTRY_HEAD_SIZE = 16        # the second half is its term
@@ -290,9 +291,11 @@ cdef class PageCheck:
                           TreeKind kind) noexcept nogil:
         cdef Key key, next_key
         cdef Node node, next_node
-        cdef size_t i
+        cdef size_t i, requested = 0
         cdef size_t count = page_nodes(page)
         for i in range(count):
+            if i == requested and (depth > 1 or self.with_values):
+                requested = file_read_ahead(self.descriptor, page, self.page_size, i, READ_AHEAD_BYTES)
             if depth == 1:
                 # Check ``meta`` first: it shows whether ``data`` holds user keys or log entries.
                 page_node(page, count - 1 - i if kind == TREE_MAIN else i, &node, &key)

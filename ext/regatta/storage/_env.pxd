@@ -12,6 +12,7 @@ from regatta.storage._lmdb_h cimport (
     MDB_cursor, MDB_cursor_op, MDB_dbi, MDB_env, MDB_envinfo, MDB_stat, MDB_txn, MDB_val,
 )
 from regatta.storage._named_file cimport NamedFile
+from regatta.storage._page_cache cimport CacheCheck
 
 cdef enum:
     MAIN_DATABASE = 1           # LMDB's unnamed database, which lists the named ones
@@ -87,6 +88,8 @@ cdef int txn_commit_when(MDB_txn *txn, Ready ready, void *context) noexcept nogi
 cdef void txn_abort(MDB_txn *txn) noexcept nogil
 cdef void txn_reset(MDB_txn *txn) noexcept nogil
 cdef int txn_renew(MDB_txn *txn) noexcept nogil
+# Check the pages of a read-only transaction before they are read; NULL ends that.
+cdef void txn_check(MDB_txn *txn, CacheCheck *check) noexcept nogil
 cdef size_t txn_id(MDB_txn *txn) noexcept nogil
 cdef int stat(MDB_txn *txn, MDB_dbi dbi, MDB_stat *stat) noexcept nogil
 cdef int get(MDB_txn *txn, MDB_dbi dbi, MDB_val *key, MDB_val *value) noexcept nogil

@@ -17,6 +17,8 @@ from regatta.storage._damage cimport Damage
 from regatta.storage._lmdb_h cimport *
 from regatta.storage._named_file cimport named_file_is_in_place, named_file_note
 from regatta.storage._page cimport PageHead
+from regatta.storage._page_cache cimport Extent, check_extent
+from regatta.storage._read_ahead cimport ahead_of_delete, ahead_of_drop, ahead_of_leaf, ahead_of_value
 from regatta.storage._seal cimport page_seal
 
 from typing import NamedTuple
@@ -67,6 +69,8 @@ cdef extern from * nogil:
     extern void regatta_spares_begin(MDB_txn *, size_t);
     extern size_t regatta_fresh_bytes(MDB_env *);
     extern int regatta_commit_when(MDB_txn *, int (*)(void *), void *);
+    extern void regatta_txn_check(MDB_txn *, void *);
+    extern void regatta_cursor_path(MDB_cursor *, MDB_path *);
     """
     int regatta_leaves_drop(MDB_cursor *, MDB_val *, size_t *, size_t *, Visit, void *)
     void regatta_tree_abandon(MDB_txn *, MDB_dbi)
@@ -74,6 +78,8 @@ cdef extern from * nogil:
     void regatta_spares_begin(MDB_txn *, size_t)
     size_t regatta_fresh_bytes(MDB_env *)
     int regatta_commit_when(MDB_txn *, Ready, void *)
+    void regatta_txn_check(MDB_txn *, void *)
+    void regatta_cursor_path(MDB_cursor *, MDB_path *)
 
 cdef size_t checkpoint_bytes_max = limits.checkpoint_bytes_max
 OPEN_REMEDY = "check that the directory exists and is writable, and that its disk is not full"
@@ -104,6 +110,23 @@ cdef public int regatta_fdatasync(int fd) noexcept nogil:
 cdef public void regatta_seal_page(void *page, size_t size) noexcept nogil:
     """Store a page's checksum. LMDB calls this for each page before writing it."""
     (<PageHead *>page).pad = page_seal(<const uint8_t *>page, size)
+
+
+cdef public int regatta_before_page(void *check, const void *page, size_t size) noexcept nogil:
+    """Return whether a page is missing from the page cache."""
+    return not check_extent(<CacheCheck *>check, Extent(<const uint8_t *>page, size))
+
+
+cdef public int regatta_before_leaf(MDB_cursor *cursor, int is_forward) noexcept nogil:
+    cdef MDB_path path
+    regatta_cursor_path(cursor, &path)
+    return ahead_of_leaf(&path, is_forward != 0)
+
+
+cdef public int regatta_before_value(MDB_cursor *cursor, size_t page, size_t size) noexcept nogil:
+    cdef MDB_path path
+    regatta_cursor_path(cursor, &path)
+    return ahead_of_value(&path, page, size)
 
 
 cdef SyncStats sync_stats() noexcept nogil:
@@ -769,6 +792,9 @@ cdef void txn_reset(MDB_txn *txn) noexcept nogil:
 cdef int txn_renew(MDB_txn *txn) noexcept nogil:
     return mdb_txn_renew(txn)
 
+cdef void txn_check(MDB_txn *txn, CacheCheck *check) noexcept nogil:
+    regatta_txn_check(txn, check)
+
 cdef size_t txn_id(MDB_txn *txn) noexcept nogil:
     return mdb_txn_id(txn)
 
@@ -800,10 +826,16 @@ cdef int cursor_put(MDB_cursor *cursor, MDB_val *key, MDB_val *value, unsigned i
     return mdb_cursor_put(cursor, key, value, flags)
 
 cdef int cursor_delete(MDB_cursor *cursor) noexcept nogil:
+    cdef MDB_path path
+    regatta_cursor_path(cursor, &path)
+    ahead_of_delete(&path)
     return mdb_cursor_del(cursor, 0)
 
 cdef int leaves_drop(MDB_cursor *cursor, MDB_val *end, size_t *pairs, size_t *left, Visit visit,
                      void *context) noexcept nogil:
+    cdef MDB_path path
+    regatta_cursor_path(cursor, &path)
+    ahead_of_drop(&path, end)
     return regatta_leaves_drop(cursor, end, pairs, left, visit, context)
 
 cdef void tree_abandon(MDB_txn *txn, MDB_dbi dbi) noexcept nogil:

@@ -9,7 +9,7 @@ from regatta.base.wire._writer cimport write_varint
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND
 from regatta.storage._pairs cimport PAIRS_DAMAGED
 from regatta.storage._record cimport record_open, version_of
-from regatta.storage._scan cimport KEY_ABSENT, Query, passes, scan_begin, scan_next, work_count_pair
+from regatta.storage._scan cimport KEY_ABSENT, Query, passes, scan_begin, scan_next, scan_skip_values, work_count_pair
 from regatta.storage._undo cimport PAST_WALKING, UNDO_DAMAGED, user_key
 
 
@@ -27,6 +27,8 @@ cdef int etcd_range_step(Scan *scan, Buffer *out, uint32_t number, bint counts_a
     cdef Record record
     cdef int found, code
     for _ in range(steps):
+        if query.count_only or scan.more:
+            scan_skip_values(scan)
         found = scan_next(scan)
         if found != 0 and found != KEY_ABSENT and found != PAST_WALKING:
             return 0 if found == MDB_NOTFOUND else PAIRS_DAMAGED if found == UNDO_DAMAGED else found

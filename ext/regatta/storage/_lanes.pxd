@@ -31,6 +31,7 @@ cdef struct Lane:
     Item *first                 # NULL if it is empty
     Item *last
     int64_t credit_ns           # remainder of its time slice
+    size_t prefetched           # its first items, whose pages were requested
     Lane *next_in_list          # the next lane in its list
     Lane *bucket_next
 

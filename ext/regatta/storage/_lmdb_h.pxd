@@ -12,6 +12,15 @@ cdef extern from "lmdb.h" nogil:
     ctypedef struct MDB_val:
         size_t mv_size
         void *mv_data
+    ctypedef struct MDB_path:       # from lmdb-uncached.patch
+        const unsigned char *map
+        size_t page_size
+        size_t page_count
+        void *check
+        unsigned int depth
+        void *pages
+        unsigned short *indexes
+        unsigned int *notes
     ctypedef struct MDB_stat:
         unsigned int ms_psize
         unsigned int ms_depth

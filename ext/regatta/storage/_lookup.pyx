@@ -5,7 +5,8 @@ from regatta.storage._env cimport MAIN_DATABASE, env_info, get, stat
 from regatta.storage._lmdb_h cimport MDB_envinfo, MDB_stat
 from regatta.storage._page cimport (
     CACHE_LINE_BYTES, DEPTH_MAX, NODE_HEAD, NODE_OFFSET, PAGE_BRANCH, PAGE_HEAD, PAGE_LEAF,
-    PAGE_SIZE_MAX, PAGE_SIZE_MIN, Node, PageHead, Tree, child_of, prefetch, value_size,
+    PAGE_SIZE_MAX, PAGE_SIZE_MIN, Node, Nodes, PageHead, Tree, child_of, open_node, open_nodes, prefetch,
+    value_size,
 )
 from regatta.storage._record cimport number_read
 
@@ -23,12 +24,6 @@ cdef enum:
     LEVELS_MAX = 16             # more iterations than any page needs
     HEAD_BYTES_AHEAD = 256      # covers the page header and about 100 node offsets
     VALUE_BYTES_AHEAD = 512     # the processor prefetches longer values by itself
-
-
-cdef struct Nodes:              # the nodes of a page whose header was validated
-    const uint8_t *page
-    size_t page_size
-    size_t count
 
 
 cdef void pages_load(Pages *pages, Environment environment, MDB_txn *txn) noexcept nogil:
@@ -68,27 +63,6 @@ cdef inline const uint8_t *page_of(const Pages *pages, uint64_t number) noexcept
     if number >= pages.page_count:
         return NULL
     return pages.map + number * pages.page_size
-
-
-cdef inline bint open_page(const Pages *pages, const uint8_t *page, uint16_t kind, Nodes *nodes) noexcept nogil:
-    """Check the header of a page. Returns False if it is invalid."""
-    cdef PageHead head
-    memcpy(&head, page, sizeof(head))
-    nodes.page, nodes.page_size = page, pages.page_size
-    nodes.count = <size_t>(head.lower - PAGE_HEAD) // NODE_OFFSET
-    return head.flags == kind and PAGE_HEAD < head.lower <= pages.page_size
-
-
-cdef inline const uint8_t *open_node(const Nodes *nodes, size_t i, Node *node) noexcept nogil:
-    """Return the address of a node's key, NULL if it is not within the page."""
-    cdef uint16_t offset
-    memcpy(&offset, nodes.page + PAGE_HEAD + NODE_OFFSET * i, sizeof(offset))
-    if offset + <size_t>NODE_HEAD > nodes.page_size:
-        return NULL
-    memcpy(node, nodes.page + offset, sizeof(Node))
-    if offset + <size_t>NODE_HEAD + node.key_size > nodes.page_size:
-        return NULL
-    return nodes.page + offset + NODE_HEAD
 
 
 cdef inline bint is_after(const uint8_t *key, size_t key_size, const uint8_t *wanted, size_t wanted_size) noexcept nogil:
@@ -137,7 +111,7 @@ cdef bint find_leaf(Lookup *lookup, const Pages *pages) noexcept nogil:
     cdef Nodes nodes
     cdef Node node
     for _ in range(pages.depth - 1):
-        if page == NULL or not open_page(pages, page, PAGE_BRANCH, &nodes):
+        if page == NULL or not open_nodes(&nodes, page, pages.page_size, PAGE_BRANCH):
             return False
         lookup.first, lookup.left = 0, nodes.count
         if (not narrow(&nodes, lookup, LEVELS_MAX)
@@ -192,7 +166,7 @@ cdef void search_leaf(Lookup *lookup, const Pages *pages) noexcept nogil:
     cdef Nodes nodes
     cdef bint begun = lookup.state == LOOKUP_IN_LEAF
     lookup.state = LOOKUP_DONE
-    if not open_page(pages, lookup.leaf, PAGE_LEAF, &nodes):
+    if not open_nodes(&nodes, lookup.leaf, pages.page_size, PAGE_LEAF):
         return
     if not begun:
         lookup.first, lookup.left = 0, nodes.count

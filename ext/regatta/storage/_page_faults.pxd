@@ -29,6 +29,10 @@ cdef uint64_t NO_PAGE
 
 # Read from a file; a failed read is reported as a fault.
 cdef const char *file_read(int descriptor, uint64_t offset, void *room, size_t size) noexcept nogil
+# Have the kernel read the pages that the nodes of a valid page point to: children, or large values. It begins at
+# the node *first*, and ends after about *bytes_max*. Returns the first node that is left.
+cdef size_t file_read_ahead(int descriptor, const uint8_t *page, size_t page_size, size_t first,
+                            size_t bytes_max) noexcept nogil
 # Read the meta page *number*, 0 or 1, of a file whose pages have that size.
 cdef const char *meta_read(int descriptor, uint64_t number, size_t page_size, Meta *meta) noexcept nogil
 # Check the sizes and counts in a meta page.

@@ -4,12 +4,16 @@ from libc.string cimport memcmp, memcpy, strerror
 
 from regatta.storage._page cimport (
     NODE_HEAD, NODE_LARGE, NODE_OFFSET, NODE_TREE, PAGE_BRANCH, PAGE_HEAD, PAGE_LEAF, PAGE_META,
-    PAGE_OVERFLOW, PAGE_SIZE_MAX, PAGE_SIZE_MIN, value_size,
+    PAGE_OVERFLOW, PAGE_SIZE_MAX, PAGE_SIZE_MIN, child_of, value_size,
 )
 from regatta.storage._seal cimport NO_SEAL, page_seal
 
 cdef extern from "<unistd.h>" nogil:
     ssize_t pread(int descriptor, void *room, size_t size, long long offset)
+
+cdef extern from "<fcntl.h>" nogil:
+    enum: POSIX_FADV_WILLNEED
+    int posix_fadvise(int descriptor, long long offset, long long size, int advice)
 
 cdef enum:
     KEY_MAX = 2048
@@ -31,6 +35,28 @@ cdef const char *file_read(int descriptor, uint64_t offset, void *room, size_t s
     if count < <ssize_t>size:
         return b"is missing"
     return NULL
+
+
+cdef size_t file_read_ahead(int descriptor, const uint8_t *page, size_t page_size, size_t first,
+                            size_t bytes_max) noexcept nogil:
+    cdef bint is_branch = (<const PageHead *>page).flags == PAGE_BRANCH
+    cdef uint64_t start = 0, size = 0, total = 0, offset
+    cdef Node node
+    cdef Key key
+    while first < page_nodes(page) and total + size < bytes_max:
+        page_node(page, first, &node, &key)
+        first += 1
+        if not (is_branch or node.flags & NODE_LARGE):
+            continue
+        offset = (child_of(&node) if is_branch else large_page_of(&key)) % PAGES_MAX * page_size
+        if offset != start + size:
+            if size:
+                posix_fadvise(descriptor, start, size, POSIX_FADV_WILLNEED)
+            start, size, total = offset, 0, total + size
+        size += page_size if is_branch else (PAGE_HEAD + value_size(&node) + page_size - 1) // page_size * page_size
+    if size:
+        posix_fadvise(descriptor, start, min(size, <uint64_t>bytes_max), POSIX_FADV_WILLNEED)
+    return first
 
 
 cdef const char *meta_read(int descriptor, uint64_t number, size_t page_size, Meta *meta) noexcept nogil:

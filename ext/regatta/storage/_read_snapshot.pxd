@@ -1,11 +1,13 @@
 """Read snapshots for long reads, and the mapping of read errors to exceptions."""
 from regatta.storage._env cimport Environment
 from regatta.storage._lmdb_h cimport MDB_txn
+from regatta.storage._load_queue cimport LoadQueue
 from regatta.storage._undo cimport Era
 
 cdef class ReadSnapshot:
     """A dedicated read transaction; see the stub."""
     cdef Environment environment
+    cdef LoadQueue loader       # owns the check of *txn*; None if reads wait for the disk
     cdef MDB_txn *txn           # NULL once closed
     cdef bint cancelled         # the result of a read on another thread is no longer needed
 

@@ -1,6 +1,5 @@
 cimport cython
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
-from posix.mman cimport MADV_WILLNEED, madvise, mincore
 
 from cpython.bytes cimport PyBytes_FromStringAndSize
 
@@ -13,13 +12,14 @@ from regatta.storage._catalogue cimport (
     Group, counters_load, group_load, group_parse, members_key, role_key, table_load,
 )
 from regatta.storage._damage cimport damage_covers
-from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, error_text, get
+from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, error_text, get, txn_check
 from regatta.storage._last_backup cimport last_backup_key
 from regatta.storage._lmdb_h cimport (
-    MDB_BAD_TXN, MDB_CORRUPTED, MDB_CURSOR_FULL, MDB_GET_CURRENT, MDB_INCOMPATIBLE, MDB_INVALID,
+    MDB_BAD_TXN, MDB_CORRUPTED, MDB_CURSOR_FULL, MDB_INCOMPATIBLE, MDB_INVALID,
     MDB_LAST, MDB_NEXT, MDB_NOTFOUND, MDB_PAGE_NOTFOUND, MDB_PREV, MDB_READERS_FULL, MDB_SET_RANGE,
     MDB_cursor, MDB_val,
 )
+from regatta.storage._load_queue cimport LoadQueue
 from regatta.storage._outcomes cimport DELETED_KEYS, MARKS, SWAP, History, history_load, outcomes_between
 from regatta.storage._positions cimport SourcePosition, position_parse, positions_first
 from regatta.storage._record cimport TABLE_ID_SIZE, number_write
@@ -37,10 +37,6 @@ from typing import NamedTuple
 from regatta.base import limits
 from regatta.base.errors import DataLoss, Internal, Reason, ResourceExhausted
 from regatta.storage import eras, table_meta
-
-cdef enum:
-    READ_AHEAD_BYTES = 1 << 20  # minimum read-ahead of a long read
-    PAGE_BYTES_MAX = 1 << 16    # largest kernel page size
 
 cdef int64_t FOREVER_NS = 1 << 62
 cdef size_t slice_pairs = limits.slice_pairs_max
@@ -122,9 +118,11 @@ cdef class ReadSnapshot:
     time.
     """
 
-    def __cinit__(self, Environment environment not None):
-        self.environment = environment
+    def __cinit__(self, Environment environment not None, LoadQueue loader=None):
+        self.environment, self.loader = environment, loader
         check(environment.begin_reading(&self.txn))
+        if loader is not None:
+            txn_check(self.txn, &loader.check)
 
     def __dealloc__(self):
         self.end()
@@ -432,8 +430,6 @@ cdef class RangeScan:
     cdef Buffer page
     cdef uint32_t number
     cdef int state
-    cdef size_t reached         # address of the value after the last slice
-    cdef size_t read_ahead_at   # address at which to start the next read-ahead
 
     def __cinit__(self, ReadSnapshot snapshot not None, uint64_t table_id, query, uint32_t number,
                   uint64_t revision, bint with_leases=False):
@@ -490,23 +486,7 @@ cdef class RangeScan:
                 self.state = scan_step(&self.scan, &self.page, self.number, slice_pairs, slice_bytes)
                 if self.state != SCAN_PAUSED or now_ns() >= until_ns:
                     break
-                self._read_ahead()
         return self._page_complete() or self.snapshot.cancelled
-
-    cdef void _read_ahead(self) noexcept nogil:
-        """Ask the kernel to read ahead, as long as the records lie in the file in key order.
-
-        Otherwise each uncached page would take a separate disk read.
-        """
-        cdef MDB_val key, value
-        cdef size_t before = self.reached
-        if cursor_get(self.scan.cursor, &key, &value, MDB_GET_CURRENT) != 0:
-            return
-        self.reached = <size_t>value.mv_data
-        if before < self.reached <= before + 4 * slice_bytes and (
-                not self.read_ahead_at - READ_AHEAD_BYTES <= self.reached < self.read_ahead_at):
-            load_soon(<uint8_t *>(self.reached & ~<size_t>(PAGE_BYTES_MAX - 1)), 2 * READ_AHEAD_BYTES)
-            self.read_ahead_at = self.reached + READ_AHEAD_BYTES
 
     def take_page(self):
         """Return (encoded KeyValues, their count, whether more exist) and start the next page."""
@@ -536,13 +516,6 @@ cdef class RangeScan:
         if self.state == SCAN_FAILED:
             check(self.scan.error)
         return self.state != SCAN_PAUSED
-
-
-cdef void load_soon(uint8_t *pages, size_t size) noexcept nogil:
-    """Ask the kernel to load pages of a mapped file, unless the last of them is cached."""
-    cdef unsigned char state = 0
-    if mincore(pages + size - PAGE_BYTES_MAX, 1, &state) == 0 and not state & 1:
-        madvise(pages, size, MADV_WILLNEED)
 
 
 cdef bint tells_damage(int code) noexcept nogil:

@@ -21,6 +21,7 @@ from regatta.storage._damage cimport damage_covers
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_val
 from regatta.storage._pairs cimport PAIRS_DAMAGED, CommandStatus, Table, status_from_code
+from regatta.storage._prefetch cimport prefetch_txn
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
 from regatta.storage._record cimport (
     TABLE_ID_SIZE, USER_KEY_MAX, Record, number_read, number_write, record_open,
@@ -239,6 +240,8 @@ cdef class ReadTxn:
 
     cdef int _work(self, int64_t until_ns, bint *done) noexcept nogil:
         cdef int code
+        if self.comparisons.size == self.operations.size and self.branch == 0:
+            prefetch_txn(self.snapshot.environment, self.table.id, self.operations, False)
         while True:
             if self.branch == 0:
                 code = self._compare()

@@ -62,6 +62,7 @@ cdef struct Scan:
     MDB_val value
     size_t visits_left          # keys to visit before the page ends early
     bint started
+    bint skips_values           # *value* is not set, which saves the pages of large values
     bint pending                # the current record did not fit into the last page
     bint more                   # the limit was reached and at least one record was left over
     int64_t taken               # records over the whole scan
@@ -72,6 +73,11 @@ cdef struct Scan:
 cdef inline bint has_filter(const Query *query) noexcept nogil:
     return (query.min_mod_revision or query.max_mod_revision
             or query.min_create_revision or query.max_create_revision)
+
+
+cdef inline void scan_skip_values(Scan *scan) noexcept nogil:
+    """Note that only the keys of further records are needed. A scan of the past still reads them."""
+    scan.skips_values = scan.merge.past.revision == 0
 
 
 cdef inline bint passes(const Query *query, const Record *record) noexcept nogil:

@@ -149,10 +149,16 @@ cdef int scan_next(Scan *scan) noexcept nogil:
 
 cdef inline int next_record(Scan *scan) noexcept nogil:
     cdef bint is_first = not scan.started
+    cdef const uint8_t *before
     cdef int code
     scan.started = True
     if scan.merge.past.revision:
         return next_version(scan, is_first)
+    if scan.skips_values:
+        before = <const uint8_t *>scan.key.mv_data
+        code = move(scan, scan.cursor, is_first, &scan.key, NULL)
+        prefetch(<const void *>(3 * <size_t>scan.key.mv_data - 2 * <size_t>before))     # as in prefetch_ahead
+        return code
     code = move(scan, scan.cursor, is_first, &scan.key, &scan.value)
     if code == 0:
         prefetch_ahead(&scan.key, &scan.value)
@@ -235,6 +241,8 @@ cdef int scan_step(Scan *scan, Buffer *out, uint32_t number, size_t pairs_max, s
     cdef int code, found
     # Counting without a filter doesn't need the records.
     cdef bint open_records = not query.count_only or has_filter(query)
+    if not open_records:
+        scan_skip_values(scan)
     for _looked_at in range(pairs_max):
         if out.size - before >= bytes_max:
             return SCAN_PAUSED

@@ -23,9 +23,9 @@ from regatta.storage._page cimport (
     DEPTH_MAX, NODE_LARGE, PAGE_HEAD, Node, PageHead, Tree, child_of, value_size,
 )
 from regatta.storage._page_faults cimport (
-    NO_PAGE, TREE_FREE, TREE_MAIN, TREE_PAIRS, Key, Meta, TreeKind, file_read, free_list_fault,
-    key_compare, large_fault, large_page_of, meta_fault, meta_read, page_fault, page_node,
-    page_nodes,
+    NO_PAGE, TREE_FREE, TREE_MAIN, TREE_PAIRS, Key, Meta, TreeKind, file_read, file_read_ahead,
+    free_list_fault, key_compare, large_fault, large_page_of, meta_fault, meta_read, page_fault,
+    page_node, page_nodes,
 )
 from regatta.storage._read_snapshot cimport tells_damage
 from regatta.storage._pairs cimport Table, count_added, empty_table
@@ -263,7 +263,7 @@ cdef class Scrub:
         cdef const char *fault = self._read_page(number, depth, kind, &first, &end)
         cdef Key key, next_key, position
         cdef Node node, next_node
-        cdef size_t i, count
+        cdef size_t i, count, requested = 0
         cdef int code
         if fault != NULL:
             return self._suspect_page(number, fault, &first, &end)
@@ -278,9 +278,13 @@ cdef class Scrub:
                 if (position.size and next_key.data != NULL
                         and key_compare(&next_key, &position, kind) <= 0):
                     continue
-                code = self._walk_page(child_of(&node), depth - 1, key if i else first, next_key)
             elif position.size and key_compare(&key, &position, kind) < 0:
                 continue
+            if depth <= 2 and i >= requested:
+                requested = file_read_ahead(self.environment.descriptor, page, self.page_size, i,
+                                            max(self.bytes_left, <int64_t>1))
+            if depth > 1:
+                code = self._walk_page(child_of(&node), depth - 1, key if i else first, next_key)
             else:
                 code = self._check_entry(number, &node, &key, &next_key)
             if code != 0:

@@ -52,6 +52,7 @@ from regatta.storage._outcomes cimport (
 )
 from regatta.storage._pairs cimport CommandStatus, pairs_discard
 from regatta.storage._positions cimport positions_replace
+from regatta.storage._prefetch cimport prefetch_items
 from regatta.storage._pthread_h cimport (
     pthread_mutex_destroy, pthread_mutex_init, pthread_mutex_lock, pthread_mutex_t,
     pthread_mutex_unlock,
@@ -313,6 +314,7 @@ cdef class StateMachine(BatchWriter):
 
     cdef int write_item(self, MDB_txn *txn, const Item *item) noexcept nogil:
         cdef int code
+        prefetch_items(self.environment, &self.lanes, item, ITEM_APPLY)
         self.tables.recorder.bytes_max = load_acquire(&self.history_bytes_max)
         if self.stalled_code != 0:      # the disk is full: history must not delay a write
             self.tables.avoids_history = True

@@ -40,16 +40,16 @@ class RangeReader:
         """Return the first page, and hold its revision for the next one if that is requested."""
         request, holds = self._request, self._engine.history.holds
         if not (request.hold and request.range_end):
-            return self._short_page() or await self._long_page()
+            return await self._short_page() or await self._long_page()
         async with holds.hold(request.table):
-            page = self._short_page() or await self._long_page()
+            page = await self._short_page() or await self._long_page()
             if page.more:
                 holds.lease(request.table, page.revision)
         return page
 
     async def all_pages(self) -> AsyncGenerator[RangePage]:
         """Yield all pages at one revision. Only the last one has no `more`."""
-        page = self._short_page()
+        page = await self._short_page()
         if page is not None and page.next_key is None:
             yield page._replace(more=False)
             return
@@ -83,11 +83,14 @@ class RangeReader:
                 reason=Reason.SNAPSHOT_EXPIRED,
             ) from None
 
-    def _short_page(self) -> RangePage | None:
-        """Read a page immediately, or return None if that would block the event loop."""
-        with self._engine.snapshot() as snapshot:
+    async def _short_page(self) -> RangePage | None:
+        """Read a page on the event loop, or return None if that would block it."""
+
+        def read(snapshot: ReadSnapshot) -> RangePage | None:
             head, scan = self._scan(0, snapshot)
             return page_of(head, scan) if scan.step() else None
+
+        return await self._engine.loader.read(read, self._context.client)
 
     async def _long_page(self, visits_max: int = 0) -> RangePage:
         async with self._engine.reading(self._context.client) as reading:

@@ -39,7 +39,7 @@ from regatta.server.net import (
 from regatta.server.workers.confirm import ReadConfirmer
 from regatta.server.workers.forward import CallForwarder
 from regatta.server.workers.shared_memory import SharedMemory
-from regatta.storage import BatchReader
+from regatta.storage import BatchReader, PageLoader
 from regatta.storage._env import Environment
 from regatta.tables.kv._read import ReadHandler
 
@@ -108,8 +108,10 @@ async def serve(config: WorkerConfig, log: logging.Logger) -> int:
     rights = read_rights(config.access_filename)
     leaders = memory.leaders()
     leaders.bound_age(config.max_read_age_s)
+    loader = PageLoader(environment, memory.wait_counts(config.number))
+    loader.start(loop)
     handler = ReadHandler(
-        BatchReader(environment),
+        BatchReader(environment, loader),
         config.node_id,
         leaders,
         memory.counts(config.number),

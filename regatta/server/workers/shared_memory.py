@@ -10,13 +10,15 @@ from typing import Self
 
 from regatta.base.measure import NativeCalls
 from regatta.cluster.replica._leaders import Leaders, SharedLeaders
+from regatta.storage import DiskWaits
 from regatta.storage._damage import SHARED_WORDS, Damage
 from regatta.tables.kv._read import PATHS
 
 LEADERS_BYTES = 2 << 20  # for terms and leaders of 32,768 groups
 DAMAGE_BYTES = 8 * SHARED_WORDS
 COUNTS_BYTES = 4096  # of each process
-REST_NUMBERS_BEGIN = 128  # the counts of gRPC calls come first
+WAIT_NUMBERS_BEGIN = 120  # the counts of gRPC calls come first
+REST_NUMBERS_BEGIN = 128
 COUNTS_BEGIN = LEADERS_BYTES + DAMAGE_BYTES
 METHOD_NUMBERS = 35  # 64-bit integers in a NativeCalls
 
@@ -60,6 +62,11 @@ class SharedMemory:
         """Return the memory for the counts of a process's REST requests."""
         begin = (COUNTS_BEGIN + worker * COUNTS_BYTES) // 8
         return self._numbers[begin + REST_NUMBERS_BEGIN : begin + COUNTS_BYTES // 8]
+
+    def wait_counts(self, worker: int) -> memoryview:
+        """Return the memory for the DiskWaits of a process."""
+        begin = (COUNTS_BEGIN + worker * COUNTS_BYTES) // 8 + WAIT_NUMBERS_BEGIN
+        return self._numbers[begin : begin + len(DiskWaits._fields)]
 
     def calls(self, worker: int) -> dict[str, NativeCalls]:
         """Return the counts of the calls that a process has served, by method path."""

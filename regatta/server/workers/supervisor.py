@@ -18,6 +18,7 @@ from regatta.server.net import Acceptor, Listener
 from regatta.server.workers.child import Child
 from regatta.server.workers.process import HEARTBEAT, WorkerConfig
 from regatta.server.workers.shared_memory import SharedMemory
+from regatta.storage import DiskWaits
 
 RESTART_PAUSE_S = (0.1, 5.0)  # first and longest pause before a restart; it doubles
 EXIT_TIMEOUT_S = 2.0  # for a process to exit after the grace period for its calls
@@ -111,6 +112,11 @@ class WorkerSupervisor:
     def rest_counts(self) -> list[memoryview]:
         """Return the memory in which each process counts the REST requests that it has served."""
         return [self._memory.rest_counts(share.number) for share in self._shares]
+
+    @property
+    def disk_waits(self) -> list[DiskWaits]:
+        """Return how the reads of each process have waited for the disk."""
+        return [DiskWaits(*self._memory.wait_counts(share.number)) for share in self._shares]
 
     @property
     def counts(self) -> dict[str, int]:

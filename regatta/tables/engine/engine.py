@@ -38,7 +38,7 @@ from regatta.pb.members_pb2 import (
 )
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.regatta_pb2 import WatchRequest
-from regatta.storage import BatchReader, Position, ReadSnapshot
+from regatta.storage import BatchReader, PageLoader, Position, ReadSnapshot
 from regatta.storage._scrub import ScrubFinding
 from regatta.storage.opening import Stores
 from regatta.storage.scrubber import Scrubber
@@ -117,6 +117,7 @@ class Engine:
         self._sweeping: asyncio.Task[None] | None = None
         self.status = EngineStatus(stores, self._driver, self.tables, self.peers)
         self.snapshots = Snapshots(stores.data)
+        self.loader = PageLoader(stores.data)
         self._hash = SharedHash(self.snapshots)
         self.watches = Watches(stores.data, self.leaders, self._driver.wait_until_latest)
         self.expirer = Expirer(self._driver, stores.data, node, self._is_followed)
@@ -134,6 +135,7 @@ class Engine:
 
     def attach(self, loop: asyncio.AbstractEventLoop) -> None:
         """Accept writes on *loop*, and start the scrubber."""
+        self.loader.start(loop)
         self.tables.attach(loop)
         self._driver.attach(loop)
         self._driver.on_applied = self._on_applied
@@ -160,6 +162,7 @@ class Engine:
         await self.peers.close()
         await asyncio.to_thread(self.scrubber.close)
         await self.snapshots.close()
+        await self.loader.stop()
         is_closed = await self._driver.close()
         self.tables.close()
         return is_closed
@@ -200,7 +203,8 @@ class Engine:
     def snapshot(self) -> ReadSnapshot:
         """Return a read snapshot of the data, with every write acknowledged so far.
 
-        Finish with it before awaiting anything; use `reading` for longer reads.
+        Finish with it before awaiting anything. It may wait for the disk: read clients' keys with
+        `loader.read`, or with `reading` if they are many.
         """
         return ReadSnapshot(self.data)
 
@@ -258,7 +262,7 @@ class Engine:
 
     def read_handler(self, access: Access | None = None) -> ReadHandler:
         """Return a native read handler that enforces *access*, for use by a single thread."""
-        reader, confirm = BatchReader(self.data), self._driver.read_soon
+        reader, confirm = BatchReader(self.data, self.loader), self._driver.read_soon
         return ReadHandler(
             reader, self.node, self.leaders, None, confirm, access, self.txn_operations_max
         )
@@ -296,7 +300,7 @@ class Engine:
         """Return the parts for another native handler on the event loop's thread."""
         driver = self._driver
         return NativeParts(
-            *(BatchReader(self.data), self.leaders, driver.backlog, driver.clock),
+            *(BatchReader(self.data, self.loader), self.leaders, driver.backlog, driver.clock),
             *(driver.schedule_with_deadlines, driver.read_soon),
         )
 

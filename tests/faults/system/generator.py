@@ -56,6 +56,8 @@ FLAGS = (
     {"history.retention": "2s"},
     {"raft.compare-interval": "5s"},
 )
+# A read checks five pages or more. With the highest share, most reads end up in a thread.
+MISS_SHARES = 0, 0, 0.02, 0.1, 0.4
 # These steps often precede an operation that would otherwise have nothing to do.
 PREPARATIONS = {
     "undelete": ["drop"],
@@ -144,9 +146,8 @@ def generate(
         setup[draw.choice([name for name in CLUSTERS if name in setup])] = 3
     repeats = not pairs and seed % REPEAT_PERIOD == 0
     steps = StepChooser(draw, style, chosen, setup, backgrounds, repeats).steps(pairs)
-    setup = {
-        name: value for name, value in {"seed": seed, **setup, "release": release}.items() if value
-    }
+    setup = {"seed": seed, **setup, "misses": Random(f"{seed}").choice(MISS_SHARES), "release": release}
+    setup = {name: value for name, value in setup.items() if value}
     return with_upgrades(
         Script(setup, limits, flags, tuple(one for one in steps if one.name not in omitted))
     )

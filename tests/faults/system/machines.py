@@ -34,6 +34,7 @@ class Machines(ABC):
 
     directory: Path
     limits: Mapping[str, float]  # replace those of regatta.base.limits in all processes
+    miss_share: float  # of the pages that nodes check, so that reads are set aside
     on_sighting: Callable[[str, Sighting], None]  # gets each state of each replica, with its host
     on_crash: Callable[[str], None]  # gets each exception that a node or a command does not handle
     trace: Callable[[str], None]

@@ -87,7 +87,8 @@ class Runner:
                 line = f"{time.time() % 100_000:10.4f} {text.replace(str(directory), '.')}"
                 print(line, file=output, flush=True)
 
-        parts = directory, BASE_LIMITS | script.limits, player.on_sighting, player.on_crash, trace
+        settings = BASE_LIMITS | script.limits, script.setup.get("misses", 0)
+        parts = directory, *settings, player.on_sighting, player.on_crash, trace
         random.seed(script.setup.get("seed", 0))
         return (play_on_daemons if self.uses_daemons else play_virtually)(player, parts)
 

@@ -32,6 +32,7 @@ class Setup:
     local: str = ""  # the cluster that has LOCAL_TABLE
     kafka: str = ""  # the cluster that consumes the topic
     delayed: str = ""  # the cluster that has --replication.delay
+    misses: float = 0  # the share of cached pages that the nodes take to be missing
     release: str = ""  # what the nodes run until they are upgraded
 
 

@@ -62,6 +62,7 @@ cdef class Http1Session(Responder):
 
     cdef bint may_parse(self) noexcept
     cdef int parse(self, Slice *rest) except -1
+    cdef int end_batch(self) except -1
     cdef int parse_buffered(self) except -1
     cdef int serve(self) except -1
     cdef bint is_host_accepted(self, const Stream *stream) except -1

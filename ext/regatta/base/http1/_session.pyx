@@ -21,7 +21,7 @@ from regatta.base.http1._parser cimport (
 )
 from regatta.base.http2._budget cimport Budget, process_budget
 from regatta.base.http2._handler cimport (
-    BATCHED, ERROR, FALLBACK, PENDING, reply_begin, reply_end,
+    BATCHED, ERROR, FALLBACK, PENDING, SET_ASIDE, reply_begin, reply_end,
 )
 from regatta.base.http2._headers cimport add_pairs, list_headers
 from regatta.base.http2._stream cimport PREFIX_BYTES, stream_text
@@ -284,10 +284,14 @@ cdef class Http1Session(Responder):
                     self.requests_left -= 1
                     self.serve()
         finally:
-            self.is_running = False
-            if self.handler_asked:
-                self.handler_asked = False
-                self.handler.on_batch_end()
+            self.end_batch()
+        return 0
+
+    cdef int end_batch(self) except -1:
+        self.is_running = False
+        if self.handler_asked:
+            self.handler_asked = False
+            self.handler.on_batch_end()
         return 0
 
     cdef int parse_buffered(self) except -1:
@@ -325,6 +329,9 @@ cdef class Http1Session(Responder):
         if outcome == PENDING:
             stream.slot = reply.slot
             buffer_recycle(&stream.body)
+            return 0
+        if outcome == SET_ASIDE:
+            stream.slot = reply.slot
             return 0
         return self.send_native(reply.data, reply.size, reply.status, reply.message)
 
@@ -396,6 +403,16 @@ cdef class Http1Session(Responder):
                              const char *text) noexcept:
         self.send_native(<const uint8_t *>message, size, code, text)
         self.wake()
+
+    cdef void serve_again(self, Stream *stream) noexcept:
+        stream.slot[0] = NULL
+        stream.slot = NULL
+        self.is_running = True
+        try:
+            self.serve()
+        finally:
+            self.end_batch()
+            self.wake()
 
     cdef int send_native(self, const uint8_t *message, size_t size, int code,
                          const char *text) noexcept:

@@ -11,6 +11,7 @@ cdef enum:
     ANSWERED = 2                # the response is in Reply
     PENDING = 3                 # answer_pending of Reply.responder will send the response later
     BATCHED = 4                 # on_batched must be called at the end of the input batch
+    SET_ASIDE = 5               # as PENDING, but the request is kept for serve_again of Reply.responder
 
 cdef struct Caller:             # a client's permissions, cached by a handler; initially zero
     Buffer authorization        # the header for which they were looked up
@@ -62,6 +63,8 @@ cdef class Responder:
                              const char *text) noexcept
     # Pass a pending gRPC call to Python after all; *message* is its request. As above otherwise.
     cdef void decline_pending(self, Stream *stream, const void *message, size_t size) noexcept
+    # Pass a call that was set aside to the handler again, now or soon. As above otherwise.
+    cdef void serve_again(self, Stream *stream) noexcept
 
 cdef class NativeHandler:
     cdef double ping_interval_s_min     # for the connections of its port; 0 for the default

@@ -69,6 +69,9 @@ cdef class Responder:
     cdef void decline_pending(self, Stream *stream, const void *message, size_t size) noexcept:
         pass
 
+    cdef void serve_again(self, Stream *stream) noexcept:
+        pass
+
 
 cdef class NativeHandler:
     """A handler that declines all calls; subclasses serve some. The .pxd describes its methods."""

@@ -10,7 +10,7 @@ from regatta.base.http2._coding cimport UNPACK_TEXT_BYTES, decompression_cost
 from regatta.base.http2._flow_control cimport flow_reserve
 from regatta.base.http2._grpc cimport INTERNAL, RESOURCE_EXHAUSTED
 from regatta.base.http2._handler cimport (
-    BATCHED, ERROR, FALLBACK, PENDING, Reply, reply_begin, reply_end,
+    BATCHED, ERROR, FALLBACK, PENDING, SET_ASIDE, Reply, reply_begin, reply_end,
 )
 from regatta.base.http2._linked_list cimport link_alone, link_append, link_remove
 from regatta.base.http2._output_limit cimport output_is_full
@@ -98,6 +98,10 @@ cdef inline int finish_native(Streams streams, Stream *stream, Reply *reply,
     if outcome == PENDING:
         stream.slot = reply.slot
         streams.abandon_request(stream)
+        return 0
+    if outcome == SET_ASIDE:
+        stream.slot, stream.taken = reply.slot, 0
+        count_memory(streams, stream)
         return 0
     if not stream.grpc:
         return send_plain(streams, stream, reply.data, reply.size, reply.status, reply.message)

@@ -80,6 +80,8 @@ cdef struct Stream:
     int coding                  # of requests, from grpc-encoding
     int answer_coding           # of responses: the same if the client accepts it
     int64_t timeout_ns          # NO_TIMEOUT when the client gave none
+    int64_t set_aside_ns        # when the native handler first set the call aside, or 0
+    int wait_count              # how often it has done so
     int route, route_options    # the native handler's notes on a plain HTTP request
 
     # The request's body. Invariant: taken <= scanned <= body.size.

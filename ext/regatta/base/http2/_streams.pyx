@@ -556,6 +556,16 @@ cdef class Streams(Responder):
             decline(self, stream)
         self.wake()
 
+    cdef void serve_again(self, Stream *stream) noexcept:
+        # The next output serves all such calls in one batch, within the limits of the connection.
+        stream.slot[0] = NULL
+        stream.slot = NULL
+        link_append(&self.postponed, &stream.postponed)
+        self.output_due = True
+        if not self.is_notified:
+            self.is_notified = True
+            self.on_output()
+
     # -- streams with a source -------------------------------------------------------------------
 
     cdef void attach(self, Stream *stream, Source *source) noexcept nogil:

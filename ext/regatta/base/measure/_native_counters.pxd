@@ -18,6 +18,8 @@ cdef class NativeCalls:
 
     # Count a call of the current batch that ended with *code*.
     cdef void count(self, int code) noexcept nogil
+    # Count a call that has its own duration.
+    cdef void count_timed(self, int code, int64_t duration_ns) noexcept nogil
     # Count the beginning of a call that completes after its batch, and its end after
     # *duration_ns*.
     cdef void begin_pending(self) noexcept nogil

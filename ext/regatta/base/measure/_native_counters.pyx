@@ -34,13 +34,16 @@ cdef class NativeCalls:
         self.ended[code] += 1
         self.untimed += 1
 
+    cdef void count_timed(self, int code, int64_t duration_ns) noexcept nogil:
+        self.ended[code] += 1
+        self.times.add_ns(duration_ns, 1)
+
     cdef void begin_pending(self) noexcept nogil:
         self.kept_count += 1
 
     cdef void end_pending(self, int code, int64_t duration_ns) noexcept nogil:
         self.kept_count -= 1
-        self.ended[code] += 1
-        self.times.add_ns(duration_ns, 1)
+        self.count_timed(code, duration_ns)
 
     cdef void end_batch(self, int64_t batch_ns) noexcept nogil:
         self.batch_ns = batch_ns

@@ -21,10 +21,11 @@ from regatta.base.wire._sized cimport (
 from regatta.base.wire._status cimport status_code
 from regatta.base.wire._varint cimport varint_size, varint_write
 from regatta.cluster.replica._leaders cimport Leader, Leaders
-from regatta.storage._batch_reader cimport BatchReader
-from regatta.storage._catalogue cimport INCARNATION_SIZE, META_GROUP, Group, group_load
+from regatta.storage._batch_reader cimport BatchReader, read_begin, read_continue, read_has_missed
+from regatta.storage._catalogue cimport INCARNATION_SIZE, META_GROUP, Group
 from regatta.storage._env cimport get
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
+from regatta.storage._load_queue cimport PageWaiter
 from regatta.storage._lookup cimport (
     LOOKUP_STEPS, Lookup, lookup_advance, lookup_begin, lookup_finish,
 )
@@ -39,6 +40,7 @@ from regatta.tables.kv._permissions cimport READ, Access
 from regatta.tables.kv._request cimport (
     KeysRequest, Request, keys_decode, keys_next, request_decode, request_is_sound,
 )
+from regatta.tables.kv._set_aside cimport DiskTimeout, set_aside
 
 from regatta.base import limits
 from regatta.base.error_encoding import rejection, status_of
@@ -75,9 +77,14 @@ cdef int INTERNAL = Code.INTERNAL
 cdef int DATA_LOSS = rejection(Code.DATA_LOSS)
 cdef int NOT_CONFIRMED = rejection(Code.DEADLINE_EXCEEDED, Reason.NO_LEADER)
 cdef int TABLE_IS_MISSING = rejection(Code.NOT_FOUND, Reason.TABLE_NOT_FOUND)
+cdef int OVERLOADED = rejection(Code.RESOURCE_EXHAUSTED, Reason.OVERLOADED)
 cdef const char *DAMAGED = "a stored record is damaged"
 cdef const char *NO_LEADER = "timed out waiting for the leader to confirm the read"
 cdef int64_t timeout_ns_default = int(limits.read_timeout_s * 1e9)
+cdef const char *TOO_MANY_WAITING = "too many reads are waiting for the disk: retry later"
+cdef DiskTimeout disk_timeout = DiskTimeout(
+    timeout_ns_default, int(limits.call_s_max * 1e9), rejection(Code.DEADLINE_EXCEEDED),
+    "context deadline exceeded: the data was not in memory, and the disk did not respond in time")
 
 # One key more than a slice, to detect whether a range has more keys than the limit.
 cdef size_t call_pairs_max = limits.slice_pairs_max + 1
@@ -99,7 +106,7 @@ cdef struct KeyCall:            # a single-key read that is deferred to the end 
 
 
 @cython.final
-cdef class SessionRead:
+cdef class SessionRead(PageWaiter):
     """A linearizable single-key read that waits for the leader's confirmation; a PendingRead.
 
     It has no stream if the confirmation is only for later reads; see ReadHandler.renew.
@@ -111,7 +118,6 @@ cdef class SessionRead:
     cdef Responder responder
     cdef Stream *stream         # NULL once the response is sent or the stream is closed
     cdef readonly bytes message
-    cdef int64_t deadline_ns
 
     def __dealloc__(self):
         if self.stream != NULL:
@@ -121,8 +127,14 @@ cdef class SessionRead:
         """Read the key from a new snapshot, and send the response."""
         if self.asked_ns != 0:
             self.handler.leaders.note_current(self.group, self.asked_ns)
-        if self.stream != NULL:
-            self.handler.answer_confirmed(self)
+        self.resume()
+
+    cpdef int resume(self) except -1:
+        return 0 if self.stream == NULL else self.handler.answer_confirmed(self)
+
+    cpdef int expire(self) except -1:
+        self.end(NULL, 0, disk_timeout.status, disk_timeout.text)
+        return 0
 
     def fail(self, error):
         """Send an error."""
@@ -139,7 +151,7 @@ cdef class SessionRead:
     cdef void end(self, const uint8_t *answer, size_t size, int code, const char *text) noexcept:
         if self.stream != NULL:
             if code != 0:       # successful reads are already counted
-                self.handler.take(self.stream.grpc, False, status_code(code))
+                self.handler.take(self.stream, False, status_code(code))
             self.responder.answer_pending(self.stream, answer, size, code, text)
         self.responder = None
 
@@ -153,6 +165,8 @@ cdef class ReadHandler(NativeHandler):
     Invalid requests, and requests that exceed the read budget of a request or a batch, fall back to
     the router. *replica* and the group's leader in *leaders* fill the response header. If *leaders*
     limits staleness, reads of data that may be too old also fall back to the router.
+
+    If *view* has a loader, a read that needs uncached pages is set aside until they are loaded.
 
     A linearizable read is served immediately if this node is the only voter, since no other node
     can have acknowledged a write. Otherwise, for a single key, *confirm* is called with the group
@@ -231,18 +245,30 @@ cdef class ReadHandler(NativeHandler):
 
     cdef int on_call(self, const char *path, size_t path_size,
                      const uint8_t *message, size_t message_size, Reply *reply) except -1 nogil:
-        cdef bint iterates = path_size == ITERATE_PATH_SIZE
+        cdef bint is_checked = read_begin(self.view)
+        cdef int outcome
+        if message_size > request_bytes_max:
+            return FALLBACK
+        if path_size == TXN_PATH_SIZE:
+            outcome = self.on_txn(Slice(message, message_size), reply)
+        else:
+            outcome = self.on_range(Slice(message, message_size), path_size == ITERATE_PATH_SIZE, is_checked, reply)
+        return self.wait_for_disk(path_size, reply) if outcome == FALLBACK else outcome
+
+    cdef int wait_for_disk(self, size_t path_size, Reply *reply) except -1 nogil:
+        """Set a call aside if it has failed because of uncached pages. Otherwise return FALLBACK."""
+        if not read_has_missed(self.view):
+            return FALLBACK
+        with gil:
+            return set_aside(self.view.loader, reply, self.txns if path_size == TXN_PATH_SIZE else
+                             self.iterations if path_size == ITERATE_PATH_SIZE else self.ranges, &disk_timeout)
+
+    cdef inline int on_range(self, Slice encoded, bint iterates, bint is_checked, Reply *reply) except -1 nogil:
         cdef Request request
-        cdef Slice encoded
         cdef const Named *table = NULL
         cdef int code
         cdef uint8_t[STORED_KEY_MAX] key_bytes
         cdef MDB_val key
-        encoded.data, encoded.size = message, message_size
-        if message_size > request_bytes_max:
-            return FALLBACK
-        if path_size == TXN_PATH_SIZE:
-            return self.on_txn(encoded, reply)
         if request_decode(encoded, &request) < 0 or not request_is_sound(&request):
             return FALLBACK     # the router returns the error
         if request.needs_node:
@@ -266,11 +292,11 @@ cdef class ReadHandler(NativeHandler):
             if self.confirm is None or iterates or request.query.range_end.size or reply.timeout_ns == 0:
                 return FALLBACK
             with gil:
-                return self.answer_when_confirmed(table.id, message[:message_size], reply)
+                return self.answer_when_confirmed(table.id, encoded.data[:encoded.size], reply)
         elif self.age_ns_max != 0 and self.may_be_old(table.id, encoded):
             return FALLBACK     # the router asks the leader first
         if request.query.range_end.size == 0:
-            if self.add_to_batch(table, &request, iterates, reply):
+            if not is_checked and self.add_to_batch(table, &request, iterates, reply):
                 return BATCHED
             stored_key(key_bytes, table.table_id, request.query.key, &key)
             return self.answer_key(table, &request.query, request.revision, &key, iterates, reply)
@@ -281,7 +307,7 @@ cdef class ReadHandler(NativeHandler):
         cdef Group found
         cdef int code = self.view.renew()
         if code == 0:
-            code = group_load(self.view.txn, self.view.environment.meta, group, &found)
+            code = self.view.load_group(group, &found)
         if code == 0:
             memcpy(incarnation, found.incarnation, INCARNATION_SIZE)
         if not was_live:
@@ -315,11 +341,10 @@ cdef class ReadHandler(NativeHandler):
                 or self.age_ns_max != 0 and not self.is_current(table.id)):
             return FALLBACK
         self.budget.pairs_left -= request.count
-        if self.write_reads(table, message, reply) < 0:
+        if self.write_reads(table, message, reply) < 0 or read_has_missed(self.view):
             reply_shrink(reply)
             return FALLBACK
-        self.txns.begin_pending()
-        self.txns.end_pending(OK, clock_ns() - begun_ns)
+        self.txns.count_timed(OK, clock_ns() - (reply.stream.set_aside_ns or begun_ns))
         return ANSWERED
 
     cdef int write_reads(self, const Named *table, Slice rest, Reply *reply) noexcept nogil:
@@ -338,6 +363,8 @@ cdef class ReadHandler(NativeHandler):
         while keys_next(&rest, &query):
             stored_key(key_bytes, table.table_id, query.key, &key)
             code = get(self.view.txn, self.view.environment.data, &key, &value)
+            if read_has_missed(self.view):
+                continue        # to find the missing pages of all keys at once
             if code != MDB_NOTFOUND and (code != 0 or not self.charge(value.mv_size, reply)
                                          or record_open(&key, &value, &record) < 0):
                 return -1
@@ -399,8 +426,9 @@ cdef class ReadHandler(NativeHandler):
         cdef int code, state = FALLBACK
         encoded.data, encoded.size = <uint8_t *>PyBytes_AS_STRING(read.message), len(read.message)
         memset(&reply, 0, sizeof(reply))
-        reply.is_grpc = read.stream.grpc
+        reply.stream = read.stream
         request_decode(encoded, &request)
+        read_begin(self.view)
         if self.view.renew() == 0:
             code = self.view.find_with_revisions(request.table.data, request.table.size, &table)
             if code == MDB_NOTFOUND:
@@ -408,9 +436,15 @@ cdef class ReadHandler(NativeHandler):
             elif code == 0:
                 stored_key(key_bytes, table.table_id, request.query.key, &key)
                 state = self.answer_key(table, &request.query, 0, &key, False, &reply)
-        if state != ANSWERED:
-            reply.status, reply.message = DATA_LOSS, DAMAGED
-        read.end(reply.data, reply.size, reply.status, reply.message)
+        if state == ANSWERED:
+            read.end(reply.data, reply.size, reply.status, reply.message)
+        elif not read_has_missed(self.view):
+            read.end(NULL, 0, DATA_LOSS, DAMAGED)
+        elif self.view.loader.add(read, <size_t><void *>read.responder, read.stream.wait_count == 0):
+            read.stream.set_aside_ns = read.stream.set_aside_ns or clock_ns()
+            read.stream.wait_count += 1
+        else:
+            read.end(NULL, 0, OVERLOADED, TOO_MANY_WAITING)
         self.view.release()     # only now, for find_incarnation
         if reply.data != NULL:
             free(reply.data - PREFIX_BYTES)
@@ -441,20 +475,21 @@ cdef class ReadHandler(NativeHandler):
 
     cdef int refuse(self, Reply *reply, bint iterates, int code, const char *text) noexcept nogil:
         reply.status, reply.message = code, text
-        return self.take(reply.is_grpc, iterates, status_code(code))
+        return self.take(reply.stream, iterates, status_code(code))
 
-    cdef int take(self, bint is_grpc, bint iterates, int code) noexcept nogil:
-        if not is_grpc:
+    cdef int take(self, const Stream *stream, bint iterates, int code) noexcept nogil:
+        cdef void *calls = <void *>self.iterations if iterates else <void *>self.ranges
+        if not stream.grpc:
             return ANSWERED     # REST requests have their own metrics
-        if iterates:
-            self.iterations.count(code)
+        if stream.set_aside_ns:
+            (<NativeCalls>calls).count_timed(code, clock_ns() - stream.set_aside_ns)
         else:
-            self.ranges.count(code)
+            (<NativeCalls>calls).count(code)
         return ANSWERED
 
     cdef int reserve(self, Reply *reply, bint iterates, size_t size) except -1 nogil:
         if reply_reserve(reply, size) < 0:
-            self.take(reply.is_grpc, iterates, INTERNAL)
+            self.take(reply.stream, iterates, INTERNAL)
             with gil:
                 raise MemoryError
         return 0
@@ -488,16 +523,22 @@ cdef class ReadHandler(NativeHandler):
         cdef size_t i = batch_index - self.batches * BATCHED_MAX
         cdef KeyCall *call
         cdef MDB_val key
+        cdef int outcome
         if i >= self.batched_count:
             return FALLBACK     # its batch has ended, and the snapshot is closed
         call = &self.batched[i]
         # The last lookups of the batch are not finished.
         self.advance(min(i + LOOKUP_STEPS, self.batched_count))
         key.mv_data, key.mv_size = call.key, call.lookup.key_size
+        read_continue(self.view)
         if lookup_finish(&call.lookup, &self.view.pages):
-            return self.answer_found(call.table, &call.query, call.revision, &key, call.lookup.value,
-                                     call.iterates, reply)
-        return self.answer_key(call.table, &call.query, call.revision, &key, call.iterates, reply)
+            outcome = self.answer_found(call.table, &call.query, call.revision, &key, call.lookup.value,
+                                        call.iterates, reply)
+        else:
+            outcome = self.answer_key(call.table, &call.query, call.revision, &key, call.iterates, reply)
+        if outcome != FALLBACK:
+            return outcome
+        return self.wait_for_disk(ITERATE_PATH_SIZE if call.iterates else RANGE_PATH_SIZE, reply)
 
     cdef int answer_key(self, const Named *table, const Query *query, uint64_t revision, MDB_val *key,
                         bint iterates, Reply *reply) except -1 nogil:
@@ -530,7 +571,8 @@ cdef class ReadHandler(NativeHandler):
         """Respond to a single-key read. *value* is the current record, with NULL data for none."""
         cdef Record record
         cdef uint8_t *at
-        if 0 < revision < table.changed and self.find_version(table, revision, key, &value) != 0:
+        if 0 < revision < table.changed and (self.find_version(table, revision, key, &value) != 0
+                                             or read_has_missed(self.view)):
             return FALLBACK
         cdef bint found = value.mv_data != NULL
         record.tail.data, record.tail.size = NULL, 0
@@ -546,7 +588,7 @@ cdef class ReadHandler(NativeHandler):
         if found:
             at = write_key(at, query, &record, KVS, COUNT)
         reply.size = far_number_write(at, REVISION, revision or table.revision) - reply.data
-        return self.take(reply.is_grpc, iterates, OK)
+        return self.take(reply.stream, iterates, OK)
 
     cdef int answer_range(self, const Named *table, const Query *query, uint64_t revision,
                           bint iterates, Reply *reply) except -1 nogil:
@@ -561,7 +603,7 @@ cdef class ReadHandler(NativeHandler):
         scan_look_back(&scan, &past)
         self.reserve(reply, iterates, HEADER_SIZE_MAX + FIXED_SIZE)
         reply.size = self.write_header(reply.data, table.id)
-        if self.scan_whole(&scan, reply) < 0:
+        if self.scan_whole(&scan, reply) < 0 or read_has_missed(self.view):
             reply_shrink(reply)
             return FALLBACK
         self.reserve(reply, iterates, reply.size + FIXED_SIZE)
@@ -570,7 +612,7 @@ cdef class ReadHandler(NativeHandler):
         at = number_write(at, MORE, scan.more and not iterates)
         at = number_write(at, COUNT, scan.count)
         reply.size = far_number_write(at, REVISION, revision or table.revision) - reply.data
-        return self.take(reply.is_grpc, iterates, OK)
+        return self.take(reply.stream, iterates, OK)
 
     cdef int scan_whole(self, Scan *scan, Reply *reply) noexcept nogil:
         """Append all key-value pairs of a range. Returns -1 if the range exceeds the limits."""

@@ -124,10 +124,14 @@ def instrument_node(reporter: Reporter) -> None:
     threads.StateMachine, threads.StorageThreads.close = watcher.state_machine, close
 
 
-def main(parent: str, descriptor: str, new_limits: str, *arguments: str) -> None:
+def main(parent: str, descriptor: str, new_limits: str, misses: str, *arguments: str) -> None:
     die_with_parent(int(parent))
     faulthandler.register(DUMP_STACKS, chain=True)
     vars(limits).update(json.loads(new_limits))  # before the compiled modules read them
+    with suppress(ImportError):  # releases lack it
+        from regatta.storage._page_cache import simulate_misses
+
+        simulate_misses(float(misses), os.getpid())
     reporter = Reporter(socket.socket(fileno=int(descriptor)))
     reporter.channel.set_inheritable(False)
     sys.excepthook = lambda _kind, error, _trace: reporter.crash(error)

@@ -51,6 +51,7 @@ class Process:
         self._outputs = os.memfd_create("output"), os.memfd_create("errors")
         self._channel, far = socket.socketpair(type=socket.SOCK_SEQPACKET)
         settings = str(os.getpid()), str(far.fileno()), json.dumps(machines.limits)
+        settings += (str(machines.miss_share),)
         with far:
             self._child = subprocess.Popen(
                 [*interpreter(release), "-c", PROGRAM, *settings, *arguments],

@@ -1,6 +1,6 @@
-"""Does the work of a node's log thread and data thread, after random delays.
+"""Does the work of a node's log thread, data thread and page loader, after random delays.
 
-The files are real. What the two threads had not written when a node is killed is lost.
+The files are real. What the threads had not written when a node is killed is lost.
 """
 
 import os
@@ -14,12 +14,14 @@ from collections.abc import Callable
 from types import SimpleNamespace
 
 from regatta.cluster.replica import driver
+from regatta.storage import PageLoader
 from regatta.storage.threads import StorageThreads
 from tests.faults.system.observer import Observer
 from tests.faults.system.states import Sighting
 from tests.faults.system.virtual.scheduler import Process, Scheduler, latency_s
 
 WRITE_S = 0.0003
+READ_S = 0.001
 LOG_LATE_S_MAX = 0.05  # from the journal to LMDB
 
 
@@ -128,5 +130,16 @@ def install(scheduler: Scheduler, report: Callable[[Sighting], None]) -> None:
         disk = Disk(process, storage, observer, writers[process.host.rstrip(string.digits)])
         storage.close = lambda: process.run_in_executor(None, disk.close)
 
+    def flush_later(loader: PageLoader) -> None:
+        process = scheduler.current
+
+        def load() -> None:
+            loader.flush()
+            while loader.load_some():
+                run_readers(process)
+
+        process.call_later(latency_s(READ_S), load)
+
     os.eventfd_write, StorageThreads.start = wake, start
+    PageLoader.start_threads, PageLoader.flush_soon = lambda _: None, flush_later
     driver.select = SimpleNamespace(poll=StartupPoll, POLLIN=select.POLLIN)

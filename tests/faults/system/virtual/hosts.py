@@ -16,6 +16,7 @@ from regatta.config import FLAGS
 from regatta.server.net import listener
 from regatta.server.node import serve
 from regatta.storage import _env
+from regatta.storage._page_cache import simulate_misses
 from tests.faults.system.machines import CLIENTS, Exit, Machines, Port, Route
 from tests.faults.system.observer import observe_recoveries
 from tests.faults.system.states import Sighting
@@ -72,6 +73,7 @@ class VirtualMachines(Machines):
         channels.install(self.trace)
         ordered_sets.install()
         disks.install(scheduler, self._report)
+        simulate_misses(self.miss_share)
         observe_recoveries(self._report)
         _env.MAP_BYTES = 1 << 30  # killed nodes keep their address space
         listener.Acceptor = acceptor
