@@ -16,6 +16,10 @@ bench-history: $(DEV) ## measure the cost of history, of reading the past and of
 bench-etcd: $(DEV) ## compare the etcd API with etcd
 	.venv/bin/python -m bench.etcd $(ARGS)
 
+# Needs fio, h2load, Java and Maven. ARGS="--before=DIRECTORY --go-regatta=PROGRAM" adds comparisons.
+bench-isolation: $(DEV) ## measure reads of uncached data, and reads while the node is busy
+	.venv/bin/python -m bench.isolation $(ARGS)
+
 bench-kafka: $(DEV) ## measure how fast tables catch up with raw and decoded topics; needs Java and Maven, 25 minutes
 	.venv/bin/python -m bench.kafka.compare $(ARGS)
 	.venv/bin/python -m bench.kafka.decoded $(ARGS)
