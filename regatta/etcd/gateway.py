@@ -17,10 +17,11 @@ from regatta.base.errors import (
     Unimplemented,
 )
 from regatta.base.http2 import Call
+from regatta.base.wire._json import etcd_pairs_encode
 from regatta.etcd import errors
 from regatta.etcd.duplex import Duplex, messages_in
 from regatta.etcd.exchanges import EtcdExchange
-from regatta.etcd.json_form import dumped, parse_requests, printed
+from regatta.etcd.json_form import KVS, dumped, parse_requests, printed, printed_range
 from regatta.etcd.methods import Gate, check_size
 from regatta.etcd.pb.rpc_pb2 import RangeResponse
 from regatta.etcd.ranges import LongResponse
@@ -184,9 +185,7 @@ class GatewayExchange(EtcdExchange):
                 method.handler(method.decode(b"".join(requests)), caller), self._send_line
             )
         else:
-            await self._send(
-                method, await method.handler(method.decode(b"".join(requests)), caller)
-            )
+            await self._send(await method.handler(method.decode(b"".join(requests)), caller))
             return
         if self._lines.has_begun:
             self.call.end_response()
@@ -197,14 +196,15 @@ class GatewayExchange(EtcdExchange):
         assert self._lines is not None
         self._lines.send_line(b'{"result":%b}' % printed(response))
 
-    async def _send(self, method: Method, response: Message | bytes | LongResponse) -> None:
+    async def _send(self, response: Message | bytes | LongResponse) -> None:
         if isinstance(response, LongResponse):
             await self._send_long(response)
             return
-        message = (
-            method.response_class.FromString(response) if isinstance(response, bytes) else response
-        )
-        self._respond(200, await sized(message.ByteSize(), lambda: printed(message)))
+        if isinstance(response, bytes):
+            body = await sized(len(response), lambda: printed_range(response))
+        else:
+            body = await sized(response.ByteSize(), lambda: printed(response))
+        self._respond(200, body)
 
     async def _send_long(self, response: LongResponse) -> None:
         head, tail = (
@@ -216,8 +216,8 @@ class GatewayExchange(EtcdExchange):
         async def send_page(page: bytes) -> None:
             nonlocal separator
             if page:
-                whole = await asyncio.to_thread(printed, RangeResponse.FromString(page))
-                self.call.send_data(separator + whole[len(b'{"kvs":[') : -2], encoded=False)
+                pairs = await asyncio.to_thread(etcd_pairs_encode, separator, page, KVS, b"")
+                self.call.send_data(pairs, encoded=False)
                 separator = b","
 
         await self.send_each(response.pages(), send_page)

@@ -12,8 +12,11 @@ from google.protobuf.message import Message
 
 from regatta.base import limits
 from regatta.base.errors import InvalidArgument
+from regatta.base.wire._json import etcd_pairs_encode, has_field, without_field
 from regatta.etcd import errors
+from regatta.etcd.pb.rpc_pb2 import RangeResponse
 
+KVS = RangeResponse.KVS_FIELD_NUMBER
 INTEGER = re.compile(r"-?[0-9]{1,20}")
 SPACE = re.compile(r"[ \t\r\n]*")
 URL_SAFE = str.maketrans("-_", "+/", "\r\n")
@@ -106,6 +109,16 @@ def _expected(field: Any) -> str:
 def printed(message: Message) -> bytes:
     """Return a message as JSON, without the fields that are 0, false or empty."""
     return dumped(_object_of(message))
+
+
+def printed_range(encoded: bytes) -> bytes:
+    """Return an encoded RangeResponse as JSON. Its keys are converted without the GIL."""
+    response = RangeResponse.FromString(without_field(encoded, KVS))
+    if not has_field(encoded, KVS):
+        return printed(response)
+    response.kvs.add()
+    head, _, tail = printed(response).partition(b"[{}]")
+    return etcd_pairs_encode(head + b"[", encoded, KVS, b"]" + tail)
 
 
 def dumped(value: Any) -> bytes:

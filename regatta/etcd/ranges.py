@@ -1,24 +1,25 @@
 """Reads ranges of any size. A response is complete, or an error."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Iterable
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from copy import copy
-from operator import attrgetter
+from functools import partial
 from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import ResourceExhausted
 from regatta.base.wire._json import last_field
 from regatta.etcd._reads import EtcdScan
+from regatta.etcd._sorting import sort_pairs
 from regatta.etcd.callers import Caller
 from regatta.etcd.key_space import KeySpace, check_revision
 from regatta.etcd.pb.kv_pb2 import KeyValue
 from regatta.etcd.pb.rpc_pb2 import RangeRequest, RangeResponse
+from regatta.server.api.responses import joined
 from regatta.tables.engine import ReadSnapshot
 
-SORTED_FIELDS = "key", "version", "create_revision", "mod_revision", "value"  # by sort target
-object_bytes = 200  # the memory of a KeyValue as a Python object, besides its encoded size
+pair_bytes = 200  # the memory of a key while it is sorted or parsed, besides its encoded size
 
 TOO_MUCH_TO_HOLD = (
     "the keys that are sorted, or read at an earlier revision in a transaction, exceed "
@@ -112,9 +113,15 @@ class RangeRead:
         """Return the encoded fields of the response before the keys, once a page is read."""
         return RangeResponse(header=self._space.header(self.changed)).SerializeToString()
 
-    def tail(self) -> bytes:
+    def tail(self, *, more: bool = False) -> bytes:
         """Return the encoded fields after the keys, once all pages are read."""
-        return RangeResponse(more=self._position.more, count=self._count).SerializeToString()
+        more = more or self._position.more
+        return RangeResponse(more=more, count=self._count).SerializeToString()
+
+    @property
+    def taken(self) -> int:
+        """The number of keys in the pages so far."""
+        return self._position.taken
 
     @property
     def _count(self) -> int:
@@ -164,7 +171,7 @@ class Ranges:
         """Return the response to a request."""
         if needs_sorting(request):
             async with caller.reserve(limits.etcd_held_bytes_max):
-                return (await self.whole(request, caller)).SerializeToString()
+                return await self._whole(request, caller)
         read, size, last_page = self.read(request, caller), 0, b""
         kept: list[bytes] = []
         async with caller.reserve(limits.page_bytes_max), aclosing(read.pages()) as pages:
@@ -176,31 +183,33 @@ class Ranges:
         read.remember_rest(last_page)
         if size > limits.page_bytes_max:
             return LongResponse(read.head(), read.pages, size, read.tail())
-        return b"".join([read.head(), *kept, read.tail()])
+        return await joined(read.head(), *kept, read.tail())
 
     async def whole(self, request: RangeRequest, caller: Caller) -> RangeResponse:
         """Return the response as a message. Raises ResourceExhausted if it is too large."""
+        return RangeResponse.FromString(await self._whole(request, caller))
+
+    async def _whole(self, request: RangeRequest, caller: Caller) -> bytes:
         read, size = self.read(unsorted(request), caller), 0
-        kept: list[KeyValue] = []
-        count = 0  # of the keys that pass the filters
+        kept: list[bytes] = []
+        dropped = 0  # keys that are known to be beyond the limit
         async with aclosing(read.pages()) as pages:
             async for page in pages:
-                found = RangeResponse.FromString(page).kvs
-                count, size = count + len(found), size + len(page) + object_bytes * len(found)
-                if len(found) <= limits.slice_pairs_max:
-                    kept.extend(found)
-                else:
-                    await asyncio.to_thread(kept.extend, found)
-                if size > limits.etcd_held_bytes_max and 0 < request.limit < len(kept):
-                    kept, size = await asyncio.to_thread(first_of, kept, request)
-                if size > limits.etcd_held_bytes_max:
+                kept.append(page)
+                size += len(page)
+                held = read.taken - dropped
+                if 0 < request.limit < held and (
+                    size + pair_bytes * held > limits.etcd_held_bytes_max
+                    or (size > limits.page_bytes_max and held > 2 * request.limit)
+                ):
+                    kept = [await asyncio.to_thread(first_of, kept, request, keys_only=False)]
+                    size, dropped = len(kept[0]), read.taken - request.limit
+                if size + pair_bytes * (read.taken - dropped) > limits.etcd_held_bytes_max:
                     raise ResourceExhausted(TOO_MUCH_TO_HOLD)
-        response = RangeResponse.FromString(read.head() + read.tail())
-        if len(kept) <= limits.slice_pairs_max:
-            fill_sorted(response, kept, request, count)
-        else:
-            await asyncio.to_thread(fill_sorted, response, kept, request, count)
-        return response
+        if needs_sorting(request):
+            first = partial(first_of, kept, request, keys_only=request.keys_only)
+            kept = [first() if size <= limits.slice_bytes_max else await asyncio.to_thread(first)]
+        return await joined(read.head(), *kept, read.tail(more=0 < request.limit < read.taken))
 
 
 def has_filters(request: RangeRequest) -> bool:
@@ -232,27 +241,15 @@ def unsorted(request: RangeRequest) -> RangeRequest:
     return plain
 
 
-def in_order(kvs: Iterable[KeyValue], request: RangeRequest) -> list[KeyValue]:
-    """Return the first keys in the order of a request. Equal ones keep their order."""
-    by = attrgetter(SORTED_FIELDS[request.sort_target])
-    ordered = sorted(kvs, key=by, reverse=request.sort_order == RangeRequest.DESCEND)
-    return ordered[: request.limit] if request.limit > 0 else ordered
+def first_of(pages: list[bytes], request: RangeRequest, *, keys_only: bool) -> bytes:
+    """Return the encoded keys within a request's limit, in its order."""
+    is_descending = request.sort_order == RangeRequest.DESCEND
+    return sort_pairs(pages, request.sort_target, is_descending, max(request.limit, 0), keys_only)
 
 
-def first_of(kvs: list[KeyValue], request: RangeRequest) -> tuple[list[KeyValue], int]:
-    """Return copies of the keys within the limit, which frees their pages, and their memory."""
-    kept = [copy(one) for one in in_order(kvs, request)]
-    return kept, sum(one.ByteSize() + object_bytes for one in kept)
-
-
-def fill_sorted(
-    response: RangeResponse, kvs: Iterable[KeyValue], request: RangeRequest, count: int
-) -> None:
-    """Replace the keys of a response with the first *kvs*; *count* keys passed the filters."""
-    ordered = RangeResponse(kvs=in_order(kvs, request))
-    if request.keys_only:
-        for one in ordered.kvs:
-            one.ClearField("value")
+def sort_response(response: RangeResponse, request: RangeRequest) -> None:
+    """Sort and limit the keys of a response, which has all that have passed the filters."""
+    response.more = response.more or 0 < request.limit < len(response.kvs)
+    pairs = first_of([response.SerializeToString()], request, keys_only=request.keys_only)
     del response.kvs[:]
-    response.MergeFrom(ordered)
-    response.more = response.more or 0 < request.limit < count
+    response.MergeFromString(pairs)

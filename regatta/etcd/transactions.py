@@ -29,7 +29,7 @@ from regatta.etcd.pb.rpc_pb2 import (
     TxnRequest,
     TxnResponse,
 )
-from regatta.etcd.ranges import TOO_MUCH_TO_HOLD, Ranges, fill_sorted, needs_sorting, unsorted
+from regatta.etcd.ranges import TOO_MUCH_TO_HOLD, Ranges, needs_sorting, sort_response, unsorted
 from regatta.etcd.validation import NOTHING, check_request, make_storable, parts_of, request_of
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.tables.engine import ReadSnapshot
@@ -216,7 +216,7 @@ def complete(
         if operation.HasField("response_txn"):
             complete(operation.response_txn, place, to_sort, earlier)
         elif place in to_sort:
-            fill_sorted(read, read.kvs, to_sort[place], len(read.kvs))
+            sort_response(read, to_sort[place])
         elif place in earlier:
             earlier[place].ClearField("header")
             read.MergeFrom(earlier[place])

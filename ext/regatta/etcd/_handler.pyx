@@ -39,6 +39,7 @@ from regatta.storage._names cimport Named, is_in_era
 from regatta.storage._scan cimport Scan, Work, scan_end, scan_look_back
 from regatta.storage._undo cimport Past
 from regatta.tables.kv._permissions cimport Access, Rights
+from regatta.tables.kv._read_cost cimport read_cost
 from regatta.tables.kv._set_aside cimport DiskTimeout, set_aside
 from regatta.tables.kv._work cimport WORK_SINGLE_US
 
@@ -284,9 +285,13 @@ cdef class EtcdHandler(NativeHandler):
     cdef int on_call(self, const char *path, size_t path_size,
                      const uint8_t *message, size_t message_size, Reply *reply) except -1 nogil:
         cdef int type = type_of(path, path_size)
+        cdef uint64_t pairs_before = self.budget.pairs_left
         read_begin(self.view)
         cdef int outcome = self.serve_call(type, Slice(message, message_size), reply)
-        if outcome != FALLBACK or type != ETCD_RANGE or not read_has_missed(self.view):
+        if type != ETCD_RANGE:
+            return outcome
+        reply.cost = read_cost(self.view, pairs_before - self.budget.pairs_left, reply.size)
+        if outcome != FALLBACK or not read_has_missed(self.view):
             return outcome
         with gil:
             return set_aside(self.view.loader, reply, self.ranges, &disk_timeout)

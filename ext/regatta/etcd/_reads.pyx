@@ -5,6 +5,7 @@ from libc.stdint cimport int64_t, uint8_t, uint64_t
 
 from regatta.base.measure._histogram cimport now_ns
 from regatta.base.wire._buffer cimport Buffer, buffer_free
+from regatta.base.wire._bytes cimport bytes_of
 from regatta.base.wire._etcd cimport ETCD_RANGE, EtcdOperation, etcd_request_decode
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._catalogue cimport CATALOGUE_DAMAGED
@@ -32,10 +33,6 @@ cdef inline Slice slice_of(bytes content) noexcept:
     return Slice(<const uint8_t *><char *>content, len(content))
 
 
-cdef inline bytes content_of(const Buffer *buffer):
-    return buffer.data[:buffer.size] if buffer.size else b""
-
-
 cdef int check_read(int code) except -1:
     if code == ENOMEM:
         raise MemoryError
@@ -50,6 +47,7 @@ cdef class EtcdScan:
     cdef tuple texts            # own the bytes of the query
     cdef Scan scan
     cdef Buffer page
+    cdef bytes encoded          # the page, once it is complete
     cdef bint counts_all
     cdef bint is_last
     cdef size_t steps
@@ -85,7 +83,10 @@ cdef class EtcdScan:
                 code = self._step()
         self.is_last = code != RANGE_PAUSED or self.scan.query.range_end.size == 0 and self.scan.count > 0
         check_read(0 if code == RANGE_PAUSED else code)
-        return self.is_last or self._is_full() or self.snapshot.cancelled
+        if not (self.is_last or self._is_full() or self.snapshot.cancelled):
+            return False
+        self.encoded = bytes_of(&self.page)
+        return True
 
     cdef inline int _step(self) noexcept nogil:
         self.steps += slice_steps
@@ -101,7 +102,7 @@ cdef class EtcdScan:
         if not self.is_last:
             last = user_key(&self.scan.key)
             key = last.data[:last.size] + b"\0"
-        return content_of(&self.page), (key, self.scan.count, self.scan.taken, <bint>self.scan.more)
+        return self.encoded, (key, self.scan.count, self.scan.taken, <bint>self.scan.more)
 
 
 @cython.final
@@ -140,4 +141,4 @@ cdef class EtcdReadTxn:
     def result(self):
         if self.status.code != 0:
             raise native_error(self.status.code, self.status.text)
-        return content_of(&self.response)
+        return bytes_of(&self.response)

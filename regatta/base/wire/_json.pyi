@@ -46,6 +46,9 @@ def changes_encode(
 ) -> bytes:
     """Like pairs_encode, for a field of Change messages."""
 
+def etcd_pairs_encode(head: bytes, message: bytes, number: int, tail: bytes) -> bytes:
+    """Like pairs_encode, for the KeyValues of etcd's API, as its gateway prints them."""
+
 def pairs_encode_lines(message: bytes, number: int, as_text: bool, defaults: bool) -> bytes:
     """Return the key-value pairs in the field *number* as JSON Lines; see pairs_encode."""
 

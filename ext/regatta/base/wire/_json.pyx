@@ -29,8 +29,13 @@ cdef enum:
     REVISION = 4
     EXPIRED = 5
     PREVIOUS = 6
+    # Field numbers of etcd's KeyValue.
+    ETCD_VALUE = 5
+    ETCD_LEASE = 6
 
 cdef const char *LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
+cdef const char *ETCD_NAMES[7]
+ETCD_NAMES[:] = ["", '"key', '"create_revision":"', '"mod_revision":"', '"version":"', '"value', '"lease":"']
 cdef uint8_t[256] DIGITS
 cdef uint8_t[256] ESCAPES       # for each byte, the letter of its JSON escape sequence
 
@@ -228,9 +233,15 @@ cdef struct Change:
     Pair previous
 
 
+cdef enum ItemKind:
+    OF_PAIRS
+    OF_CHANGES
+    OF_ETCD_PAIRS
+
+
 cdef struct Output:
     uint8_t *at                 # the end of the output
-    bint of_changes             # the list holds Changes, not KeyValues
+    ItemKind kind               # of the list's items
     bint as_lines               # end each item with a line break, instead of separating by commas
     bint counts                 # dry run: only advance *at*
     bint as_text                # write valid text as a string, not as base64
@@ -291,7 +302,7 @@ def last_field(bytes message not None, uint32_t number):
 cdef int append_pairs(Buffer *buffer, Slice message, uint32_t number, bint as_text,
                       bint defaults) noexcept nogil:
     cdef Output out
-    out.as_text, out.defaults, out.of_changes, out.as_lines = as_text, defaults, False, False
+    out.as_text, out.defaults, out.kind, out.as_lines = as_text, defaults, OF_PAIRS, False
     if buffer_reserve(buffer, list_size(&out, message, number) + 1) < 0:
         return -1
     out.at = buffer.data + buffer.size
@@ -302,27 +313,31 @@ cdef int append_pairs(Buffer *buffer, Slice message, uint32_t number, bint as_te
 
 def pairs_encode(bytes head not None, bytes message not None, uint32_t number, bytes tail not None,
                  bint as_text=False, bint defaults=False):
-    return list_encode(head, message, number, tail, as_text, defaults, False, False)
+    return list_encode(head, message, number, tail, as_text, defaults, OF_PAIRS, False)
 
 
 def changes_encode(bytes head not None, bytes message not None, uint32_t number,
                    bytes tail not None, bint as_text=False, bint defaults=False):
-    return list_encode(head, message, number, tail, as_text, defaults, True, False)
+    return list_encode(head, message, number, tail, as_text, defaults, OF_CHANGES, False)
+
+
+def etcd_pairs_encode(bytes head not None, bytes message not None, uint32_t number, bytes tail not None):
+    return list_encode(head, message, number, tail, False, False, OF_ETCD_PAIRS, False)
 
 
 def pairs_encode_lines(bytes message not None, uint32_t number, bint as_text, bint defaults):
-    return list_encode(b"", message, number, b"", as_text, defaults, False, True)
+    return list_encode(b"", message, number, b"", as_text, defaults, OF_PAIRS, True)
 
 
 cdef bytes list_encode(bytes head, bytes message, uint32_t number, bytes tail, bint as_text,
-                       bint defaults, bint of_changes, bint as_lines):
+                       bint defaults, ItemKind kind, bint as_lines):
     cdef Slice whole
     cdef Py_ssize_t head_size = PyBytes_GET_SIZE(head), tail_size = PyBytes_GET_SIZE(tail)
     cdef Output out
     cdef size_t size
     cdef bytes found
     whole.data, whole.size = <const uint8_t *>PyBytes_AS_STRING(message), PyBytes_GET_SIZE(message)
-    out.as_text, out.defaults, out.of_changes, out.as_lines = as_text, defaults, of_changes, as_lines
+    out.as_text, out.defaults, out.kind, out.as_lines = as_text, defaults, kind, as_lines
     with nogil:
         size = list_size(&out, whole, number)
     found = PyBytes_FromStringAndSize(NULL, head_size + size + tail_size)
@@ -354,9 +369,11 @@ cdef void list_write(Output *out, Slice rest, uint32_t number) noexcept nogil:
         if not first and not out.as_lines:
             put(out, ",")
         first = False
-        if out.of_changes:
+        if out.kind == OF_CHANGES:
             change_read(field.bytes, &change)
             change_write(out, &change)
+        elif out.kind == OF_ETCD_PAIRS:
+            etcd_pair_write(out, field.bytes)
         else:
             pair_read(field.bytes, &pair)
             pair_write(out, &pair)
@@ -390,6 +407,18 @@ cdef void pair_write(Output *out, const Pair *pair) noexcept nogil:
     number_write(out, '"mod_revision":"', pair.mod_revision)
     bytes_write(out, '"value', pair.value)
     number_write(out, '"deadline_ms":"', pair.deadline_ms)
+    put(out, "}")
+
+
+cdef void etcd_pair_write(Output *out, Slice message) noexcept nogil:
+    cdef Field field
+    put(out, "{")
+    out.any_before = False
+    while field_next(&message, &field) == 1:
+        if field.kind == KIND_BYTES and field.number in (KEY, ETCD_VALUE):
+            bytes_write(out, ETCD_NAMES[field.number], field.bytes)
+        elif field.kind == KIND_VARINT and KEY < field.number <= ETCD_LEASE and field.number != ETCD_VALUE:
+            number_write(out, ETCD_NAMES[field.number], <int64_t>field.value)
     put(out, "}")
 
 
