@@ -22,6 +22,7 @@ from confluent_kafka import (
 )
 
 from regatta.base import clock
+from regatta.base._scheduling import run_in_background
 from regatta.base.errors import Aborted, DataLoss, RegattaError, ResourceExhausted, Unavailable
 from regatta.config.topic_settings import TopicSettings
 from regatta.kafka import backlog, ordering
@@ -49,6 +50,7 @@ from regatta.kafka.obstacles import (
     obstacle_at,
 )
 from regatta.kafka.ordering import Ordering
+from regatta.kafka.polling import available
 from regatta.kafka.refill import Refilled
 from regatta.kafka.refills import Refills, table_obstacle
 from regatta.kafka.skips import log_skips
@@ -62,8 +64,6 @@ log = logging.getLogger("regatta.consumer")
 client_log = log.getChild("client")
 client_log.addFilter(RepeatFilter())
 
-records_max = 1_000  # per poll, and therefore per topic batch
-slice_records = 111  # consume() holds the GIL; this costs little next to decoding
 batch_bytes_max = 4 * 1024 * 1024  # size of a topic batch's command, unless one record is larger
 poll_s = 0.2  # wait for a record; may delay shutdown by as much
 upkeep_s = 1.0  # between commits to the group, and updates of metrics
@@ -191,6 +191,7 @@ class Consumer:
     # The thread.
 
     def _run(self) -> None:
+        run_in_background()
         backoff = Backoff(random.Random())
         while not self._stopping.is_set():
             try:
@@ -247,7 +248,7 @@ class Consumer:
             self._submit_ordered(client, [])
             return False
         generation = self._generation
-        others = self._available(client)
+        others = available(client)
         if generation != self._generation:
             # Partitions were reassigned during the poll. These records may predate that, and
             # applying them could skip earlier records.
@@ -260,17 +261,6 @@ class Consumer:
                 self._submit_topic(client, self._topics[name], some)
         self._submit(client, messages)
         return True
-
-    def _available(self, client: Client) -> list[Message]:
-        """Return the rest of a poll, without waiting."""
-        if not self._decoded:
-            return client.consume(records_max - 1, 0)
-        found: list[Message] = []
-        while len(found) + slice_records < records_max:
-            found += (some := client.consume(slice_records, 0))
-            if len(some) < slice_records:
-                break
-        return found
 
     def _submit_ordered(self, client: Client, messages: list[Message]) -> list[Message]:
         """Pass records through the orderings of their topics, and return all other messages."""

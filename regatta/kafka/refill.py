@@ -24,6 +24,7 @@ from confluent_kafka import (
 )
 
 from regatta.base import clock, limits
+from regatta.base._scheduling import run_in_background
 from regatta.base.errors import (
     Aborted,
     FailedPrecondition,
@@ -43,6 +44,7 @@ from regatta.kafka.descriptions import unix_ms
 from regatta.kafka.obstacles import obstacle_at
 from regatta.kafka.old_table import OldTable
 from regatta.kafka.ordering import Ordering, is_failure
+from regatta.kafka.polling import available, records_max
 from regatta.kafka.skips import log_skips
 from regatta.kafka.ttl import expiry_time_ms, stored_ttls
 from regatta.pb.members_pb2 import EMPTY_PARTITIONS
@@ -53,7 +55,6 @@ from regatta.tables.staging.staged_table import StagedTable
 
 log = logging.getLogger("regatta.consumer")
 
-records_max = 1_000  # per poll
 poll_s = 0.2
 watermark_timeout_s = 5.0
 other_restore_s = 10.0  # another restore counts as running if it makes progress in this time
@@ -135,6 +136,7 @@ class Refill:
         self._thread.join()
 
     def _run(self) -> None:
+        run_in_background()
         try:
             if self._is_done_by_others():
                 raise Aborted(
@@ -345,7 +347,7 @@ def check_loss(outcome: Refilled) -> None:
 def poll(client: Client) -> list[Message]:
     """Return available records, or wait up to poll_s for one. Raises KafkaException."""
     first = client.poll(poll_s)  # consume() alone would wait for the full number
-    messages = [] if first is None else [first, *client.consume(records_max - 1, 0)]
+    messages = [] if first is None else [first, *available(client)]
     if (failure := next(filter(is_failure, messages), None)) is not None:
         raise KafkaException(failure.error())
     return messages

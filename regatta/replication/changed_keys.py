@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from regatta.base import limits
 from regatta.base.errors import OutOfRange
+from regatta.base.threads import in_background
 from regatta.pb.following_pb2 import CopyResponse, TablePosition
 from regatta.pb.regatta_pb2 import WatchResponse
 from regatta.storage import ReadSnapshot, TableState
@@ -49,14 +50,14 @@ async def changed_since(
     spans = [span for swap in swaps for span in swap.changed]
     floor = snapshot.compacted_revision(table.group)
     while spans:
-        spans = await asyncio.to_thread(covering, spans, limits.changed_ranges_max)
+        spans = await in_background(covering, spans, limits.changed_ranges_max)
         reader = open_log(snapshot, replica, table, position, Clearance.ALL, NO_KEYS)
         if reader.index >= table.applied_index:
             break
         responses, index, revision = reader.changes(
             table.applied_index, limits.follower_batch_bytes, ALL_KEYS, keys_only=True
         )
-        spans += await asyncio.to_thread(spans_in, responses, floor)
+        spans += await in_background(spans_in, responses, floor)
         position = RevisionPosition(reader.table.incarnation, revision, log_index=index)
         if index == reader.index:
             await asyncio.sleep(log_wait_s)

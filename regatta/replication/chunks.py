@@ -9,6 +9,7 @@ from contextlib import nullcontext, suppress
 
 from regatta.base import limits
 from regatta.base.errors import FailedPrecondition, Reason, Unavailable
+from regatta.base.threads import in_background
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.changed_keys import add_changed_keys
@@ -99,12 +100,12 @@ class TableSender:
         position = position_message(snapshot, offer.replica, table, cursor.revision)
         chunk = CopyResponse(position=position, entries=bytes(entries), last_key=self._last_key)
         if not self._knows_added_ttls:
-            chunk.entries = await asyncio.to_thread(without_added_ttls, chunk.entries)
+            chunk.entries = await in_background(without_added_ttls, chunk.entries)
         if cursor.index >= table.applied_index:
-            await asyncio.to_thread(add_pairs, chunk, snapshot, table)
+            await in_background(add_pairs, chunk, snapshot, table)
             known = self._known
             if known.incarnation == table.incarnation and 0 < known.revision <= offer.revision:
-                await asyncio.to_thread(leave_out, chunk, known.revision)
+                await in_background(leave_out, chunk, known.revision)
         if chunk.is_last:
             timeline = Timeline(snapshot, table.name)
             chunk.oldest_revision = timeline.oldest.floor

@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable
 from regatta.base import limits
 from regatta.base.errors import Aborted, Reason
 from regatta.base.printable import table_name
+from regatta.base.threads import in_background
 from regatta.pb.following_pb2 import DigestsRequest, DigestsResponse, TablePosition
 from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.replication.known_values import pairs_between
@@ -44,7 +45,7 @@ async def digests(engine: Engine, offers: Offers, request: DigestsRequest) -> Di
     offer = offers.require(snapshot, position.table)
     if offer.table.incarnation != position.incarnation:
         raise Aborted(WAS_REPLACED, reason=Reason.TABLE_REPLACED)
-    response = await asyncio.to_thread(digests_after, snapshot, offer.table, request.last_key)
+    response = await in_background(digests_after, snapshot, offer.table, request.last_key)
     response.revision = offer.revision
     return response
 
@@ -76,9 +77,7 @@ async def compare(engine: Engine, ask: Ask, name: bytes, incarnation: bytes) -> 
         if table is None or table.incarnation != incarnation:
             raise Aborted(WAS_REPLACED, reason=Reason.TABLE_REPLACED)
         request.position.revision = newest_revision(table)
-        extra, missing = await asyncio.to_thread(
-            differences, snapshot, table, request.last_key, theirs
-        )
+        extra, missing = await in_background(differences, snapshot, table, request.last_key, theirs)
         del snapshot
         if extra:
             return f"the key {table_name(extra[:100])} is different or missing at the leader"

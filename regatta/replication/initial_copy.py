@@ -10,6 +10,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing
 
 from regatta.base.errors import Aborted, DataLoss, OutOfRange
+from regatta.base.threads import in_background
 from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, LastWrite, TablePosition
 from regatta.pb.members_pb2 import ADDED_TTLS, COPIED_WRITES, HISTORY, KEY_SPACES, REWIND_ORIGINS
@@ -169,7 +170,7 @@ class TableCopy:
             table = snapshot.find(self._name)
             if table is None or copied_revision(snapshot, self._name) != chunk.known_revision:
                 raise Aborted("the table changed during the copy")
-            if not await asyncio.to_thread(put_back, chunk, snapshot, table):
+            if not await in_background(put_back, chunk, snapshot, table):
                 reason = f"the leader has different writes up to revision {chunk.known_revision}"
                 raise HistoryMismatch(reason)
 

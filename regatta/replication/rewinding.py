@@ -4,7 +4,6 @@ A rewind is a copy that replaces the table in one step. Its keys come from this 
 that has them, and otherwise from the leader cluster.
 """
 
-import asyncio
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -21,6 +20,7 @@ from regatta.base.errors import (
     table_not_found,
 )
 from regatta.base.printable import table_name
+from regatta.base.threads import in_background
 from regatta.cluster.replica.table_commands import upstream_command
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
 from regatta.pb.members_pb2 import REWIND_ORIGINS, SWITCHOVERS
@@ -192,7 +192,7 @@ async def rewind_from_history(
         chunk = CopyResponse()
         while not chunk.is_last:
             # Not closed here: after a cancellation a thread may still read it.
-            chunk = await asyncio.to_thread(earlier_chunk, engine.snapshot(), shared, chunk)
+            chunk = await in_background(earlier_chunk, engine.snapshot(), shared, chunk)
             yield chunk
 
     copy = TableCopy(engine, replica, shared.table, cluster)

@@ -11,7 +11,6 @@ Every part of such a copy is also a valid part of an ordinary copy at that revis
 that lacks the history continues with an ordinary copy.
 """
 
-import asyncio
 from bisect import bisect
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
@@ -20,6 +19,7 @@ from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import Aborted, DataLoss, OutOfRange
+from regatta.base.threads import in_background
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.regatta_pb2 import RangeRequest
@@ -83,7 +83,7 @@ async def swap_chunk(
         open_log(snapshot, offer.replica, pending.old, position_in(known))  # verifies the position
         position = position_message(snapshot, offer.replica, pending.new, swap.revision)
         chunk = CopyResponse(position=position, last_key=last_key, is_as_of_swap=True)
-        await asyncio.to_thread(add_past_pairs, chunk, snapshot, offer.table, pending.view)
+        await in_background(add_past_pairs, chunk, snapshot, offer.table, pending.view)
         if chunk.is_last:
             describe_swap(chunk, snapshot, offer.table, swap)
     except (OutOfRange, DataLoss):
@@ -138,7 +138,7 @@ async def with_kept_state(
                     # Keys are stored in order, since a copy resumes after the greatest one.
                     yield split_before_leases(chunk)
                     last_key = max(last_key, leases.PREFIX)
-                    while own := await asyncio.to_thread(lease_chunk, engine, request, last_key):
+                    while own := await in_background(lease_chunk, engine, request, last_key):
                         own.position.CopyFrom(chunk.position)
                         last_key = own.last_key
                         yield own

@@ -6,6 +6,7 @@ import threading
 import time
 
 from regatta.base import clock, limits
+from regatta.base._scheduling import run_in_background
 from regatta.storage._env import READERS_FULL
 from regatta.storage._writer_thread import BatchWriter
 
@@ -47,6 +48,7 @@ class Checkpointer:
 
     def run(self) -> None:
         """Run the checkpoint thread until close() or a failure."""
+        run_in_background()
         made_s, intervals = float("-inf"), 1
         is_last = False
         while not is_last and not self.failure:

@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import NamedTuple, TypeVar
 
 from regatta.base import limits
+from regatta.base._scheduling import run_in_background
 from regatta.base.errors import RegattaError
 from regatta.storage._env import Environment
 from regatta.storage._load_queue import COUNT_NUMBERS, LoadQueue, PageWaiter
@@ -65,7 +66,7 @@ class PageLoader(LoadQueue):
     def start_threads(self) -> None:
         """Start all threads now, since starting one later might fail."""
         for number in range(limits.page_loader_threads):
-            thread = threading.Thread(target=self.run, name=f"regatta-load_{number}", daemon=True)
+            thread = threading.Thread(target=self._run, name=f"regatta-load_{number}", daemon=True)
             thread.start()
             self._threads.append(thread)
 
@@ -124,6 +125,10 @@ class PageLoader(LoadQueue):
         with suppress(BlockingIOError):
             os.eventfd_read(self.wake)
         self.resume_loaded()
+
+    def _run(self) -> None:
+        run_in_background()
+        self.run()
 
     def _join(self) -> None:
         for thread in self._threads:

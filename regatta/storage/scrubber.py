@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from regatta.base import clock, limits
+from regatta.base._scheduling import run_in_background
 from regatta.base.errors import RegattaError
 from regatta.storage._env import Environment
 from regatta.storage._scrub import Scrub, ScrubFinding
@@ -56,6 +57,7 @@ class Scrubber:
             self._thread.join()
 
     def _run(self) -> None:
+        run_in_background()
         try:
             scrub = Scrub(self._environment)
         except RegattaError as error:

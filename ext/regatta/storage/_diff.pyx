@@ -7,6 +7,7 @@ from libc.string cimport memset
 
 from regatta.base.measure._histogram cimport now_ns
 from regatta.base.wire._buffer cimport Buffer, buffer_free
+from regatta.base.wire._bytes cimport bytes_of
 from regatta.base.wire._command cimport COMMAND_BATCH_FIELD, DEADLINE_FIELD, LEASE_FIELD
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._writer cimport message_begin, message_end, write_bytes, write_varint
@@ -121,7 +122,7 @@ cdef class DiffScan:
     def take(self):
         self.snapshot.check_open()
         rest = None if self.next_key.data == NULL else self.next_key.data[:self.next_key.size]
-        return content(&self.listed_bytes), content(&self.put_bytes), content(&self.delete_bytes), rest
+        return bytes_of(&self.listed_bytes), bytes_of(&self.put_bytes), bytes_of(&self.delete_bytes), rest
 
     def changed_range(self):
         self.snapshot.check_open()
@@ -266,10 +267,6 @@ cdef class DiffScan:
                 or after != NULL and write_pair(out, AFTER_FIELD, &after.key, new, self.keys_only) < 0):
             return -1
         return message_end(out, field)
-
-
-cdef inline bytes content(const Buffer *buffer):
-    return buffer.data[:buffer.size] if buffer.size else b""
 
 
 cdef void end_side(Side *side) noexcept nogil:

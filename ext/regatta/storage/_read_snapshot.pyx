@@ -5,6 +5,7 @@ from cpython.bytes cimport PyBytes_FromStringAndSize
 
 from regatta.base.measure._histogram cimport now_ns
 from regatta.base.wire._buffer cimport Buffer, buffer_free
+from regatta.base.wire._bytes cimport bytes_of
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._table_meta cimport CLUSTER_ID_SIZE, ROLE_FOLLOWED, TableMeta
 from regatta.storage._catalogue cimport (
@@ -428,6 +429,7 @@ cdef class RangeScan:
     cdef object query_bytes     # keeps the bytes alive that the C query points into
     cdef Scan scan
     cdef Buffer page
+    cdef bytes encoded          # the page, if a thread has completed it
     cdef uint32_t number
     cdef int state
 
@@ -486,11 +488,14 @@ cdef class RangeScan:
                 self.state = scan_step(&self.scan, &self.page, self.number, slice_pairs, slice_bytes)
                 if self.state != SCAN_PAUSED or now_ns() >= until_ns:
                     break
-        return self._page_complete() or self.snapshot.cancelled
+        if not self._page_complete():
+            return self.snapshot.cancelled
+        self.encoded = bytes_of(&self.page)
+        return True
 
     def take_page(self):
         """Return (encoded KeyValues, their count, whether more exist) and start the next page."""
-        encoded = PyBytes_FromStringAndSize(<char *>self.page.data, self.page.size)
+        encoded, self.encoded = self.encoded or bytes_of(&self.page), None
         count = self.scan.count
         self.page.size = 0
         scan_next_page(&self.scan)

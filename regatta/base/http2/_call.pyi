@@ -87,6 +87,8 @@ class Call:
         of the event loop. Callers can compress longer ones in a thread with compress(), and pass
         the result with *compressed*.
         """
+    def send_part(self, message: bytes, start: int, size: int, *, compressed: bool) -> None:
+        """Send up to *size* bytes of a long gRPC message. All parts must be sent, in order."""
     def finish(
         self, code: int = 0, message: str = "", trailers: Sequence[tuple[bytes, bytes]] = ()
     ) -> None:

@@ -3,11 +3,11 @@
 These entries do not record which branch a transaction took, so the follower evaluates it again.
 """
 
-import asyncio
 from collections.abc import AsyncGenerator, Iterable, Iterator
 
 from regatta.base import limits
 from regatta.base.errors import OutOfRange
+from regatta.base.threads import in_background
 from regatta.pb.following_pb2 import FollowResponse, TablePosition
 from regatta.pb.mvcc_pb2 import Command, Compare, KeyValue, RequestOp, Txn
 from regatta.pb.replication_pb2 import ReplicateCommand
@@ -44,7 +44,7 @@ class Converter:
                 await self._engine.wait_for_revision(position.table, position.revision)
                 self._pending = set()
             if compares:
-                holds = await asyncio.to_thread(self._holds, compares)
+                holds = await in_background(self._holds, compares)
             self._add(entry, effects_of(entry.command, holds=holds))
         if self._size:
             yield self._take()

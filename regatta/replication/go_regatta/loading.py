@@ -3,7 +3,6 @@
 Its keys have no revisions and get revision 1. Its index comes last, so a copy cannot be resumed.
 """
 
-import asyncio
 import os
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
@@ -12,6 +11,7 @@ from google.protobuf.message import DecodeError
 
 from regatta.base import limits
 from regatta.base.errors import DataLoss, OutOfRange, RegattaError
+from regatta.base.threads import in_background
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
 from regatta.pb.mvcc_pb2 import Command, Compare
 from regatta.pb.regatta_pb2 import TxnRequest, TxnResponse
@@ -105,7 +105,7 @@ async def load(
     async with aclosing(chunks):
         async for chunk in chunks:
             reader.add(chunk.data)
-            while (pairs := await asyncio.to_thread(reader.take)) is not None:
+            while (pairs := await in_background(reader.take)) is not None:
                 yield CopyResponse(position=position, pairs=pairs)
     if reader.index is None or reader.index >= 1 << 47 or (reader.key_count and not reader.index):
         raise DataLoss("the leader's snapshot is damaged: its end is missing")

@@ -10,6 +10,7 @@ from collections.abc import AsyncGenerator, Iterable, Iterator
 
 from regatta.base import clock, limits
 from regatta.base.errors import Aborted, OutOfRange, Reason, table_not_found
+from regatta.base.threads import in_background
 from regatta.pb.following_pb2 import CopyResponse
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.regatta_pb2 import Change, WatchResponse
@@ -68,7 +69,7 @@ class TableServer:
             chunk = CopyResponse(last_key=chunk.last_key)
             found = await self._fill(chunk)
             revision = revision or found
-            for data in await asyncio.to_thread(pack_pairs, self._name, chunk.pairs):
+            for data in await in_background(pack_pairs, self._name, chunk.pairs):
                 await self._offers.throttle.wait_for_copy()
                 self._offers.throttle.count(len(data), is_copy=True)
                 yield chunk_of(data)
@@ -79,7 +80,7 @@ class TableServer:
         """Add the next records to a chunk; return their revision."""
         snapshot = self._engine.snapshot()  # not closed here: a thread may outlast a cancellation
         offer = self._find(snapshot)
-        await asyncio.to_thread(add_pairs, chunk, snapshot, offer.table)
+        await in_background(add_pairs, chunk, snapshot, offer.table)
         return offer.revision
 
     async def entries(self, after: int, clearance: Clearance) -> AsyncGenerator[ReplicateResponse]:
@@ -92,7 +93,7 @@ class TableServer:
                 if block_of(self._revision) != block_of(before):
                     raise OutOfRange  # a promotion skipped revisions; Go Regatta allows no gaps
                 converted = responses_of(changes, range(before + 1, self._revision + 1), last)
-                for response in await asyncio.to_thread(list, converted):
+                for response in await in_background(list, converted):
                     await asyncio.sleep(self._offers.throttle.changes_s - clock.monotonic())
                     self._offers.throttle.count(response.ByteSize(), is_copy=False)
                     yield response

@@ -41,6 +41,7 @@ from regatta.server.api import response_sizes
 from regatta.server.api.call_context import Context
 from regatta.server.api.missing_tables import delete_nothing, txn_on_nothing
 from regatta.server.api.read_freshness import OriginLag, Recency
+from regatta.server.api.responses import joined
 from regatta.server.api.scans import RangePage, RangeReader
 from regatta.server.api.service import Policy
 from regatta.tables.engine import (
@@ -106,7 +107,7 @@ class KV:
     async def range(self, request: RangeRequest, context: Context) -> bytes:
         """Return the first page of a range."""
         reader = await self._reader(request, context)
-        return self._page(await reader.first_page())
+        return await self._page(await reader.first_page())
 
     async def iterate_range(
         self, request: RangeRequest, context: Context
@@ -115,7 +116,7 @@ class KV:
         reader = await self._reader(request, context)
         async with aclosing(reader.all_pages()) as pages:
             async for page in pages:
-                yield self._page(page)
+                yield await self._page(page)
 
     async def _reader(self, request: RangeRequest, context: Context) -> RangeReader:
         """Validate a read, and wait until this node has the data that it asks for."""
@@ -127,10 +128,10 @@ class KV:
         )
         return RangeReader(self._engine, request, context)
 
-    def _page(self, page: RangePage) -> bytes:
+    async def _page(self, page: RangePage) -> bytes:
         head = RangeResponse(header=self._header(page.group))
         end = RangeResponse(more=page.more, count=page.pair_count, revision=page.revision)
-        return head.SerializeToString() + page.pairs + end.SerializeToString()
+        return await joined(head.SerializeToString(), page.pairs, end.SerializeToString())
 
     # Writes.
 

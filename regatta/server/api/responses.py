@@ -11,6 +11,7 @@ from regatta.base.http2 import Call, compress
 log = logging.getLogger("server.api")
 
 stopping = "the server is stopping"
+joined_in_thread_bytes_min = limits.MIB  # for less, bytes.join holds the GIL
 
 
 def server_stopping(text: str = stopping) -> Unavailable:
@@ -48,11 +49,29 @@ def why_unknown(path: bytes, methods: Collection[bytes]) -> str:
 
 
 async def send(call: Call, message: bytes) -> None:
-    """Send a response message; a long one is compressed in a thread, if the client accepts that."""
+    """Send a response message. A long one is compressed in a thread, and copied in pieces."""
     packed = None
     if call.answer_encoding != "identity" and len(message) > limits.slice_bytes_max:
         packed = await asyncio.to_thread(compress, call.answer_encoding, message)
-    call.send_message(packed or message, compressed=packed is not None)
+    message, is_compressed = packed or message, packed is not None
+    if len(message) <= (size := limits.answer_piece_bytes):
+        call.send_message(message, compressed=is_compressed)
+        return
+    start = 0
+    try:
+        while len(message) - start > size:
+            call.send_part(message, start, size, compressed=is_compressed)
+            start += size
+            await asyncio.sleep(0)
+    finally:  # also after a timeout, whose status must follow a complete message
+        call.send_part(message, start, len(message), compressed=is_compressed)
+
+
+async def joined(*parts: bytes) -> bytes:
+    """Concatenate the parts of a response; long ones in a thread, which releases the GIL."""
+    if sum(map(len, parts)) < joined_in_thread_bytes_min:
+        return b"".join(parts)
+    return await asyncio.to_thread(b"".join, parts)
 
 
 def text_of(data: bytes) -> str:

@@ -17,6 +17,7 @@ from regatta.base.error_encoding import rejection
 from regatta.base.errors import Code, Reason
 from regatta.base.http2 import set_memory_max
 from regatta.base.measure import Lateness
+from regatta.base.threads import prefer_event_loop
 from regatta.cluster.peer import PeerTls, Transport
 from regatta.cluster.peer.run_rotation import renew
 from regatta.cluster.replica.retention import LogBounds
@@ -85,7 +86,7 @@ if TYPE_CHECKING:
 
 async def serve(settings: Settings, log: logging.Logger) -> int:
     """Run a node and return its exit code. Raises StartError when it cannot start."""
-    sys.setswitchinterval(limits.switch_interval_s)
+    prefer_event_loop()
     set_memory_max(memory_max(settings.memory.max_bytes, 1 + settings.api.workers))
     exit_code = await Node(settings, log).run()
     log.info("stopped")

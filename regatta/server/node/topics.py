@@ -2,7 +2,6 @@
 
 import asyncio
 import logging
-import sys
 
 from regatta.base import effects
 from regatta.base.errors import Outcome, Reason, Unavailable
@@ -14,8 +13,6 @@ from regatta.kafka.descriptions import describe
 from regatta.pb.regatta_pb2 import RefillTableResponse
 from regatta.server.admin import NodeStatus
 from regatta.tables.engine import Engine
-
-switch_interval_s = 0.0001  # Python's default of 5 ms would delay reads while a thread is busy
 
 
 class Topics:
@@ -51,8 +48,6 @@ class Topics:
 
     def consume(self, engine: Engine) -> Consumer:
         """Start consuming in a background thread."""
-        # The thread runs Python: the event loop waits up to this long for the GIL.
-        sys.setswitchinterval(switch_interval_s)
         admin = BrokerAdmin(self._properties)
         consumer = self._consumer = Consumer(
             self._properties,

@@ -26,6 +26,7 @@ import uvloop
 from regatta.base import limits, logs
 from regatta.base.errors import StartError
 from regatta.base.http2 import NativeHandler, set_memory_max
+from regatta.base.threads import prefer_event_loop
 from regatta.server.api._native_rest import NativeRest
 from regatta.server.net import (
     Bounds,
@@ -99,6 +100,7 @@ def main() -> int:
 async def serve(config: WorkerConfig, log: logging.Logger) -> int:
     """Open the data, serve until SIGTERM, and let calls in flight finish."""
     loop = asyncio.get_running_loop()
+    prefer_event_loop()
     stopping = asyncio.Event()
     loop.add_signal_handler(signal.SIGTERM, stopping.set)
     loop.add_reader(sys.stdin.fileno(), exit_orphaned)

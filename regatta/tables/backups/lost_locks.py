@@ -4,13 +4,13 @@ Such a client does not watch its key: it holds the lock for as long as its lease
 backup has the lease but another holder, two clients would hold the lock indefinitely.
 """
 
-import asyncio
 import logging
 from contextlib import suppress
 from typing import NamedTuple
 
 from regatta.base.errors import DataLoss, NotFound, RegattaError
 from regatta.base.printable import table_name
+from regatta.base.threads import in_background
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.storage import ReadSnapshot
 from regatta.storage._history_reads import era_before
@@ -43,7 +43,7 @@ def held_locks(staged: StagedTable) -> HeldLocks | None:
 async def revoke_lost_locks(staged: StagedTable, before: HeldLocks, taken_ms: int) -> None:
     """Revoke the leases after the swap to a backup from *taken_ms*. Errors are only logged."""
     try:
-        for lease in await asyncio.to_thread(displaced_holders, staged, before, taken_ms):
+        for lease in await in_background(displaced_holders, staged, before, taken_ms):
             command = Command(type=Command.REVOKE_LEASE, kv=KeyValue(key=lease_key(lease)))
             with suppress(NotFound):
                 await change_with_retries(staged.engine, staged.replica, command)

@@ -18,6 +18,7 @@ from regatta.base.errors import (
     ResourceExhausted,
 )
 from regatta.base.printable import client_name, table_name
+from regatta.base.threads import in_background
 from regatta.pb.maintenance_pb2 import RestoreInfo, RestoreMessage, RestoreResponse
 from regatta.pb.members_pb2 import ADDED_TTLS, KEY_SPACES
 from regatta.pb.mvcc_pb2 import Command
@@ -136,7 +137,7 @@ async def stage(
         if message.WhichOneof("data") != "chunk":
             raise InvalidArgument("chunk expected")
         records.add(message.chunk.data)
-        while steps := await asyncio.to_thread(records.take):
+        while steps := await in_background(records.take):
             await staged.append(steps)
 
 
@@ -158,7 +159,7 @@ async def finish(staged: StagedTable, info: RestoreInfo, floor: int) -> RestoreR
     floor = max(floor, stored.revision_floor)  # a request that resumes may lack the first record
     if floor:
         await raise_new_tables(staged.engine, floor)
-    locks = await asyncio.to_thread(held_locks, staged)
+    locks = await in_background(held_locks, staged)
     # A failed attempt may use up the shift's allowance, so it precedes each one.
     shift = ExpiryShift(staged, stored.key_count, info.taken_ms)
     revision = await staged.finish(Command(revision_floor=floor), shift.run)

@@ -7,10 +7,11 @@ another pass follows. If it finishes early, the swap waits.
 """
 
 import secrets
-from asyncio import sleep, to_thread
+from asyncio import sleep
 from collections.abc import AsyncIterator
 
 from regatta.base import limits
+from regatta.base.threads import in_background
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage._expiry_reader import shifted_batch
 from regatta.tables.engine import ReadSnapshot
@@ -122,6 +123,6 @@ class ExpiryShift:
 
         # Not closed in a `with`: after a cancellation the thread may still be reading it.
         snapshot = self._engine.snapshot()
-        found = await to_thread(read, snapshot)
+        found = await in_background(read, snapshot)
         snapshot.close()
         return found

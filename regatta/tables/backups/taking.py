@@ -20,6 +20,7 @@ from regatta.base.errors import (
     Reason,
     Unavailable,
 )
+from regatta.base.threads import in_background
 from regatta.pb.maintenance_pb2 import BackupRequest
 from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
 from regatta.pb.replication_pb2 import SnapshotChunk
@@ -127,7 +128,7 @@ async def next_pieces(
     snapshot = engine.snapshot()
     answer = await next_piece(engine, piece_request, snapshot)
     table = readable(snapshot.find(piece_request.table))
-    packed = await asyncio.to_thread(pack, table, piece_request, answer, has_markers)
+    packed = await in_background(pack, table, piece_request, answer, has_markers)
     for _ in range(limits.backup_pieces_together - 1):
         if answer.is_last:
             break
@@ -136,7 +137,7 @@ async def next_pieces(
         if following.problem or following.is_too_old:
             break  # the next call reads a newer snapshot
         answer = following
-        packed += await asyncio.to_thread(pack, table, piece_request, answer, has_markers)
+        packed += await in_background(pack, table, piece_request, answer, has_markers)
     return packed, table if answer.is_last else None
 
 

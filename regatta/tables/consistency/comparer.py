@@ -10,7 +10,6 @@ import logging
 import os
 import zlib
 from collections.abc import Callable, Coroutine, Iterable
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 from google.protobuf.message import DecodeError
@@ -18,6 +17,7 @@ from google.protobuf.message import DecodeError
 from regatta.base import limits
 from regatta.base.errors import DataLoss, RegattaError
 from regatta.base.printable import listed, table_name
+from regatta.base.threads import background_pool
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.opening import nodes_in
 from regatta.cluster.replica.replica import Replica
@@ -46,7 +46,7 @@ class Comparer:
         self._wake = -1  # an eventfd, signalled by the data thread
         self._tasks: set[asyncio.Task[None]] = set()
         self._snapshots: set[ReadSnapshot] = set()  # being read, or queued for reading
-        self._reader = ThreadPoolExecutor(1, "regatta-compare")
+        self._reader = background_pool(1, "regatta-compare")
         self.compared_count = 0  # parts that this node has read
         self.missed_count = 0  # parts that it could not read
         self.differences: dict[int, str] = {}  # how this node's replica differs, by group

@@ -5,6 +5,7 @@ import logging
 
 from regatta.base import limits
 from regatta.base.errors import RegattaError
+from regatta.base.threads import in_background
 from regatta.pb.members_pb2 import STAGING_PURPOSES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.tables.engine.engine import Engine
@@ -30,7 +31,7 @@ async def switch_quotas(engine: Engine) -> None:
 async def switch_led_tables(engine: Engine) -> bool:
     """Switch the tables that this node leads. Return True if no table needed that."""
     try:
-        names = await asyncio.to_thread(unswitched, engine)
+        names = await in_background(unswitched, engine)
         for name in names:
             replica = engine.tables.intact.get(name)
             if replica is not None and replica.leads:

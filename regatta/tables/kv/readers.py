@@ -7,6 +7,8 @@ from collections import deque
 from collections.abc import Callable, Hashable
 from typing import Protocol
 
+from regatta.base._scheduling import run_in_background
+
 log = logging.getLogger("regatta.engine")
 
 
@@ -96,6 +98,7 @@ class ReaderThreads:
             return job
 
     def _run(self) -> None:
+        run_in_background()
         while (job := self._take()) is not None:
             if self._is_done(job):
                 self._report(job)

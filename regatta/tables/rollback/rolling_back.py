@@ -3,7 +3,6 @@
 One node reads its history, and proposes the result as ordinary writes, so the replicas need none.
 """
 
-import asyncio
 import logging
 from collections.abc import Hashable
 from dataclasses import dataclass, replace
@@ -13,6 +12,7 @@ from typing import NamedTuple
 from regatta.base import effects, limits
 from regatta.base.errors import NO_FEATURE, Aborted, FailedPrecondition, PermissionDenied, Reason
 from regatta.base.printable import client_name, table_name
+from regatta.base.threads import in_background
 from regatta.pb.members_pb2 import STAGING_PURPOSES
 from regatta.pb.regatta_pb2 import RollbackResponse
 from regatta.storage import TableState
@@ -144,7 +144,7 @@ async def survey(plan: RollbackPlan, *, force: bool, must_stage: bool) -> Rollba
             kept.append(writes)
     command = b""
     if not response.is_staged:
-        built = await asyncio.to_thread(transaction, plan, kept, force=force)
+        built = await in_background(transaction, plan, kept, force=force)
         command = built.SerializeToString()
         response.is_staged = (
             len(command) > limits.request_bytes_max

@@ -8,6 +8,7 @@ from google.protobuf.message import DecodeError
 
 from regatta.base import clock, limits
 from regatta.base.errors import RegattaError, ResourceExhausted
+from regatta.base.threads import in_background
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.replica import Replica
 from regatta.cluster.replica.table_commands import Encode
@@ -88,7 +89,7 @@ class Sender:
         replica = self._driver.handler.by_group.get(request.group)
         if replica is None or replica.failure or self._is_closed:
             return PieceAnswer(problem="this node does not have the table")
-        making = asyncio.ensure_future(asyncio.to_thread(self._make, replica, request, snapshot))
+        making = asyncio.ensure_future(in_background(self._make, replica, request, snapshot))
         self._making.add(making)
         making.add_done_callback(self._making.discard)
         answer = await asyncio.shield(making)  # a cancellation doesn't stop the thread

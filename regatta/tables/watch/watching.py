@@ -4,12 +4,12 @@ A watch stores only the revision that it has sent, so a slow client uses no extr
 node can resume the watch.
 """
 
-import asyncio
 from contextlib import suppress
 from typing import Any
 
 from regatta.base import clock, limits
 from regatta.base.errors import NotFound, OutOfRange, Reason, RegattaError, Unavailable
+from regatta.base.threads import in_background
 from regatta.cluster.replica.replica import Replica
 from regatta.pb.regatta_pb2 import RangeRequest, WatchRequest, WatchResponse
 from regatta.storage import ReadSnapshot, TableState
@@ -273,7 +273,7 @@ class TableWatch:
                     arguments = replica.done, limits.slice_bytes_max, self._selected()
                     return self._advance(reader.changes(*arguments, **self._options()))
         try:
-            found = await asyncio.to_thread(self._read)
+            found = await in_background(self._read)
         except OutOfRange:
             with ReadSnapshot(self._data) as snapshot:
                 self._open(snapshot, self._find(snapshot))  # raises a more specific error

@@ -146,7 +146,12 @@ def generate(
         setup[draw.choice([name for name in CLUSTERS if name in setup])] = 3
     repeats = not pairs and seed % REPEAT_PERIOD == 0
     steps = StepChooser(draw, style, chosen, setup, backgrounds, repeats).steps(pairs)
-    setup = {"seed": seed, **setup, "misses": Random(f"{seed}").choice(MISS_SHARES), "release": release}
+    setup = {
+        "seed": seed,
+        **setup,
+        "misses": Random(f"{seed}").choice(MISS_SHARES),
+        "release": release,
+    }
     setup = {name: value for name, value in setup.items() if value}
     return with_upgrades(
         Script(setup, limits, flags, tuple(one for one in steps if one.name not in omitted))

@@ -17,13 +17,13 @@ from regatta.base.http2._linked_list cimport link_alone, link_append, link_remov
 from regatta.base.http2._output_limit cimport output_is_full
 from regatta.base.http2._responses cimport finish_grpc
 from regatta.base.http2._stream cimport (
-    PREFIX_BYTES, Message, stream_answer, stream_next_is_compressed, stream_take, stream_trim,
+    PREFIX_BYTES, Message, stream_answer, stream_next_is_compressed, stream_prefix, stream_take, stream_trim,
 )
 from regatta.base.http2._streams cimport count_memory
 from regatta.base.http2._work_limit cimport (
     drop_decompressed, work_must_wait, work_compress, work_decompress,
 )
-from regatta.base.wire._buffer cimport buffer_append, buffer_recycle
+from regatta.base.wire._buffer cimport buffer_append, buffer_recycle, buffer_reserve
 
 cdef enum:
     CALL_BYTES = 8192           # estimated memory of a call's Python objects
@@ -235,6 +235,24 @@ cdef class Call:
         self.streams.output_limit.unsent_bytes += PREFIX_BYTES + compressed_message.size
         count_memory(self.streams, stream)
         # The headers say that messages may be compressed; each message has its own flag.
+        self.begin(begin_headers(stream.answer_coding), begin_count(stream, stream.answer_coding))
+        self.streams.wake()
+
+    def send_part(self, bytes message not None, size_t start, size_t size, *, bint compressed):
+        cdef Stream *stream = self.stream
+        cdef size_t whole = PyBytes_GET_SIZE(message), before
+        cdef uint8_t[PREFIX_BYTES] prefix
+        if stream == NULL or stream.finished or start >= whole:
+            return
+        # Reserve the rest now, since growing the buffer would copy it.
+        if buffer_reserve(&stream.answer, PREFIX_BYTES + whole - start) < 0:
+            raise MemoryError
+        before = stream.answer.size
+        stream_prefix(prefix, compressed, whole)
+        buffer_append(&stream.answer, prefix, 0 if start else PREFIX_BYTES)
+        buffer_append(&stream.answer, PyBytes_AS_STRING(message) + start, min(size, whole - start))
+        self.streams.output_limit.unsent_bytes += stream.answer.size - before
+        count_memory(self.streams, stream)
         self.begin(begin_headers(stream.answer_coding), begin_count(stream, stream.answer_coding))
         self.streams.wake()
 

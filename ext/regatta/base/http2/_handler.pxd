@@ -25,6 +25,7 @@ cdef struct Reply:              # a unary response; the session owns the memory
     int status                  # a packed status, 0 for OK; if not 0, data is ignored
     const char *message         # grpc-message if status is not 0, borrowed until on_call returns
     size_t batch_index          # set by the handler for a batched call, and passed to on_batched
+    size_t cost                 # set by the handler for a long read: about one for each byte that it has read
     bint is_grpc                # only such calls count in the metrics of gRPC
     # For pending calls.
     PyObject *responder         # the call's Responder, borrowed: keep a reference

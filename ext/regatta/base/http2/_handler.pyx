@@ -7,7 +7,7 @@ from regatta.base.wire._buffer cimport BUFFER_KEPT_BYTES, Buffer, buffer_free
 cdef void reply_begin(Reply *reply, PyObject *responder, Stream *stream) noexcept nogil:
     reply.data = stream.answer.data + PREFIX_BYTES
     reply.capacity = stream.answer.capacity - PREFIX_BYTES
-    reply.size, reply.status, reply.message = 0, 0, NULL
+    reply.size, reply.status, reply.message, reply.cost = 0, 0, NULL, 0
     reply.responder, reply.stream, reply.slot = responder, stream, NULL
     reply.timeout_ns, reply.is_grpc = stream.timeout_ns, stream.grpc
     reply.authorization = stream_text(stream, stream.authorization)

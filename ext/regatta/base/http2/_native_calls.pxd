@@ -20,7 +20,7 @@ from regatta.base.http2._stream cimport (
 )
 from regatta.base.http2._streams cimport Streams, count_memory
 from regatta.base.http2._work_limit cimport (
-    NATIVE_UNPACKED_BYTES_MAX, drop_decompressed, work_count, work_compress, work_decompress,
+    NATIVE_UNPACKED_BYTES_MAX, drop_decompressed, work_compress, work_count, work_count_read, work_decompress,
 )
 from regatta.base.wire._buffer cimport BUFFER_KEPT_BYTES, buffer_free, buffer_reserve, buffer_resize
 
@@ -87,6 +87,8 @@ cdef inline int finish_native(Streams streams, Stream *stream, Reply *reply,
                               int outcome) noexcept nogil:
     """Process the handler's result, and return the response's memory to the stream."""
     reply_end(reply)
+    if reply.cost:
+        work_count_read(&streams.work_limit, reply.cost)
     if outcome == BATCHED:
         stream.batch_index = reply.batch_index
         link_append(&streams.batched, &stream.postponed)

@@ -1,4 +1,4 @@
-from regatta.base.http2._work_limit cimport UNPACKED_BYTES_MAX
+from regatta.base.http2._work_limit cimport READ_COST_MAX, UNPACKED_BYTES_MAX
 
 
 cdef class Scheduler:
@@ -6,11 +6,11 @@ cdef class Scheduler:
 
     @property
     def is_exhausted(self):
-        return self.work.unpacked_bytes >= UNPACKED_BYTES_MAX
+        return self.work.unpacked_bytes >= UNPACKED_BYTES_MAX or self.work.read_cost >= READ_COST_MAX
 
     def count(self, size_t size):
         self.work.unpacked_bytes += size
 
     def reset(self):
-        self.work.unpacked_bytes = self.work.packed_bytes = 0
+        self.work.unpacked_bytes = self.work.packed_bytes = self.work.read_cost = 0
         self.is_notified = False

@@ -47,7 +47,7 @@ from regatta.base.http2._stream cimport (
     stream_text,
 )
 from regatta.base.http2._window cimport WINDOW_BYTES
-from regatta.base.http2._work_limit cimport work_must_wait
+from regatta.base.http2._work_limit cimport READ_COST_MAX, work_must_wait
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffer_recycle, buffer_reserve
 
 cdef int CONNECTION_OVERLOADED = pack_status(Code.RESOURCE_EXHAUSTED, Reason.OVERLOADED)
@@ -163,7 +163,9 @@ cdef class Streams(Responder):
                 self.is_queued = True
                 scheduler.work.waiting_count += 1
                 scheduler.enqueue(session)
-        if not scheduler.is_notified and (scheduler.work.unpacked_bytes or scheduler.work.packed_bytes):
+        # A small cost of reads is carried over, which saves a call of Python.
+        if not scheduler.is_notified and (scheduler.work.unpacked_bytes or scheduler.work.packed_bytes
+                                          or scheduler.work.read_cost >= READ_COST_MAX // 4):
             scheduler.is_notified = True
             scheduler.reset_soon()
         return 0

@@ -1,4 +1,4 @@
-"""Limits the bytes that are decompressed and compressed in one iteration of the event loop.
+"""Limits what is decompressed, compressed and read in one iteration of the event loop.
 
 Further messages wait for a later iteration, so that other connections are served in between.
 """
@@ -10,11 +10,13 @@ cdef enum:
     # A message is always decompressed completely, so the limit may be exceeded by one message.
     UNPACKED_BYTES_MAX = 128 << 10
     PACKED_BYTES_MAX = 512 << 10
+    READ_COST_MAX = 192 << 10   # see Reply.cost
     NATIVE_UNPACKED_BYTES_MAX = 256 << 10   # Python decompresses larger ones in a thread
 
 cdef struct SharedWork:             # of all sessions of a server, for one iteration
     size_t unpacked_bytes           # of requests, excluding small ones
     size_t packed_bytes             # of responses, before compression
+    size_t read_cost                # of native calls
     Py_ssize_t waiting_count        # sessions with postponed requests
 
 cdef struct WorkLimit:              # of one session; initially zero
@@ -22,11 +24,14 @@ cdef struct WorkLimit:              # of one session; initially zero
     bint is_resumed                 # the scheduler has resumed the session, which has priority
     size_t unpacked_bytes           # of its requests, including those without compression
     size_t packed_bytes             # of its responses, if *shared* is NULL
+    bint has_read                   # one of its calls had a cost
 
 # Return whether the stream's next message must wait for a later iteration.
 cdef bint work_must_wait(const WorkLimit *limit, const Stream *stream) noexcept nogil
 # Count the bytes of a request that is being read.
 cdef void work_count(WorkLimit *limit, size_t size) noexcept nogil
+# Count the cost of a native call. A session's first such call never waits, so short requests pass long ones.
+cdef void work_count_read(WorkLimit *limit, size_t cost) noexcept nogil
 # Decompress a message into memory that is valid until drop_decompressed. Returns 0, or the gRPC
 # code of an error, with *message* unchanged and the reason in *text*, which has UNPACK_TEXT_BYTES.
 # The code is RESOURCE_EXHAUSTED for more than *bytes_max* bytes.

@@ -17,6 +17,9 @@ cdef bint work_must_wait(const WorkLimit *limit, const Stream *stream) noexcept 
     cdef bint compressed = stream_next_is_compressed(stream)
     if stream.may_decompress or not (stream.native or compressed):
         return False
+    if limit.has_read and stream.native and (limit.shared.read_cost >= READ_COST_MAX
+                                             or limit.shared.waiting_count > 0 and not limit.is_resumed):
+        return True
     if limit.shared == NULL or (stream.body.size <= SMALL_BYTES and not compressed):
         return limit.unpacked_bytes >= UNPACKED_BYTES_MAX
     if limit.is_resumed:
@@ -28,6 +31,12 @@ cdef void work_count(WorkLimit *limit, size_t size) noexcept nogil:
     limit.unpacked_bytes += size
     if limit.shared != NULL and size > SMALL_BYTES:
         limit.shared.unpacked_bytes += size
+
+
+cdef void work_count_read(WorkLimit *limit, size_t cost) noexcept nogil:
+    if limit.shared != NULL:
+        limit.has_read = True
+        limit.shared.read_cost += cost
 
 
 cdef int work_decompress(WorkLimit *limit, const Stream *stream, Message *message, size_t bytes_max,

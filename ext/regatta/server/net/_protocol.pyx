@@ -28,7 +28,7 @@ cdef enum:
     FIRST_LINE_BYTES_MAX = 8192  # a longer line is left to the parser of HTTP/1.1
     TLS_HANDSHAKE = 22          # the first byte of a TLS record with a handshake
     OUTPUT_BYTES = 256 * 1024   # of one write
-    ITERATION_OUTPUT_BYTES = 2 << 20  # sent before other connections get a turn
+    ITERATION_OUTPUT_BYTES = 512 * 1024  # sent before other connections get a turn
 
 cdef enum:
     WRITTEN_SHARE = 64          # a peer makes progress if it reads this share of the unsent bytes

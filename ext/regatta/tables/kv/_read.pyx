@@ -37,6 +37,7 @@ from regatta.storage._scan cimport (
 from regatta.storage._undo cimport Past, past_find
 from regatta.tables.kv._header cimport HEADER_SIZE_MAX, header_write
 from regatta.tables.kv._permissions cimport READ, Access
+from regatta.tables.kv._read_cost cimport read_cost
 from regatta.tables.kv._request cimport (
     KeysRequest, Request, keys_decode, keys_next, request_decode, request_is_sound,
 )
@@ -246,6 +247,7 @@ cdef class ReadHandler(NativeHandler):
     cdef int on_call(self, const char *path, size_t path_size,
                      const uint8_t *message, size_t message_size, Reply *reply) except -1 nogil:
         cdef bint is_checked = read_begin(self.view)
+        cdef uint64_t pairs_before = self.budget.pairs_left
         cdef int outcome
         if message_size > request_bytes_max:
             return FALLBACK
@@ -253,6 +255,7 @@ cdef class ReadHandler(NativeHandler):
             outcome = self.on_txn(Slice(message, message_size), reply)
         else:
             outcome = self.on_range(Slice(message, message_size), path_size == ITERATE_PATH_SIZE, is_checked, reply)
+        reply.cost = read_cost(self.view, pairs_before - self.budget.pairs_left, reply.size)
         return self.wait_for_disk(path_size, reply) if outcome == FALLBACK else outcome
 
     cdef int wait_for_disk(self, size_t path_size, Reply *reply) except -1 nogil:
@@ -536,6 +539,7 @@ cdef class ReadHandler(NativeHandler):
                                         call.iterates, reply)
         else:
             outcome = self.answer_key(call.table, &call.query, call.revision, &key, call.iterates, reply)
+        reply.cost = read_cost(self.view, 0, reply.size)
         if outcome != FALLBACK:
             return outcome
         return self.wait_for_disk(ITERATE_PATH_SIZE if call.iterates else RANGE_PATH_SIZE, reply)

@@ -1,0 +1,8 @@
+from regatta.base.threads import do_nothing
+
+
+cdef int offer_gil() except -1:
+    # The interpreter waits until the other thread has the GIL. Releasing it here would not help: this
+    # thread would have it back before the other one wakes up, and each release restarts that one's timeout.
+    do_nothing()
+    return 0

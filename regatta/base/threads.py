@@ -1,0 +1,47 @@
+"""Thread pools whose threads give way to the event loop.
+
+Background work, such as backups and copies of tables, has a pool of its own, so that the steps of
+requests, in `asyncio.to_thread`, never queue behind it.
+"""
+
+import asyncio
+import contextvars
+import sys
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import cache, partial
+from typing import ParamSpec, TypeVar
+
+from regatta.base import limits
+from regatta.base._scheduling import run_in_background, run_promptly, wait_patiently
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def prefer_event_loop() -> None:
+    """Let the running event loop get a processor and the GIL before other threads."""
+    sys.setswitchinterval(limits.switch_interval_s)
+    run_promptly()
+    pool = ThreadPoolExecutor(None, "regatta-request", wait_patiently)
+    asyncio.get_running_loop().set_default_executor(pool)
+
+
+def background_pool(thread_count: int, name: str) -> ThreadPoolExecutor:
+    """Return a new pool for background work."""
+    return ThreadPoolExecutor(thread_count, name, run_in_background)
+
+
+@cache
+def _shared_pool() -> ThreadPoolExecutor:
+    return background_pool(limits.background_threads, "regatta-background")
+
+
+async def in_background(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    """Like `asyncio.to_thread`, for background work."""
+    call = partial(contextvars.copy_context().run, function, *args, **kwargs)
+    return await asyncio.get_running_loop().run_in_executor(_shared_pool(), call)
+
+
+def do_nothing() -> None:
+    """Enter the interpreter, which hands the GIL to a thread that has asked for it."""
