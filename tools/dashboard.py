@@ -225,6 +225,27 @@ ROWS = {
             {"{{instance}}": value("regatta_snapshot_kept_bytes")},
         ),
     ],
+    "Data that is not in memory": [
+        Panel(
+            "Reads that waited for the disk",
+            "reqps",
+            {"{{kind}} {{instance}}": rate("regatta_uncached_reads_total", "kind, instance")},
+        ),
+        Panel(
+            "Mean wait of such a short read",
+            "s",
+            {
+                "{{instance}}": rate("regatta_uncached_read_wait_seconds_total")
+                + " / "
+                + rate("regatta_uncached_reads_total", more=',kind="short"')
+            },
+        ),
+        Panel(
+            "Page faults of the event loop",
+            "cps",
+            {"{{instance}}": rate("regatta_event_loop_page_faults_total")},
+        ),
+    ],
     "History and backups": [
         Panel(
             "History size",

@@ -191,7 +191,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The 99th percentile of read latency is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
-          description: Check regatta_event_loop_held_seconds and the size of range reads.
+          description: Check regatta_uncached_reads_total, regatta_event_loop_held_seconds and the size of range reads.
 
       - alert: RegattaWritesSlow
         expr: >-

@@ -23,7 +23,6 @@ class DiskWaits(NamedTuple):
 
     read_count: int  # reads that were set aside
     total_ns: int  # how long they have waited
-    loop_fault_count: int  # major page faults of the event loop's thread
 
 
 class TaskWaiter(PageWaiter):

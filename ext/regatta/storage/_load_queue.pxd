@@ -10,7 +10,6 @@ from regatta.storage._pthread_h cimport pthread_cond_t, pthread_mutex_t
 cdef enum:                      # the counts of a queue
     WAITED_READS
     WAITED_NS
-    LOOP_FAULTS
     LOAD_COUNTS
 
 cdef class PageWaiter:

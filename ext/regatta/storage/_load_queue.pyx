@@ -92,7 +92,6 @@ cdef class LoadQueue:
         buffer_append(&self.added, self.check.missing, size)
         self.used_bytes += WAITER_BYTES + 2 * size
         self.counts[WAITED_READS] += is_first
-        self.counts[LOOP_FAULTS] = self.check.fault_count
         return True
 
     cdef void _watch(self, int64_t deadline_ns):

@@ -24,7 +24,6 @@ cdef struct CacheCheck:
     bint is_cold                # as of *tick_ns*
     int64_t tick_ns             # the coarse clock at the last update
     int64_t samples_left        # reads and system calls that are allowed unless the thread is cold
-    uint64_t fault_count        # of the thread, as of *tick_ns*
     uint64_t epoch              # entries of *known* from other epochs do not match
     size_t missing_count
     Extent[MISSING_MAX] missing

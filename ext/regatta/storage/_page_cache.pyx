@@ -151,10 +151,10 @@ cdef void thread_note_miss() noexcept nogil:
 cdef void check_update(CacheCheck *check) noexcept nogil:
     cdef int64_t before_ns = check.tick_ns
     check.is_cold = thread_is_cold()
-    check.tick_ns, check.fault_count = thread_faults.tick_ns, thread_faults.fault_count
+    check.tick_ns = thread_faults.tick_ns
     check.samples_left = min(check.samples_left + (check.tick_ns - before_ns) // sample_ns, <int64_t>SAMPLES_MAX)
     # A fault shows that even pages in use may have been evicted.
-    check.epoch = (<uint64_t>(check.tick_ns // EPOCH_NS) + check.fault_count) * FACTOR
+    check.epoch = (<uint64_t>(check.tick_ns // EPOCH_NS) + thread_faults.fault_count) * FACTOR
 
 
 cdef inline uint64_t *slot_of(CacheCheck *check, Extent extent) noexcept nogil:

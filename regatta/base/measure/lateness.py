@@ -1,6 +1,7 @@
 """Measures how long callbacks block the event loop."""
 
 import asyncio
+import resource
 import time
 
 from regatta.base import limits
@@ -19,6 +20,7 @@ class Lateness:
 
     def __init__(self) -> None:
         self.time = Histogram(late_bounds_s)
+        self.fault_count = 0  # major page faults of the loop's thread, at the last measurement
         self._interval_s = limits.lateness_interval_s
         self._due_s = 0.0
         self._worked_s = 0.0  # CPU time of the loop's thread at the last measurement
@@ -37,6 +39,7 @@ class Lateness:
 
     def _measure(self) -> None:
         self.time.add(max(time.monotonic() - self._due_s, 0.0))
+        self.fault_count = resource.getrusage(resource.RUSAGE_THREAD).ru_majflt
         is_idle = time.thread_time() - self._worked_s < busy_share * self._interval_s
         self._interval_s = (
             limits.lateness_idle_interval_s if is_idle else limits.lateness_interval_s

@@ -4,7 +4,6 @@ Nothing here runs between scrapes.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from time import sleep
 from typing import TYPE_CHECKING, Any
 
 from prometheus_client import CollectorRegistry, GCCollector, PlatformCollector, ProcessCollector
@@ -24,6 +23,7 @@ from regatta.base.errors import Code
 from regatta.base.http2 import memory_state
 from regatta.base.measure import Histogram, Lateness, NativeCalls, late_bounds_s
 from regatta.base.printable import table_name
+from regatta.server.admin.disk_waits import uncached_reads
 from regatta.server.admin.node_parts import NodeParts
 from regatta.server.admin.quota_metrics import QuotaGauges
 from regatta.server.admin.raft_metrics import GroupCounters, member_metrics, transport_metrics
@@ -93,6 +93,7 @@ class NodeCollector(Collector):
         yield from worker_metrics(self._node.workers)
         yield from memory_metrics()
         yield from store_metrics(self._node.engine)
+        yield from uncached_metrics(self._node)
         yield from snapshot_metrics(self._node)
         yield from expiry_metrics(self._node.engine)
         yield from replication_metrics(self._node.replication)
@@ -296,6 +297,27 @@ def store_metrics(engine: Engine) -> Iterator[Metric]:
     yield from store.families.values()
 
 
+def uncached_metrics(node: NodeParts) -> Iterator[Metric]:
+    """Return the metrics of data that was not in memory."""
+    found = uncached_reads(node)
+    reads = CounterMetricFamily(
+        "regatta_uncached_reads", "Reads that waited for the disk.", labels=("kind",)
+    )
+    reads.add_metric(("short",), found.short_count)
+    reads.add_metric(("long",), found.long_count)
+    yield reads
+    yield CounterMetricFamily(
+        "regatta_uncached_read_wait_seconds",
+        "Time that short reads waited for the disk.",
+        value=found.short_wait_s,
+    )
+    yield CounterMetricFamily(
+        "regatta_event_loop_page_faults",
+        "Times that the event loop itself waited for the disk.",
+        value=node.lateness.fault_count,
+    )
+
+
 def snapshot_metrics(node: NodeParts) -> Iterator[Metric]:
     """Return the metrics of long reads and of watchers."""
     now = node.engine.snapshots.figures
@@ -435,9 +457,7 @@ def table_metrics(engine: Engine) -> Iterator[Metric]:
     counters = GroupCounters(engine, of_group)
     with engine.snapshot() as snapshot:
         groups = snapshot.groups(limits.metrics_tables_max + 1)
-    for number, group in enumerate(groups):
-        if number % limits.metrics_slice_tables == 0:
-            sleep(0)  # lets the event loop take the GIL
+    for group in groups:
         replica = (str(group.group), str(engine.node))
         group_term, leader = engine.leaders.get(group.group)
         has_leader.add_metric(replica, float(leader != 0 and not engine.status.failure))

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from regatta.base import clock
 from regatta.base.errors import Code
+from regatta.server.admin.disk_waits import uncached_reads
 from regatta.server.admin.node_parts import NodeParts
 from regatta.server.admin.totals import totals
 
@@ -60,6 +61,7 @@ class Rates:
         self._loop = asyncio.get_running_loop()
         self.hour: deque[Sample] = deque(maxlen=hour_samples)
         self._minute = deque([(clock.monotonic(), count_calls(node))], maxlen=minute_samples + 1)
+        self._uncached = deque([uncached_reads(node).total_count], maxlen=minute_samples + 1)
         self._timer = self._loop.call_later(sample_interval_s, self._sample)
 
     def close(self) -> None:
@@ -74,6 +76,10 @@ class Rates:
         begin_s, before = self._minute[0]
         return clock.monotonic() - begin_s, since(before, now)
 
+    def uncached_last_minute(self) -> int:
+        """Return the reads of the same period that waited for the disk."""
+        return uncached_reads(self._node).total_count - self._uncached[0]
+
     def _sample(self) -> None:
         self._timer = self._loop.call_later(sample_interval_s, self._sample)
         now_s, now = clock.monotonic(), count_calls(self._node)
@@ -85,6 +91,7 @@ class Rates:
             counts["failed"] += one.failed_count
         reads, writes, failed = (counts[one] / elapsed_s for one in ("read", "write", "failed"))
         self._minute.append((now_s, now))
+        self._uncached.append(uncached_reads(self._node).total_count)
         self.hour.append(Sample(now_s, reads, writes, failed, self._node.listener.connection_count))
 
 

@@ -44,6 +44,7 @@ from regatta.pb.regatta_pb2 import (
     WatchRequest,
 )
 from regatta.server.admin import NodeParts, NodeStatus
+from regatta.server.admin.disk_waits import uncached_reads
 from regatta.server.admin.rates import Counts, count_calls, kind_of
 from regatta.server.api import event_stream
 from regatta.server.api.call_context import Context
@@ -116,7 +117,7 @@ class Endpoints:
     def _describe(self, node: NodeParts) -> Json:
         engine, writers = node.engine, node.engine.status.writers
         pending_count, _ = engine.status.pending
-        memory = memory_state()
+        memory, rates = memory_state(), self._status.rates
         free_bytes, disk_bytes = writers["data"].environment.disk_bytes()
         return {
             "connection_count": node.listener.connection_count,
@@ -126,6 +127,10 @@ class Endpoints:
             "stored_bytes": {name: used_bytes(one.environment) for name, one in writers.items()},
             "disk_free_bytes": free_bytes,
             "disk_bytes": disk_bytes,
+            "uncached_reads": {
+                "minute": rates.uncached_last_minute() if rates else 0,
+                "start": uncached_reads(node).total_count,
+            },
             "calls": self._calls_by_period(node),
             "bounds_s": call_bounds_s,
             "client": self._client(node),

@@ -61,6 +61,7 @@ class Reading:
         self.begun_s = 0.0
         self.freed_before: int | None = None  # freed pages at the first check
         self.has_slot = False
+        self.has_missed = False  # it has needed a page that was not cached
         self.is_over = False  # the read must end, and the snapshot must be closed
         self.expired = ""  # why the snapshot was closed early, or ""
         self.job: ReadJob | None = None
@@ -113,6 +114,7 @@ class Snapshots:
         self._waiting_count = 0
         self._kept_bytes = 0
         self._expired_count = 0
+        self.uncached_count = 0  # reads that have waited for the disk
         self._timer: asyncio.TimerHandle | None = None
         self._is_closed = False
 
@@ -306,6 +308,9 @@ class Snapshots:
         return False
 
     def _job_done(self, reading: Reading) -> None:
+        if reading.job is not None and reading.job.has_missed and not reading.has_missed:
+            reading.has_missed = True
+            self.uncached_count += 1
         reading.job = None
         if reading.is_over and reading.has_slot:
             self._release(reading)

@@ -8,6 +8,7 @@ from collections.abc import Callable, Hashable
 from typing import Protocol
 
 from regatta.base._scheduling import run_in_background
+from regatta.storage._page_cache import thread_miss_count
 
 log = logging.getLogger("regatta.engine")
 
@@ -22,14 +23,14 @@ class SlicedRead(Protocol):
 class ReadJob:
     """A job for the reader threads. A thread first calls *start*, which returns the read."""
 
-    __slots__ = ("client", "done", "error", "is_running", "loop", "start", "work")
+    __slots__ = ("client", "done", "error", "has_missed", "loop", "start", "work")
 
     def __init__(self, client: Hashable, start: Callable[[], SlicedRead], done: Callable[[], None]):
         self.client = client
         self.start = start
         self.work: SlicedRead | None = None
         self.error: BaseException | None = None
-        self.is_running = False  # a thread is working on it
+        self.has_missed = False  # it has needed a page that was not cached
         self.loop = asyncio.get_running_loop()
         self.done = done  # called on the event loop
 
@@ -108,6 +109,7 @@ class ReaderThreads:
             del job  # an idle thread must not retain the job's response buffer
 
     def _is_done(self, job: ReadJob) -> bool:
+        miss_count = thread_miss_count()
         try:
             if job.work is None:
                 job.work = job.start()
@@ -115,6 +117,8 @@ class ReaderThreads:
         except BaseException as error:  # passed to the caller that waits for the job
             job.error = error
             return True
+        finally:
+            job.has_missed |= thread_miss_count() != miss_count
 
     def _report(self, job: ReadJob) -> None:
         try:

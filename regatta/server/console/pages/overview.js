@@ -173,11 +173,13 @@ function listTables(found) {
 
 function listResources(node) {
   const { certificate_end_s: end_s } = health.now ?? {};
+  const { minute, start } = node.uncached_reads;
   const lines = {
     Data: size(node.stored_bytes.data),
     "Raft log": size(node.stored_bytes.log),
     "Free disk space": `${size(node.disk_free_bytes)} of ${size(node.disk_bytes)}`,
     "Memory for requests": `${size(node.memory_bytes)} of ${size(node.memory_bytes_max)}`,
+    "Reads that waited for the disk": `${count(minute)} in the last minute, ${count(start)} since startup`,
     "Certificate valid until": end_s ? new Date(end_s * 1000).toISOString().slice(0, 10) : "no TLS",
   };
   return h(
