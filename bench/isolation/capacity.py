@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from functools import partial
 
 from bench.isolation.cold import GIB
-from bench.isolation.nodes import TABLE, Node, Site, items_of, scattered, seconds_of, wait_for
+from bench.isolation.nodes import TABLE, Node, Site, items_of, scattered, seconds_of
 from bench.isolation.options import Options, verdict
 from bench.load.pairs import Family
 from regatta.pb.regatta_pb2 import RangeRequest
@@ -124,7 +124,7 @@ def evicted(given: Options) -> None:
         nodes[0].load(TABLE, items_of(family))
         last = family.key(family.pair_count - 1)
         for node in nodes:
-            wait_for(partial(node.has, TABLE, last))
+            node.wait_for_key(TABLE, last)
         terms, count, size = terms_of(nodes), 0, given.scaled(EVICTED_READS)
         end_s = time.monotonic() + duration_s
         with evicting(nodes) as rounds, nodes[0].probing() as latencies:

@@ -81,14 +81,19 @@ class Node(Daemon):
         """Return the sum of a metric over its labels."""
         return sum(map(float, re.findall(rf"^{name}(?:\{{.*\}})? (\S+)$", self.metrics(), re.M)))
 
-    def has(self, table: str, key: bytes, value: bytes | None = None) -> bool:
-        """Return whether a key exists, or has a value."""
-        with self.channel() as channel:
+    def wait_for_key(self, table: str, key: bytes, value: bytes | None = None) -> None:
+        """Wait until a key exists, or has a value."""
+
+        def is_stored() -> bool:
             try:
-                found = KV(channel).range(RangeRequest(table=table.encode(), key=key), timeout=60)
+                found = stub.range(RangeRequest(table=table.encode(), key=key), timeout=60)
             except grpc.RpcError:  # until the table exists
                 return False
-        return any(value in (None, pair.value) for pair in found.kvs)
+            return any(value in (None, pair.value) for pair in found.kvs)
+
+        with self.channel() as channel:
+            stub = KV(channel)
+            wait_for(is_stored)
 
     def count(self, table: str, expected: int) -> None:
         """Count the keys of a table as a range. Raises ProgramError unless they are *expected*."""
@@ -106,8 +111,7 @@ class Node(Daemon):
 
     def probing(self) -> AbstractContextManager[probe.Latencies]:
         """Read a cached key at a fixed rate during the block."""
-        if not self.has(probe.TABLE, probe.KEY.encode()):  # this also caches it
-            raise ProgramError("the node lacks the key that probes read")
+        self.wait_for_key(probe.TABLE, probe.KEY.encode())  # this caches it
         return probe.probing(self.port, self.trusted)
 
     def load(
@@ -180,7 +184,7 @@ class Site(ExitStack):
         flags = ["--raft.cluster-id=2", f"--replication.leader-address={leader.url}"]
         flags += [f"--replication.ca-filename={leader.trusted}"] * leader.has_tls
         follower = self.node(*flags, checkout=checkout)
-        wait_for(lambda: follower.has(table, last_key))
+        follower.wait_for_key(table, last_key)
         follower.kill_9()
 
     def versions(self, make: Callable[[Path | None], Node]) -> dict[str, Node]:

@@ -1,5 +1,6 @@
 """Measures a Kafka catch-up: how it delays reads, and how long it takes on cold data."""
 
+import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -21,11 +22,12 @@ CASES = "raw", "json", "avro", "debezium-json"
 
 @contextmanager
 def running_broker() -> Iterator[Broker]:
-    """Run a broker during the block."""
+    """Run a broker at the lowest priority, since it would normally be on another machine."""
     with (
         tempfile.TemporaryDirectory(prefix="regatta-broker-") as name,
         Broker(Path(name)) as broker,
     ):
+        subprocess.run(["chrt", "-a", "--idle", "-p", "0", str(broker.process.pid)], check=False)
         yield broker
 
 
@@ -40,13 +42,14 @@ def start_reading(node: Node, topic: str) -> None:
     line = f"topic {topic}: reading partitions"
     count = node.stderr.count(line)
     node.start()
+    node.metrics()  # the first scrape imports modules
     while node.stderr.count(line) == count and node.is_running():
         time.sleep(0.01)
 
 
 def catch_up(node: Node, topic: str, last: int, count: int, value: bytes | None = None) -> None:
     """Wait for the *last* record, and then for all *count*: reading the metrics costs time."""
-    wait_for(partial(node.has, topic, topics.key_of(last), value))
+    node.wait_for_key(topic, topics.key_of(last), value)
     wait_for(lambda: node.metric("regatta_kafka_position") >= count)
 
 
