@@ -147,7 +147,8 @@ health_watch_stop_s = 0.1  # to notify health watchers of the shutdown before th
 
 # How long another Python thread may keep the GIL once the event loop wants it. A batch of reads may
 # have to wait for it several times.
-switch_interval_s = 0.000025
+switch_interval_s = 0.00005
+young_objects_max = 2_000  # before a garbage collection; more than the records of a Kafka poll
 background_threads = 4  # for backups, copies of tables, and watchers that are behind
 # Read snapshots for reads that need more than one slice. Each takes one of LMDB's 4,096 reader
 # slots, and keeps pages from being reused.
@@ -185,6 +186,7 @@ lateness_idle_interval_s = 0.2  # while the loop is idle
 # How much the event loop reads for one call before it turns to others.
 slice_pairs_max = 1000
 slice_bytes_max = 64 * KIB
+inline_decoding_bytes_max = 256 * KIB  # a thread decodes larger requests
 answer_piece_bytes = 256 * KIB  # of a long response, copied in one iteration of the event loop
 # Work limits for native reads. A range may read native_call_bytes_max of stored records, and all
 # ranges of one batch of requests native_batch_bytes_max, about 0.5 ms of work. Python handlers

@@ -1,4 +1,4 @@
-"""Thread pools whose threads give way to the event loop.
+"""Lets other threads, and the garbage collector, give way to the event loop.
 
 Background work, such as backups and copies of tables, has a pool of its own, so that the steps of
 requests, in `asyncio.to_thread`, never queue behind it.
@@ -6,9 +6,11 @@ requests, in `asyncio.to_thread`, never queue behind it.
 
 import asyncio
 import contextvars
+import gc
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from functools import cache, partial
 from typing import ParamSpec, TypeVar
 
@@ -22,6 +24,7 @@ T = TypeVar("T")
 def prefer_event_loop() -> None:
     """Let the running event loop get a processor and the GIL before other threads."""
     sys.setswitchinterval(limits.switch_interval_s)
+    gc.set_threshold(limits.young_objects_max)
     run_promptly()
     pool = ThreadPoolExecutor(None, "regatta-request", wait_patiently)
     asyncio.get_running_loop().set_default_executor(pool)
@@ -41,6 +44,20 @@ async def in_background(function: Callable[P, T], /, *args: P.args, **kwargs: P.
     """Like `asyncio.to_thread`, for background work."""
     call = partial(contextvars.copy_context().run, function, *args, **kwargs)
     return await asyncio.get_running_loop().run_in_executor(_shared_pool(), call)
+
+
+@contextmanager
+def without_gc() -> Iterator[None]:
+    """Disable garbage collection in a block that creates long-lived objects, and exempt them.
+
+    Each full collection would scan them all, and hold the GIL meanwhile.
+    """
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def do_nothing() -> None:

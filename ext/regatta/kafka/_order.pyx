@@ -6,7 +6,7 @@ from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.stdint cimport int32_t, int64_t
 from libc.string cimport memmove
 
-from regatta.kafka._sharing cimport share_gil
+from regatta.kafka._sharing cimport offer_gil, share_gil
 
 from collections import deque
 
@@ -23,6 +23,7 @@ cdef enum:
     KEY_BYTES = 150             # memory for a remembered key, without the key itself
     VERSION_BYTES = 100         # memory for each extra partition of a key, or a value's overhead
     RESTORED_BYTES_MAX = 1 << 20    # maximum growth of a chunk, which must fit into one topic batch
+    SHARDS = 128                # of the remembered keys: growing or freeing a dict holds the GIL
     FIRST = -1                  # sorts before every timestamp
     WINDOW = 128                # records of a partition that are compared to find a wrong clock
     DISORDER_MS_MAX = 1000      # smaller disorder is not reported; producers' batches overlap less
@@ -320,15 +321,23 @@ cdef class Version:
 
 @cython.final
 cdef class RecentKeys:
-    cdef dict newer, older      # Versions by key; *older* is dropped when *newer* is full
+    cdef list newer, older      # shards of Versions by key; *older* is dropped when *newer* is full
     cdef dict times_ms          # the last timestamp, by partition
     cdef object push_held, pop_held     # of a deque of the Versions that got a value most recently
     cdef Py_ssize_t size, held_size, size_max
 
     def __init__(self, Py_ssize_t size_max):
-        self.newer, self.older, self.times_ms, self.size_max = {}, {}, {}, size_max
+        self.newer, self.older = [{} for _ in range(SHARDS)], [{} for _ in range(SHARDS)]
+        self.times_ms, self.size_max = {}, size_max
         held = deque()
+        PyObject_GC_UnTrack(<void *>held)       # Versions form no cycles
         self.push_held, self.pop_held = held.append, held.popleft
+
+    def __del__(self):
+        if self.newer is not None:
+            self.release_values(0)
+            self.drop_older()
+            self.drop_older()
 
     def resolve(self, list messages not None):
         cdef set found = set()
@@ -369,16 +378,31 @@ cdef class RecentKeys:
         if has_moved:
             # A batch is applied partition by partition, so only one of them may change a key.
             for message in accepted:
-                first = self.newer[key_of(message)]
+                key = key_of(message)
+                first = shard_of(self.newer, key)[key]
                 if first.writer != partition_of(message):
                     found.add((partition_of(message), offset_of(message)))
         return found
 
     cdef int forget(self) except -1:
-        cdef Version version
         if self.size > self.size_max // 2:
-            self.newer, self.older, self.size = {}, self.newer, 0
-        while self.held_size > self.size_max // 4:
+            self.drop_older()
+        return self.release_values(self.size_max // 4)
+
+    cdef int drop_older(self) except -1:
+        cdef Py_ssize_t i
+        for i in range(SHARDS):
+            self.newer[i], self.older[i] = {}, self.newer[i]
+            offer_gil()
+        self.size = 0
+        return 0
+
+    cdef int release_values(self, Py_ssize_t size_max) except -1:
+        cdef Version version
+        cdef Py_ssize_t count = 0
+        while self.held_size > size_max:
+            count += 1
+            share_gil(count)
             version = self.pop_held()
             version.hold_count -= 1
             self.held_size -= VERSION_BYTES
@@ -397,13 +421,13 @@ cdef class RecentKeys:
         return 0
 
     cdef Version versions_of(self, key, int32_t partition):
-        cdef Version other, first = self.newer.get(key)
+        cdef Version other, first = shard_of(self.newer, key).get(key)
         if first is None:
-            first = self.older.get(key)
+            first = shard_of(self.older, key).get(key)
             if first is None:
                 first = Version.__new__(Version)
                 first.partition = first.winner = first.writer = partition
-            self.newer[key] = first
+            shard_of(self.newer, key)[key] = first
             self.size += KEY_BYTES + len(key)
             other = first.following
             while other is not None:
@@ -419,6 +443,11 @@ cdef class RecentKeys:
                 self.size += VERSION_BYTES
             version = version.following
         return version
+
+
+cdef inline dict shard_of(list shards, key):
+    # A dict uses the low bits of the hash.
+    return <dict>shards[(hash(key) >> 24) & (SHARDS - 1)]
 
 
 cdef Version best_of(Version first, Version own, Py_ssize_t room):

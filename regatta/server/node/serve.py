@@ -5,8 +5,8 @@ import gc
 import logging
 import os
 import sys
-from collections.abc import AsyncIterator, Iterator
-from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -17,7 +17,7 @@ from regatta.base.error_encoding import rejection
 from regatta.base.errors import Code, Reason
 from regatta.base.http2 import set_memory_max
 from regatta.base.measure import Lateness
-from regatta.base.threads import prefer_event_loop
+from regatta.base.threads import prefer_event_loop, without_gc
 from regatta.cluster.peer import PeerTls, Transport
 from regatta.cluster.peer.run_rotation import renew
 from regatta.cluster.replica.retention import LogBounds
@@ -340,20 +340,6 @@ def log_bounds_of(raft: RaftSettings) -> LogBounds:
         raft.snapshot_entries or sys.maxsize,
         raft.compaction_overhead,
     )
-
-
-@contextmanager
-def without_gc() -> Iterator[None]:
-    """Disable garbage collection in the block, and exempt its objects from it afterwards.
-
-    With very many tables, garbage collection would take longer than opening them.
-    """
-    gc.disable()
-    try:
-        yield
-    finally:
-        gc.freeze()
-        gc.enable()
 
 
 def topics_of(kafka: KafkaSettings) -> "Topics | None":
