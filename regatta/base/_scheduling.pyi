@@ -12,8 +12,11 @@ def wait_patiently() -> None:
     GIL almost at once, while this thread leaves it to others for longer.
     """
 
+def run_in_short_slices() -> None:
+    """Shorten the calling thread's time slice, which the event loop may have to wait for."""
+
 def run_in_background() -> None:
-    """Like `wait_patiently`, and keep the calling thread from preempting others when it wakes up.
+    """Do both of the above, and keep the calling thread from preempting others when it wakes up.
 
     It keeps its share of the processors: a thread with a lower priority could be preempted for a
     long time while it holds the GIL or a lock.

@@ -5,6 +5,7 @@ import os
 import threading
 
 from regatta.base import limits
+from regatta.base._scheduling import run_in_short_slices
 from regatta.storage._raftlog import RaftLog
 from regatta.storage._state_machine import StateMachine
 from regatta.storage._writer_thread import BatchWriter
@@ -36,7 +37,7 @@ class StorageThreads:
     def start(self) -> None:
         """Start the threads, before the event loop uses them."""
         for name, part in zip(thread_names, self._parts, strict=True):
-            thread = threading.Thread(target=part.run, name=name, daemon=True)
+            thread = threading.Thread(target=run, args=(part,), name=name, daemon=True)
             thread.start()
             self._threads.append(thread)
 
@@ -78,3 +79,9 @@ class StorageThreads:
     def stall(self) -> str:
         """The error for which a write is being retried, or an empty string."""
         return self.log.stalled or self.machine.stalled or ""
+
+
+def run(part: BatchWriter | Checkpointer) -> None:
+    """Run a part in the calling thread."""
+    run_in_short_slices()
+    part.run()

@@ -33,7 +33,8 @@ cdef extern from * nogil:
 
 cdef enum:
     RESET_ON_FORK = 1
-    SLICE_NS = 100_000          # the shortest that the kernel accepts
+    PROMPT_SLICE_NS = 100_000   # the shortest that the kernel accepts
+    WORKER_SLICE_NS = 200_000
     PROMPT_SLACK_NS = 1_000
     PATIENT_SLACK_NS = 1_000_000
 
@@ -44,7 +45,7 @@ def run_promptly():
     prctl(PR_SET_TIMERSLACK, PROMPT_SLACK_NS)
     # New threads must not inherit the slice. That flag would also take a raised priority from them.
     if get_attributes(&attributes) == 0 and attributes.policy == SCHED_OTHER and attributes.nice >= 0:
-        attributes.flags, attributes.runtime = RESET_ON_FORK, SLICE_NS
+        attributes.flags, attributes.runtime = RESET_ON_FORK, PROMPT_SLICE_NS
         set_attributes(&attributes)
 
 
@@ -52,10 +53,18 @@ def wait_patiently():
     prctl(PR_SET_TIMERSLACK, PATIENT_SLACK_NS)
 
 
+def run_in_short_slices():
+    set_policy(SCHED_OTHER)
+
+
 def run_in_background():
-    cdef Attributes attributes
     wait_patiently()
+    set_policy(SCHED_BATCH)
+
+
+cdef void set_policy(uint32_t policy) noexcept:
+    cdef Attributes attributes
     memset(&attributes, 0, sizeof(attributes))
     if get_attributes(&attributes) == 0 and attributes.policy == SCHED_OTHER:
-        attributes.policy, attributes.runtime = SCHED_BATCH, 0
+        attributes.policy, attributes.runtime = policy, WORKER_SLICE_NS
         set_attributes(&attributes)

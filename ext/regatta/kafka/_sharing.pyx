@@ -1,7 +1,10 @@
+from regatta.base._scheduling cimport offer_processor
+
 from regatta.base.threads import do_nothing
 
 
 cdef int offer_gil() except -1:
+    offer_processor()
     # The interpreter waits until the other thread has the GIL. Releasing it here would not help: this
     # thread would have it back before the other one wakes up, and each release restarts that one's timeout.
     do_nothing()

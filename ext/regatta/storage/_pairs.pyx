@@ -2,6 +2,7 @@ from libc.errno cimport ENOMEM
 from libc.stdint cimport uint8_t
 from libc.string cimport memcpy, memset
 
+from regatta.base._scheduling cimport share_processor
 from regatta.base.wire._buffer cimport buffer_append, buffer_free
 from regatta.base.wire._command cimport COMMAND_BATCH_FIELD, NEXT_VERSION, next_message, pair_decode, plain_pair
 from regatta.storage._env cimport (
@@ -53,6 +54,7 @@ cdef int pair_put_at(MDB_cursor *cursor, Table *table, Recorder *recorder, const
     cdef Record record = _record_of(pair, revision, NULL)
     cdef int code
     stored_key(key_bytes, table.id, pair.key, &stored)
+    share_processor(pair.value.size)
     # Try an insert first, so that a new key takes only one search.
     room.mv_data = NULL
     room.mv_size = record_size(&record)
