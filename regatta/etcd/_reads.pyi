@@ -22,6 +22,8 @@ class EtcdScan:
     ) -> Self: ...
     @property
     def snapshot(self) -> ReadSnapshot: ...
+    def work_briefly(self) -> bool:
+        """Read as much as the event loop may. Returns True if that was the whole range."""
     def work(self, slice_ns: int) -> bool:
         """Read 1,000 keys, and more for *slice_ns*. Returns True when the page is complete."""
     def take(self) -> tuple[bytes, tuple[bytes, int, int, bool]]:

@@ -90,7 +90,7 @@ class RangeRead:
         def read(snapshot: ReadSnapshot) -> tuple[bytes, tuple[bytes, int, int, bool]] | None:
             self._count_key = count_key  # an attempt that has missed a page fixes no revision
             _, scan = self._scan(snapshot)
-            return scan.take() if scan.work(0) else None
+            return scan.take() if scan.work_briefly() else None
 
         if (found := await engine.loader.read(read, self._caller.client)) is None:
             self._count_key = count_key

@@ -10,8 +10,7 @@ from contextlib import nullcontext, suppress
 from regatta.base import limits
 from regatta.base.errors import FailedPrecondition, Reason, Unavailable
 from regatta.base.threads import in_background
-from regatta.pb.following_pb2 import CopyRequest, CopyResponse
-from regatta.pb.mvcc_pb2 import Command
+from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
 from regatta.replication.changed_keys import add_changed_keys
 from regatta.replication.copy_gaps import copy_gap
 from regatta.replication.downgrade import CannotHaveKeySpace, without_added_ttls
@@ -20,7 +19,7 @@ from regatta.replication.offers import Offer, Offers
 from regatta.replication.swap_copies import swap_chunk
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.engine import Engine, Timeline
-from regatta.tables.history import chunk_after
+from regatta.tables.history import chunk_after, last_key_in
 from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.entry_batches import BatchCursor, position_in, position_message
 from regatta.tables.history.log_reader import log_wait_s
@@ -39,6 +38,7 @@ class TableSender:
         self._knows_key_spaces = request.knows_key_spaces
         self._stops_at_swap = request.stops_at_swap
         self._cursor: BatchCursor | None = None
+        self._sent = TablePosition()  # of the cursor, in the previous chunk
 
     async def pieces(self) -> AsyncGenerator[CopyResponse]:
         """Yield the chunks. Raises Unavailable, or OutOfRange if the copy must start again."""
@@ -97,8 +97,10 @@ class TableSender:
             batches = cursor.read(snapshot, table, table.applied_index)
             entries += b"".join(one.entries for one in batches)
             await asyncio.sleep(log_wait_s if cursor.index == index else 0)
-        position = position_message(snapshot, offer.replica, table, cursor.revision)
-        chunk = CopyResponse(position=position, entries=bytes(entries), last_key=self._last_key)
+        # Finding the checksum reads a log entry, which may be large.
+        if self._sent.revision != cursor.revision or not self._sent.checksum:
+            self._sent = position_message(snapshot, offer.replica, table, cursor.revision)
+        chunk = CopyResponse(position=self._sent, entries=bytes(entries), last_key=self._last_key)
         if not self._knows_added_ttls:
             chunk.entries = await in_background(without_added_ttls, chunk.entries)
         if cursor.index >= table.applied_index:
@@ -136,4 +138,4 @@ def add_pairs(chunk: CopyResponse, snapshot: ReadSnapshot, table: TableState) ->
     )
     chunk.is_last, chunk.key_count = not has_more, table.key_count
     if has_more:
-        chunk.last_key = Command.FromString(chunk.pairs).batch[-1].key
+        chunk.last_key = last_key_in(chunk.pairs, PAIRS_FIELD)

@@ -29,7 +29,7 @@ from regatta.replication.offers import Offer
 from regatta.storage import ReadSnapshot, TableState, leases
 from regatta.storage._history_reads import era_from
 from regatta.tables.engine import Engine, Moment, Timeline
-from regatta.tables.history import pairs_from
+from regatta.tables.history import last_key_in, pairs_from
 from regatta.tables.history.continuation import open_log
 from regatta.tables.history.entry_batches import position_in, position_message
 from regatta.tables.history.key_ranges import NO_END
@@ -103,7 +103,7 @@ def add_past_pairs(
     )
     chunk.is_last = not has_more
     if has_more:
-        chunk.last_key = Command.FromString(chunk.pairs).batch[-1].key
+        chunk.last_key = last_key_in(chunk.pairs, PAIRS_FIELD)
 
 
 def describe_swap(

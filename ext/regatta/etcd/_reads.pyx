@@ -27,6 +27,7 @@ from regatta.base.error_encoding import native_error
 cdef size_t slice_steps = limits.slice_pairs_max
 cdef size_t page_steps_max = limits.scan_visits_max
 cdef size_t page_bytes = limits.etcd_page_bytes
+cdef size_t brief_bytes = limits.slice_bytes_max
 
 
 cdef inline Slice slice_of(bytes content) noexcept:
@@ -50,7 +51,7 @@ cdef class EtcdScan:
     cdef bytes encoded          # the page, once it is complete
     cdef bint counts_all
     cdef bint is_last
-    cdef size_t steps
+    cdef size_t steps, page_bytes
 
     def __cinit__(self, ReadSnapshot snapshot not None, uint64_t table_id, uint64_t revision,
                   bytes request not None, position not None, bint counts_all):
@@ -61,6 +62,7 @@ cdef class EtcdScan:
         if etcd_request_decode(ETCD_RANGE, slice_of(request), &decoded) < 0 or not 1 <= len(key) <= USER_KEY_MAX + 1:
             raise ValueError("the request is invalid")
         self.snapshot, self.texts, self.counts_all, decoded.key = snapshot, (request, key), counts_all, slice_of(key)
+        self.page_bytes = page_bytes
         snapshot.check_open()
         check(cursor_open(snapshot.txn, snapshot.environment.data, &cursor))
         etcd_range_begin(&self.scan, &decoded, table_id, cursor)
@@ -72,6 +74,10 @@ cdef class EtcdScan:
         if self.scan.cursor != NULL:
             cursor_close(self.scan.cursor)
         buffer_free(&self.page)
+
+    def work_briefly(self):
+        self.page_bytes = brief_bytes
+        return self.work(0) and self.is_last
 
     def work(self, int64_t slice_ns):
         cdef int64_t until_ns = now_ns() + slice_ns
@@ -90,10 +96,10 @@ cdef class EtcdScan:
 
     cdef inline int _step(self) noexcept nogil:
         self.steps += slice_steps
-        return etcd_range_step(&self.scan, &self.page, ETCD_KVS_FIELD, self.counts_all, slice_steps, page_bytes)
+        return etcd_range_step(&self.scan, &self.page, ETCD_KVS_FIELD, self.counts_all, slice_steps, self.page_bytes)
 
     cdef inline bint _is_full(self) noexcept nogil:
-        return (self.page.size >= page_bytes or self.steps >= page_steps_max) and not self.scan.merge.is_walking
+        return (self.page.size >= self.page_bytes or self.steps >= page_steps_max) and not self.scan.merge.is_walking
 
     def take(self):
         cdef Slice last

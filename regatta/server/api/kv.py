@@ -311,7 +311,11 @@ class KV:
             request.table, adds_data=write.adds_data, empties=empties, client=context.peer
         )
         waiter = self._engine.propose(
-            group, self._command(write), adds_data=write.adds_data, author=context.author(request)
+            group,
+            self._command(write),
+            adds_data=write.adds_data,
+            author=context.author(request),
+            work_us=write.work_us if isinstance(write, TxnBytes) else None,
         )
         context.proposed = True
         return group, await waiter

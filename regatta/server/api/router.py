@@ -56,6 +56,7 @@ class Router:
         self.scheduler = FairQueue()
         # Large messages are decompressed in a thread, one at a time, since they may expand a lot.
         self.decompressing = asyncio.Lock()
+        self.decoding = asyncio.Lock()
 
     def connection(self, peer: Peer = NOBODY) -> "CallDispatcher":
         """Return the handler for the calls of a new connection of *peer*."""
@@ -85,6 +86,7 @@ class CallDispatcher:
         self.memory = MemoryBudget(shared=router.rest.response_memory)
         self.scheduler = router.scheduler
         self.decompressing = asyncio.Lock()
+        self.decoding = asyncio.Lock()
         self.admitting = asyncio.Lock()
 
     def __call__(self, call: "Call") -> None:
@@ -287,12 +289,21 @@ class GrpcExchange(Exchange):
             return self._requests(), 0, 0
         # Incomplete requests stay in the session, which enforces their memory and time limits.
         await self.until_complete()
+        if self.call.unread_bytes <= limits.inline_decoding_bytes_max or not self.call.ended:
+            request = self.method.decode(message := await self._only_message())
+        else:
+            # One message at a time, and connections take turns, as for decompression.
+            async with self.connection.decoding, self.connection.router.decoding:
+                message = await self._only_message()
+                request = await asyncio.to_thread(self.method.decode, message)
+        return request, self.method.policy.answer_bytes_max(request), len(message)
+
+    async def _only_message(self) -> bytes:
         first = await self._next_message()
         if first is None or await self._next_message() is not None:
             found = "none" if first is None else "more"
             raise Unimplemented(f"{self.method.path} takes one request message, got {found}")
-        request = self.method.decode(first)
-        return request, self.method.policy.answer_bytes_max(request), len(first)
+        return first
 
     async def _requests(self) -> AsyncIterator[Message]:
         while (message := await self._next_message()) is not None:

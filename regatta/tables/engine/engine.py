@@ -354,15 +354,21 @@ class Engine:
         return self.propose(group, self.encode(command), adds_data=False)
 
     def propose(
-        self, group: Replica, command: bytes, *, adds_data: bool, author: bytes = b""
+        self,
+        group: Replica,
+        command: bytes,
+        *,
+        adds_data: bool,
+        author: bytes = b"",
+        work_us: int | None = None,
     ) -> asyncio.Future[Applied]:
         """Propose an encoded Command, and return a future for the result of applying it.
 
         Raises Unavailable if too many writes are pending, and ResourceExhausted if the disk is
         nearly full (a little earlier if the command *adds_data*). In both cases nothing is
-        proposed.
+        proposed. *work_us* is the result of `command_work_us`, if the caller has it.
         """
-        work_us = command_work_us(command)
+        work_us = command_work_us(command) if work_us is None else work_us
         applied = self._driver.propose(group, command, work_us, adds_data=adds_data, author=author)
         if self.tables.damaged:
             applied.add_done_callback(lambda _: self.tables.recheck(group))

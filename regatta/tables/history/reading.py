@@ -11,6 +11,8 @@ from typing import Generic, NamedTuple, TypeVar
 
 from regatta.base import clock
 from regatta.base.errors import OutOfRange, Reason
+from regatta.base.wire._json import last_field
+from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.storage import RaftLog, ReadSnapshot, TableState
 
@@ -99,6 +101,11 @@ def pairs_from(
     scan.finish_page()
     pairs, _, more = scan.take_page()
     return pairs, more
+
+
+def last_key_in(pairs: bytes, field: int) -> bytes:
+    """Return the last key of encoded records, without decoding the others."""
+    return KeyValue.FromString(last_field(pairs, field)).key
 
 
 def chunk_after(

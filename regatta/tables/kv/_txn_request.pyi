@@ -49,6 +49,9 @@ class TxnBytes:
     @property
     def answer_bytes_max(self) -> int:
         """An upper bound on the total size of the responses, whichever list runs."""
+    @property
+    def work_us(self) -> int:
+        """The same as `command_work_us` of its command."""
     def check(self) -> None:
         """Validate the request and its parts. Raises the same errors as single requests."""
     def without_plain_writes(self) -> bytes | None:

@@ -28,7 +28,13 @@ from regatta.tables.history.continuation import (
 )
 from regatta.tables.history.lineage import last_write
 from regatta.tables.history.log_reader import Changes, LogReader
-from regatta.tables.history.reading import ReadCursor, next_part, pairs_from, wait_for_log
+from regatta.tables.history.reading import (
+    ReadCursor,
+    last_key_in,
+    next_part,
+    pairs_from,
+    wait_for_log,
+)
 from regatta.tables.history.revisions import line_of, newest_revision, readable, swaps_of
 from regatta.tables.history.waiting import wait_for_revision
 from regatta.tables.watch.resume_tokens import WatchPosition, position_of
@@ -328,7 +334,7 @@ class TableWatch:
         found = part.changes or []
         if part.pairs is not None:
             found.append(part.pairs)
-            self._last_key = last_key_in(part.pairs) if part.has_more else None
+            self._last_key = last_key_in(part.pairs, PAIRS_FIELD) if part.has_more else None
         return found
 
     def _next_changes(self, snapshot: ReadSnapshot, table: TableState) -> tuple[list[bytes], int]:
@@ -375,8 +381,3 @@ def line_at(snapshot: ReadSnapshot, table: TableState, index: int) -> TableState
 def clock_ms() -> int:
     """Return the time for a response; native watchers read the same clock."""
     return clock.monotonic_ns() // 1_000_000
-
-
-def last_key_in(pairs: bytes) -> bytes:
-    """Return the last key in an encoded page of the state."""
-    return WatchResponse.FromString(pairs).pairs[-1].key

@@ -14,6 +14,7 @@ from regatta.base.wire._command cimport (
 from regatta.base.wire._reader cimport (
     KIND_BYTES, KIND_GROUP, KIND_GROUP_END, Field, Slice, field_next, fields_left, read_field,
 )
+from regatta.tables.kv._work cimport txn_work_us
 from regatta.tables.kv._write_request cimport (
     NO_TABLE, SOUND, WRITE_TXN, Fault, Write, bytes_of, encode_command, encode_txn, error_of,
     fault_of_comparison, fault_of_operation, slice_of, write_decode,
@@ -82,22 +83,41 @@ cdef class TxnBytes:
     """An encoded TxnRequest. See the .pyi stub for documentation."""
 
     cdef readonly bytes message
+    cdef readonly int64_t work_us
     cdef Write write
+    cdef Fault fault            # the first validation error
+    cdef int fault_value
     cdef int lists              # those that are not empty; each needs a pass over the whole message
 
     def __cinit__(self, bytes message not None, size_t operations_max=limits.txn_operations_max):
-        cdef int list_index = exceeded_list(slice_of(message), operations_max, &self.lists)
+        cdef Slice encoded = slice_of(message)
+        cdef int list_index = -1
+        cdef bint is_decoded = False
+        with nogil:
+            list_index = exceeded_list(encoded, operations_max, &self.lists)
+            is_decoded = list_index < 0 and self.decode(encoded)
         if list_index == TOO_MANY_FIELDS:
             raise too_many_fields()
         if list_index >= 0:
             raise InvalidArgument(
                 f"{LISTS[list_index].decode()}: the transaction has more comparisons and operations "
                 f"than --txn.max-operations allows ({operations_max})", reason=Reason.TXN_TOO_LARGE)
-        self.message = message
-        if write_decode(slice_of(message), WRITE_TXN, &self.write) < 0 or not self.compares_decode():
+        if not is_decoded:
             raise ValueError("malformed")
+        self.message = message
 
-    cdef bint compares_decode(self) noexcept:
+    cdef bint decode(self, Slice encoded) noexcept nogil:
+        cdef int number
+        if write_decode(encoded, WRITE_TXN, &self.write) < 0 or not self.compares_decode():
+            return False
+        self.fault = SOUND if self.write.table.size else NO_TABLE
+        for number in range(TXN_COMPARE_FIELD, TXN_FAILURE_FIELD + 1):
+            if self.fault == SOUND:
+                self.fault = self.fault_of(number, &self.fault_value)
+        self.work_us = txn_work_us(encoded, TXN_COMPARE_FIELD + 1)
+        return True
+
+    cdef bint compares_decode(self) noexcept nogil:
         cdef Slice rest = self.write.message, part
         cdef Comparison comparison
         while self.lists >> TXN_COMPARE_FIELD & 1 and next_message(&rest, TXN_COMPARE_FIELD + 1, &part) == 1:
@@ -143,7 +163,10 @@ cdef class TxnBytes:
 
     @property
     def answer_bytes_max(self):
-        cdef uint64_t success = self.answer_bytes(TXN_COMPARE_FIELD + 2)
+        cdef uint64_t success
+        if not self.write.answers_pairs:
+            return 0
+        success = self.answer_bytes(TXN_COMPARE_FIELD + 2)
         return min(max(success, self.answer_bytes(TXN_FAILURE_FIELD + 1)), answer_bytes_max)
 
     cdef uint64_t answer_bytes(self, uint64_t number) noexcept:
@@ -159,14 +182,8 @@ cdef class TxnBytes:
         return found
 
     def check(self):
-        cdef int number, value
-        cdef Fault fault
-        if self.write.table.size == 0:
-            raise error_of(NO_TABLE, 0)
-        for number in range(TXN_COMPARE_FIELD, TXN_FAILURE_FIELD + 1):
-            fault = self.fault_of(number, &value)
-            if fault != SOUND:
-                raise error_of(fault, value)
+        if self.fault != SOUND:
+            raise error_of(self.fault, self.fault_value)
 
     def without_plain_writes(self):
         cdef Slice rest = self.write.message
