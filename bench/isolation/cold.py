@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from statistics import median
 
+from bench.isolation.busy import idle_node
 from bench.isolation.nodes import (
     TABLE,
     TIMEOUT_S,
@@ -59,18 +60,19 @@ def cold(given: Options) -> None:
         return
     numbers = scattered(family.pair_count, end=given.scaled(READS))
     with Site(given) as site:
-        node = site.node()
+        node, idle = site.node(), idle_node(site)
         node.store_probed()
         node.load(TABLE, items_of(family))
-        print("| 256 random reads in flight | reads/s | fio | ratio | p99 of a cached key | goal |")
-        print("|---|--:|--:|--:|--:|---|")
+        print("| API | reads/s | fio | ratio | goal | p99 ms, cached key | idle node | goal |")
+        print("|---|--:|--:|--:|---|--:|--:|---|")
         for name, read in ("gRPC", Node.rate), ("REST", rest_rate):
-            rounds = [read_round(node, partial(read, node, family, numbers), given)
+            rounds = [read_round(node, idle, partial(read, node, family, numbers), given)
                       for _ in range(given.rounds)]  # fmt: skip
-            rate, disk, ratio, p99_ms = map(median, zip(*rounds, strict=True))
-            goal = verdict(ratio >= RATE_GOAL and p99_ms <= P99_GOAL_MS)
+            rate, disk, ratio, p99_ms, idle_ms = map(median, zip(*rounds, strict=True))
             print(
-                f"| {name} | {rate:,.0f} | {disk:,.0f} | {ratio:.2f} | {p99_ms:.2f} ms | {goal} |"
+                f"| {name} | {rate:,.0f} | {disk:,.0f} | {ratio:.2f} "
+                f"| {verdict(ratio >= RATE_GOAL)} | {p99_ms:.2f} | {idle_ms:.2f} "
+                f"| {verdict(p99_ms <= P99_GOAL_MS)} |"
             )
         rounds = [count_round(node, family, given) for _ in range(given.rounds)]
         count_s, file_s, ratio = map(median, zip(*rounds, strict=True))
@@ -80,14 +82,16 @@ def cold(given: Options) -> None:
         )
 
 
-def read_round(node: Node, read: Callable[[], float], given: Options) -> tuple[float, ...]:
-    """Return the rates of the node and of the disk, their ratio, and the p99 of a cached key."""
-    node.evict()
-    disk = fio(node.data_file, given.seconds / 3, "--rw=randread", "--bs=4k", "--iodepth=256")
-    node.start()
-    with node.probing() as latencies:
+def read_round(
+    node: Node, idle: Node, read: Callable[[], float], given: Options
+) -> tuple[float, ...]:
+    """Return the rates of the node and of the disk, their ratio, and the p99 at both nodes."""
+    node.restart_cold()
+    with node.probing(), idle.probing():  # they take the same processor time from both
+        disk = fio(node.data_file, given.seconds / 3, "--rw=randread", "--bs=4k", "--iodepth=256")
+    with node.probing() as here, idle.probing() as beside:
         rate = read()
-    return rate, disk["iops"], rate / disk["iops"], latencies.ms(0.99)
+    return rate, disk["iops"], rate / disk["iops"], here.ms(0.99), beside.ms(0.99)
 
 
 def count_round(node: Node, family: Family, given: Options) -> tuple[float, ...]:

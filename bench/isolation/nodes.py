@@ -143,7 +143,7 @@ class Node(Daemon):
     @property
     def data_file(self) -> Path:
         """The file with the tables."""
-        return next(self.directory.glob("state-machine/**/data.mdb"))
+        return next(self.directory.glob("state-machine*/**/data.mdb"))
 
     def evict(self) -> None:
         """Stop the node, and remove its files from the page cache."""
