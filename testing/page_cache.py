@@ -3,7 +3,13 @@
 import ctypes
 import mmap
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
+
+import pytest
+
+from regatta.storage._page_cache import simulate_misses
 
 MADV_PAGEOUT = 21
 PROCESS_MADVISE = 440  # the number of the system call, on all architectures
@@ -58,3 +64,20 @@ def cached_share(path: Path) -> float:
         if libc.mincore(start, ctypes.c_size_t(len(mapped)), states):
             raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
     return 1 - states.raw.count(0) / len(states)
+
+
+def evict_or_skip(path: Path) -> None:
+    """Evict a file that only this process may have mapped. Skips the test if it stays cached."""
+    evict_mapped(path)
+    if cached_share(path) > 0.05:
+        pytest.skip(f"needs a temporary directory on a disk: {path} stays in memory")
+
+
+@contextmanager
+def simulated_misses(share: float) -> Iterator[None]:
+    """Let this process take a share of the cached pages to be missing, and all threads be cold."""
+    simulate_misses(share)
+    try:
+        yield
+    finally:
+        simulate_misses(0)

@@ -18,6 +18,7 @@ from regatta.pb.mvcc_pb2 import (
 )
 from regatta.pb.regatta_pb2 import DeleteRangeResponse, ResponseHeader, TxnRequest, TxnResponse
 from regatta.tables.kv._txn_request import TxnBytes, delete_answer, txn_answer
+from regatta.tables.kv._work import command_work_us
 from tests.fuzz import messages
 from tests.fuzz.mutation import below, pick
 from tests.integration.daemon.model import INVALID, Refusal, check_part, operations_of
@@ -43,6 +44,8 @@ def check_rules(request: TxnRequest) -> None:
 def answer_bytes(operation: RequestOp) -> int:
     """Return the maximum response size of one operation."""
     kind = operation.WhichOneof("request")
+    if kind is None:
+        return 0
     if kind == "request_put":
         return pair_bytes_max if operation.request_put.prev_kv else 0
     if kind == "request_delete_range":
@@ -94,6 +97,7 @@ def check_request(body: bytes) -> None:
     assert Command.FromString(found.command(0)) == Command(
         table=request.table, type=Command.TXN, txn=txn
     )
+    assert found.work_us == command_work_us(found.command(0))
     check_count(body, len(operations) + len(request.compare))
 
 

@@ -8,7 +8,7 @@ from libc.stdint cimport int64_t, uint8_t, uint64_t
 from libc.string cimport memcpy
 
 from regatta.base.wire._command cimport (
-    OP_DELETE, OP_PUT, TXN_COMPARE_FIELD, TXN_FAILURE_FIELD, TXN_SUCCESS_FIELD, Comparison,
+    OP_DELETE, OP_PUT, OP_RANGE, TXN_COMPARE_FIELD, TXN_FAILURE_FIELD, TXN_SUCCESS_FIELD, Comparison,
     Operation, comparison_decode, next_message, operation_decode,
 )
 from regatta.base.wire._reader cimport (
@@ -177,7 +177,8 @@ cdef class TxnBytes:
             operation_decode(part, &operation)
             if operation.type == OP_PUT:
                 found += pair_bytes_max if operation.prev_kv else 0
-            elif operation.prev_kv if operation.type == OP_DELETE else not operation.count_only:
+            elif operation.prev_kv if operation.type == OP_DELETE else (operation.type == OP_RANGE
+                                                                        and not operation.count_only):
                 found += page_bytes_max if operation.range_end.size else pair_bytes_max
         return found
 

@@ -355,3 +355,17 @@ def test_large_batch_of_requests_is_processed_over_several_iterations(echo: Modu
             asked = p.output_asks
             p.exchange()
         assert [p.answers[stream].status for stream in streams] == [0] * count
+
+
+@pytest.mark.parametrize("size", [1, 999, 1000, 4000])
+def test_message_is_sent_in_parts(size: int) -> None:
+    message = bytes(range(250)) * 12
+    with peer() as p:
+        answer = p.ask(frame(b"request"))
+        for start in range(0, len(message), size):
+            p.calls[0].send_part(message, start, size, compressed=False)
+            p.exchange()
+        p.calls[0].send_message(b"next")
+        p.calls[0].finish()
+        p.exchange()
+        assert (answer.messages, answer.status) == ([message, b"next"], 0)

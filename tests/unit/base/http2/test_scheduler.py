@@ -5,39 +5,14 @@ from types import ModuleType
 
 import pytest
 
-from regatta.base.http2 import Call, Scheduler, Session
+from regatta.base.http2 import Call
 from testing.h2peer import Peer, frame, request_headers
 from tests.unit.base.http2.coding import pack
+from tests.unit.base.http2.steps import Steps
 
 ECHO, CALL = b"/test/Echo", b"/test/Call"
 BYTES = 60_000
 TOGETHER_MAX = 3  # such messages per iteration: 128 KiB, and the last one is processed completely
-
-
-class Steps(Scheduler):
-    """A scheduler whose iterations the test runs one by one."""
-
-    busy_calls_max = 100
-
-    def __init__(self) -> None:
-        self.queue: list[Session] = []
-        self.asked_for_reset = 0
-
-    def reset_soon(self) -> None:
-        self.asked_for_reset += 1
-
-    def admit(self, session: Session) -> bool:
-        return True
-
-    def enqueue(self, session: Session) -> None:
-        self.queue.append(session)
-
-    def run(self) -> None:
-        self.reset()
-        while self.queue and not self.is_exhausted:
-            session = self.queue.pop(0)
-            if session.resume() and session not in self.queue:
-                self.queue.append(session)
 
 
 class Handler:

@@ -1,0 +1,131 @@
+"""Reads through every API after a start with an empty page cache."""
+
+import os
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from regatta.pb.mvcc_pb2 import RequestOp
+from regatta.pb.regatta_pb2 import RangeRequest, TxnRequest
+from testing.daemon import KV, Certificate, Daemon
+from testing.etcd import add_etcd_port, etcd_client
+from testing.page_cache import evict_or_skip
+from tests.integration.console.requests import ask
+from tests.integration.daemon.scrape import scrape
+from tests.integration.rest.connections import Http1, Http2, connected
+
+TABLE = b"etcd"
+# Values in leaves, with pages of their own, and above the limits of a native read.
+VALUES = {b"%04d" % one: os.urandom((900, 900, 5000, 40_000)[one % 4]) for one in range(600)}
+VALUES[b"huge"] = os.urandom(1 << 20)
+OLD_VALUES = {key: value[::-1] for key, value in VALUES.items()}
+
+
+class Node(Daemon):
+    old_revision = 0
+
+    def write(self, values: dict[bytes, bytes]) -> int:
+        items = list(values.items())
+        with self.channel() as channel:
+            for first in range(0, len(items), 100):
+                puts = [RequestOp.Put(key=key, value=one) for key, one in items[first:][:100]]
+                request = TxnRequest(table=TABLE, success=[RequestOp(request_put=p) for p in puts])
+                revision = KV(channel).txn(request).header.revision
+        return revision
+
+    def start_cold(self, *flags: str) -> None:
+        """Restart without the scrub, which would cache the data."""
+        self.stop()
+        for directory in self.environments():
+            evict_or_skip(directory / "data.mdb")
+        usual, self.flags = self.flags, (*self.flags, "--scrub.max-bytes-per-second=0", *flags)
+        self.start()
+        self.flags = usual
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Node]:
+    directory: Path = tmp_path_factory.mktemp("uncached")
+    with add_etcd_port(Node(directory, certificate)) as made:
+        made.old_revision = made.write(OLD_VALUES)
+        made.write(VALUES)
+        yield made
+
+
+def read_all(read: Callable[[bytes], bytes]) -> dict[bytes, bytes]:
+    with ThreadPoolExecutor(8) as pool:
+        return dict(zip(VALUES, pool.map(read, VALUES), strict=True))
+
+
+def over_grpc(node: Node, revision: int = 0) -> dict[bytes, bytes]:
+    def read(key: bytes) -> bytes:
+        return kv.range(RangeRequest(table=TABLE, key=key, revision=revision)).kvs[0].value
+
+    with node.channel() as channel:
+        kv = KV(channel)
+        return read_all(read)
+
+
+def over_rest(node: Node, kind: type[Http1 | Http2]) -> dict[bytes, bytes]:
+    with connected(node, kind) as http:
+        return {key: http.get(f"/v1/tables/etcd/keys/{key.decode()}").body for key in VALUES}
+
+
+def over_etcd(node: Node) -> dict[bytes, bytes]:
+    with etcd_client(node) as etcd:
+        return read_all(lambda key: etcd.range(key=key).kvs[0].value)
+
+
+def waited(node: Node, kind: str = "short") -> float:
+    return scrape(node)("regatta_uncached_reads_total", kind=kind)
+
+
+@pytest.mark.smoke
+def test_reads_that_waited_are_counted_until_the_data_is_cached(node: Node) -> None:
+    node.start_cold()
+    assert over_grpc(node) == VALUES
+    count = waited(node)
+    assert len(VALUES) / 4 < count <= len(VALUES)
+    assert scrape(node)("regatta_uncached_read_wait_seconds_total") > 0
+    shown = ask(node, "overview").fields["uncached_reads"]
+    assert shown["start"] == count + waited(node, "long") >= shown["minute"]
+    assert over_grpc(node) == VALUES
+    assert waited(node) < 1.1 * count  # the kernel may evict pages at any time
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("read", "expected"),
+    [
+        (lambda node: over_grpc(node, node.old_revision), OLD_VALUES),
+        (lambda node: over_rest(node, Http1), VALUES),
+        (lambda node: over_rest(node, Http2), VALUES),
+        (over_etcd, VALUES),
+    ],
+    ids=["history", "http1", "http2", "etcd"],
+)
+def test_reads_are_set_aside(node: Node, read: Callable[[Node], object], expected: object) -> None:
+    node.start_cold()
+    assert read(node) == expected
+    assert waited(node) > len(VALUES) / 4
+
+
+@pytest.mark.long
+def test_reader_processes_count_their_reads(node: Node) -> None:
+    node.start_cold("--api.workers=2")
+    for key, value in VALUES.items():  # new connections reach all processes
+        with connected(node) as http:
+            assert http.get(f"/v1/tables/etcd/keys/{key.decode()}").body == value
+    assert waited(node) > 0.45 * len(VALUES)
+
+
+@pytest.mark.long
+def test_long_read_is_counted(node: Node) -> None:
+    node.start_cold()
+    with node.channel() as channel:
+        request = RangeRequest(table=TABLE, key=b"0", range_end=b"z")
+        pages = list(KV(channel).iterate_range(request))
+    assert {pair.key: pair.value for page in pages for pair in page.kvs} == VALUES
+    assert 1 <= waited(node, "long") <= len(pages)
