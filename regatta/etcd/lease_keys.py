@@ -26,7 +26,8 @@ async def records_of(
         with space.engine.snapshot() as snapshot:
             return read(snapshot)
 
-    return await space.engine.loader.read(read, client) or await asyncio.to_thread(read_blocking)
+    found = await space.engine.loader.read(read, client)
+    return await asyncio.to_thread(read_blocking) if found is None else found
 
 
 async def keys_of(space: KeySpace, lease: int, caller: Caller, right: int) -> list[bytes]:

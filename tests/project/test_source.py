@@ -125,6 +125,7 @@ READ_THE_SYSTEM_CLOCK = {
     "regatta/server/net/loop.py",
     "regatta/server/net/_alarm.pyi",
     "ext/regatta_client/_link.pyx",
+    "ext/regatta/base/_scheduling.pxd",  # reads the CPU time, so that the kernel updates it
     # These measure how long work takes.
     "ext/regatta/base/measure/_histogram.pxd",
     "regatta/base/measure/lateness.py",
