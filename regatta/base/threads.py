@@ -11,7 +11,7 @@ import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from functools import cache, partial
+from functools import partial
 from typing import ParamSpec, TypeVar
 
 from regatta.base import limits
@@ -35,15 +35,13 @@ def background_pool(thread_count: int, name: str) -> ThreadPoolExecutor:
     return ThreadPoolExecutor(thread_count, name, run_in_background)
 
 
-@cache
-def _shared_pool() -> ThreadPoolExecutor:
-    return background_pool(limits.background_threads, "regatta-background")
+_shared_pool = background_pool(limits.background_threads, "regatta-background")
 
 
 async def in_background(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
     """Like `asyncio.to_thread`, for background work."""
     call = partial(contextvars.copy_context().run, function, *args, **kwargs)
-    return await asyncio.get_running_loop().run_in_executor(_shared_pool(), call)
+    return await asyncio.get_running_loop().run_in_executor(_shared_pool, call)
 
 
 @contextmanager
