@@ -4,7 +4,7 @@ from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint64_t
 
 from regatta.base.wire._reader cimport Slice
-from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, get
+from regatta.storage._env cimport cursor_close, cursor_get, cursor_open
 from regatta.storage._lmdb_h cimport (
     MDB_LAST, MDB_NEXT, MDB_NOTFOUND, MDB_PREV, MDB_SET_RANGE, MDB_cursor, MDB_val,
 )
@@ -12,6 +12,7 @@ from regatta.storage._lock_keys cimport is_stored_lock, named_lease
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
 from regatta.storage._record cimport STORED_KEY_MAX, TABLE_ID_SIZE, number_read, stored_key
 from regatta.storage._scan cimport compare_bytes
+from regatta.storage._scouting cimport get_scattered
 from regatta.storage._undo cimport (
     UNDO_DAMAGED, UNDO_DELETED, UNDO_EXPIRED, UNDO_IN_TOMBSTONE, UNDO_KEY_MAX, Past, Undo, past_find,
     tombstone_open, undo_key, undo_key_parse, undo_open, undo_parse,
@@ -105,7 +106,7 @@ cdef class ClientWrites:
                 else undo.flags & UNDO_DELETED != 0 or named_lease(key) != 0):
             return False
         stored_key(room, self.table, key, &stored)
-        cdef int code = get(past.txn, self.snapshot.environment.data, &stored, &value)
+        cdef int code = get_scattered(past.txn, self.snapshot.environment.data, &stored, &value)
         if code == MDB_NOTFOUND:
             value.mv_data, code = NULL, 0
         code = code or past_find(&past, &stored, &value, &steps)

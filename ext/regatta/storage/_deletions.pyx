@@ -28,7 +28,7 @@ cdef int deletions_look(Deletions *deletions, MDB_txn *txn, MDB_dbi data, uint64
                         const Query *query) noexcept nogil:
     cdef uint8_t[STORED_KEY_MAX] room
     cdef MDB_cursor *cursor = NULL
-    cdef MDB_val key, value
+    cdef MDB_val key
     cdef size_t left = keys_max
     cdef Slice taken
     cdef int code
@@ -39,7 +39,7 @@ cdef int deletions_look(Deletions *deletions, MDB_txn *txn, MDB_dbi data, uint64
     if code != 0:
         return code
     stored_key(room, table, query.key, &key)
-    code = pass_leases(cursor, query, cursor_get(cursor, &key, &value, MDB_SET_RANGE), &key, &value)
+    code = pass_leases(cursor, query, cursor_get(cursor, &key, NULL, MDB_SET_RANGE), &key, NULL)
     while code == 0 and key_in_range(&key, table, query):
         if left == 0 or deletions.notes.size + deletions.keys.size + key.mv_size > bytes_max:
             deletions.is_long = True
@@ -49,7 +49,7 @@ cdef int deletions_look(Deletions *deletions, MDB_txn *txn, MDB_dbi data, uint64
         if deletions_take(deletions, taken) < 0:
             code = ENOMEM
             break
-        code = pass_leases(cursor, query, cursor_get(cursor, &key, &value, MDB_NEXT), &key, &value)
+        code = pass_leases(cursor, query, cursor_get(cursor, &key, NULL, MDB_NEXT), &key, NULL)
     cursor_close(cursor)
     return 0 if code == MDB_NOTFOUND else code
 

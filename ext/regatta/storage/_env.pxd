@@ -9,7 +9,7 @@ from libc.stdint cimport int64_t, uint8_t, uint64_t
 from regatta.base.measure._histogram cimport Histogram
 from regatta.storage._damage cimport Damage
 from regatta.storage._lmdb_h cimport (
-    MDB_cursor, MDB_cursor_op, MDB_dbi, MDB_env, MDB_envinfo, MDB_stat, MDB_txn, MDB_val,
+    MDB_cursor, MDB_cursor_op, MDB_dbi, MDB_env, MDB_envinfo, MDB_path, MDB_stat, MDB_txn, MDB_val,
 )
 from regatta.storage._named_file cimport NamedFile
 from regatta.storage._page_cache cimport CacheCheck
@@ -96,6 +96,8 @@ cdef int get(MDB_txn *txn, MDB_dbi dbi, MDB_val *key, MDB_val *value) noexcept n
 cdef int put(MDB_txn *txn, MDB_dbi dbi, MDB_val *key, MDB_val *value, unsigned int flags) noexcept nogil
 cdef int delete(MDB_txn *txn, MDB_dbi dbi, MDB_val *key) noexcept nogil
 cdef int cursor_open(MDB_txn *txn, MDB_dbi dbi, MDB_cursor **cursor) noexcept nogil
+cdef int cursor_open_beside(MDB_cursor *other, MDB_cursor **cursor) noexcept nogil
+cdef void cursor_path(MDB_cursor *cursor, MDB_path *path) noexcept nogil
 cdef void cursor_close(MDB_cursor *cursor) noexcept nogil
 cdef int cursor_renew(MDB_txn *txn, MDB_cursor *cursor) noexcept nogil
 cdef int cursor_get(MDB_cursor *cursor, MDB_val *key, MDB_val *value, MDB_cursor_op op) noexcept nogil

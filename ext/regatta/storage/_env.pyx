@@ -18,7 +18,7 @@ from regatta.storage._lmdb_h cimport *
 from regatta.storage._named_file cimport named_file_is_in_place, named_file_note
 from regatta.storage._page cimport PageHead
 from regatta.storage._page_cache cimport Extent, check_extent
-from regatta.storage._read_ahead cimport ahead_of_delete, ahead_of_drop, ahead_of_leaf, ahead_of_value
+from regatta.storage._read_ahead cimport ahead_of_leaf, ahead_of_value
 from regatta.storage._seal cimport page_seal
 
 from typing import NamedTuple
@@ -813,6 +813,12 @@ cdef int delete(MDB_txn *txn, MDB_dbi dbi, MDB_val *key) noexcept nogil:
 cdef int cursor_open(MDB_txn *txn, MDB_dbi dbi, MDB_cursor **cursor) noexcept nogil:
     return mdb_cursor_open(txn, dbi, cursor)
 
+cdef int cursor_open_beside(MDB_cursor *other, MDB_cursor **cursor) noexcept nogil:
+    return mdb_cursor_open(mdb_cursor_txn(other), mdb_cursor_dbi(other), cursor)
+
+cdef void cursor_path(MDB_cursor *cursor, MDB_path *path) noexcept nogil:
+    regatta_cursor_path(cursor, path)
+
 cdef void cursor_close(MDB_cursor *cursor) noexcept nogil:
     mdb_cursor_close(cursor)
 
@@ -826,16 +832,10 @@ cdef int cursor_put(MDB_cursor *cursor, MDB_val *key, MDB_val *value, unsigned i
     return mdb_cursor_put(cursor, key, value, flags)
 
 cdef int cursor_delete(MDB_cursor *cursor) noexcept nogil:
-    cdef MDB_path path
-    regatta_cursor_path(cursor, &path)
-    ahead_of_delete(&path)
     return mdb_cursor_del(cursor, 0)
 
 cdef int leaves_drop(MDB_cursor *cursor, MDB_val *end, size_t *pairs, size_t *left, Visit visit,
                      void *context) noexcept nogil:
-    cdef MDB_path path
-    regatta_cursor_path(cursor, &path)
-    ahead_of_drop(&path, end)
     return regatta_leaves_drop(cursor, end, pairs, left, visit, context)
 
 cdef void tree_abandon(MDB_txn *txn, MDB_dbi dbi) noexcept nogil:

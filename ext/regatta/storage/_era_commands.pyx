@@ -18,6 +18,7 @@ from regatta.storage._lmdb_h cimport (
     MDB_NEXT, MDB_NOTFOUND, MDB_SET_KEY, MDB_SET_RANGE, MDB_cursor, MDB_val,
 )
 from regatta.storage._pairs cimport pairs_discard, table_head
+from regatta.storage._read_ahead cimport read_heads_only
 from regatta.storage._record cimport STORED_KEY_MAX, stored_key
 from regatta.storage._recorder cimport (
     Recorder, history_checked, recorder_close, recorder_open,
@@ -219,7 +220,9 @@ cdef int trim_era(Tables *tables, MDB_txn *txn, uint64_t table, Era *era, Trim *
     cdef MDB_val end = MDB_val(0, &end_bytes[0])
     cdef int code = recorder_open(recorder, txn)
     if code == 0:
+        read_heads_only(True)
         code = pass_records(recorder, table, era, trim, &end)
+        read_heads_only(False)
     recorder_close(recorder)    # leaves_drop must have the only cursor
     if code == 0 and end.mv_size:
         code = cursor_open(txn, recorder.history, &cursor)

@@ -7,7 +7,7 @@ from libc.string cimport memcpy
 from regatta.base.wire._buffer cimport Buffer, buffer_free
 from regatta.base.wire._reader cimport Field, Slice, field_next
 from regatta.storage._catalogue cimport NAME_SIZE_MAX, Group, table_load
-from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, get
+from regatta.storage._env cimport cursor_close, cursor_get, cursor_open
 from regatta.storage._eras cimport (
     EndedEra, ended_cost, ended_next_name, ended_seek, ended_seek_before, ended_step,
 )
@@ -21,6 +21,7 @@ from regatta.storage._record cimport (
 from regatta.storage._recorder cimport REORDERED_MS_MAX
 from regatta.storage._restoring cimport SLOT_SHIFT
 from regatta.storage._scan cimport compare_bytes, write_pair
+from regatta.storage._scouting cimport get_scattered
 from regatta.storage._undo cimport (
     PAST_WALKING, UNDO_DAMAGED, UNDO_EXPIRED, UNDO_KEY_MAX, Era, Past, Undo, change_up_to,
     past_find, past_step, undo_key, undo_key_parse, undo_load, undo_open,
@@ -218,7 +219,7 @@ def version_at(ReadSnapshot snapshot not None, uint64_t table_id, bytes key not 
     snapshot.check_open()
     key_of(room, table_id, key, &stored)
     with nogil:
-        code = get(snapshot.txn, snapshot.environment.data, &stored, &value)
+        code = get_scattered(snapshot.txn, snapshot.environment.data, &stored, &value)
         if code == MDB_NOTFOUND:
             value.mv_data, code = NULL, 0
         code = code or past_find(&past, &stored, &value, &steps)

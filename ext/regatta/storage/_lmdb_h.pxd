@@ -95,6 +95,8 @@ cdef extern from "lmdb.h" nogil:
     int mdb_del(MDB_txn *txn, MDB_dbi dbi, MDB_val *key, MDB_val *data)
     int mdb_cursor_open(MDB_txn *txn, MDB_dbi dbi, MDB_cursor **cursor)
     void mdb_cursor_close(MDB_cursor *cursor)
+    MDB_txn *mdb_cursor_txn(MDB_cursor *cursor)
+    MDB_dbi mdb_cursor_dbi(MDB_cursor *cursor)
     int mdb_cursor_renew(MDB_txn *txn, MDB_cursor *cursor)
     int mdb_cursor_get(MDB_cursor *cursor, MDB_val *key, MDB_val *data, MDB_cursor_op op)
     int mdb_cursor_put(MDB_cursor *cursor, MDB_val *key, MDB_val *data, unsigned int flags)

@@ -38,6 +38,7 @@ cdef void pages_await(Extent extent) noexcept nogil
 cdef size_t extents_merge(Extent *extents, size_t count) noexcept nogil
 
 cdef bint thread_is_cold() noexcept nogil
+cpdef uint64_t thread_miss_count() noexcept nogil
 cdef void thread_note_miss() noexcept nogil
 
 cdef void check_update(CacheCheck *check) noexcept nogil

@@ -49,7 +49,7 @@ def simulate_misses(double share, uint64_t seed=0):
     simulated_share, simulated_state = <uint64_t>(share * 2**32), seed
 
 
-def thread_miss_count():
+cpdef uint64_t thread_miss_count() noexcept nogil:
     count_faults(&thread_faults)
     return thread_faults.miss_count
 

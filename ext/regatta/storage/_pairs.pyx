@@ -15,6 +15,7 @@ from regatta.storage._lmdb_h cimport (
     MDB_SET_RANGE, MDB_cursor, MDB_val,
 )
 from regatta.storage._put_notes cimport PutNote, put_notes_add
+from regatta.storage._read_ahead cimport read_heads_only
 from regatta.storage._record cimport (
     STORED_KEY_MAX, TABLE_ID_SIZE, new_record, number_read, number_write, record_open, record_parse,
     record_size, record_write, stored_key, version_of,
@@ -25,6 +26,7 @@ from regatta.storage._scan cimport (
     key_in_range, pass_leases, scan_begin, scan_step, work_count_freed, work_count_pairs,
     work_count_pair, write_pair,
 )
+from regatta.storage._scouting cimport scout_deletes
 from regatta.storage._undo cimport UNDO_DELETED, UNDO_TTL_ADDED
 
 from regatta.base.error_encoding import rejection
@@ -359,7 +361,9 @@ cdef int pairs_delete(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorde
     if step == NULL:
         everything.left, step = <size_t>-1, &everything
     step.rest_size = 0
+    read_heads_only(not is_recording(recorder))
     code = _delete_with(cursor, table, recorder, query, work, step, deleted)
+    read_heads_only(False)
     cursor_close(cursor)
     return code
 
@@ -377,6 +381,7 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
     cdef bint has_indexes = False       # if so, each key must be visited: no leaves are dropped
     cdef Table removed
     cdef size_t dropped
+    cdef Py_ssize_t scouted = 0
     cdef int code
     if ranged:
         _stored_end(end_bytes, table.id, query.range_end, &end)
@@ -398,16 +403,17 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
                 step.rest_size = key.mv_size - TABLE_ID_SIZE
                 memcpy(step.rest, <uint8_t *>key.mv_data + TABLE_ID_SIZE, step.rest_size)
                 return 0
-            dropped = 0
-            if not (has_indexes or is_recording(recorder)):
+            dropped, code = 0, scout_deletes(cursor, &key, &end, step.left, &scouted)
+            if code == 0 and not (has_indexes or is_recording(recorder)):
                 code = leaves_drop(cursor, &end, &dropped, &step.left, _count_dropped, &removed)
-                if code != 0:
-                    return code
+            if code != 0:
+                return code
             if dropped:
                 if recorder != NULL:
                     record_loss(recorder)
                     key_space_change(recorder)
                 deleted[0] += dropped
+                scouted -= dropped
                 _subtract(table, &removed)
                 code = _account(work, dropped, removed.byte_count)
                 if code == 0:
@@ -432,6 +438,7 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
         if code != 0:
             return code
         deleted[0] += 1
+        scouted -= 1
         _subtract(table, &removed)
         if not ranged:
             return 0
@@ -487,21 +494,25 @@ cdef int pairs_read(MDB_txn *txn, MDB_dbi dbi, const Table *table, const Query *
 cdef int pairs_discard(MDB_txn *txn, MDB_dbi dbi, uint64_t table, size_t *pairs_left,
                        size_t *bytes_left) noexcept nogil:
     cdef uint8_t[TABLE_ID_SIZE] key_bytes
+    cdef uint8_t[TABLE_ID_SIZE] end_bytes
     cdef MDB_cursor *cursor = NULL
-    cdef MDB_val key, value
+    cdef MDB_val key, value, end = MDB_val(TABLE_ID_SIZE, &end_bytes[0])
+    cdef Py_ssize_t scouted = 0
     cdef int code = cursor_open(txn, dbi, &cursor)
     if code != 0:
         return code
     number_write(key_bytes, table)
+    number_write(end_bytes, table + 1)
     key.mv_data, key.mv_size = key_bytes, TABLE_ID_SIZE
+    read_heads_only(True)
     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
     while (code == 0 and pairs_left[0] > 0 and bytes_left[0] > 0
            and number_read(<const uint8_t *>key.mv_data) == table):
-        pairs_left[0] -= 1
+        code = scout_deletes(cursor, &key, &end, pairs_left[0], &scouted)
+        pairs_left[0], scouted = pairs_left[0] - 1, scouted - 1
         bytes_left[0] -= min(bytes_left[0], key.mv_size + value.mv_size)
-        code = cursor_delete(cursor)
-        if code == 0:
-            code = cursor_get(cursor, &key, &value, MDB_NEXT)
+        code = code or cursor_delete(cursor) or cursor_get(cursor, &key, &value, MDB_NEXT)
+    read_heads_only(False)
     cursor_close(cursor)
     return 0 if code == MDB_NOTFOUND else code
 

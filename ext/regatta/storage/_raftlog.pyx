@@ -35,7 +35,9 @@ from regatta.storage._log_reader cimport (
     ENTRY_DAMAGED, ENTRY_KEY_SIZE, ENTRY_MISSING, EntryHead, LogReader, StoredEntry, log_begin,
     log_end, log_next,
 )
+from regatta.storage._read_ahead cimport read_heads_only
 from regatta.storage._record cimport number_read, number_write, stored_checksum, checksum_matches
+from regatta.storage._scouting cimport scout_deletes
 from regatta.storage._writer_thread cimport (
     ITEM_UNDONE, JOURNAL_GONE, RETRY_WAIT_US, BatchWriter, load_acquire, store_release_int,
 )
@@ -516,18 +518,21 @@ cdef class RaftLog(BatchWriter):
         cdef uint8_t[ENTRY_KEY_SIZE] first_bytes
         cdef uint8_t[ENTRY_KEY_SIZE] last_bytes
         cdef MDB_cursor *cursor = NULL
-        cdef MDB_val key, value
+        cdef MDB_val key, value, end = MDB_val(ENTRY_KEY_SIZE, &last_bytes[0])
+        cdef Py_ssize_t scouted = 0
         cdef int code = cursor_open(txn, self.environment.data, &cursor)
         if code != 0:
             return code
+        read_heads_only(True)
         entry_key(first_bytes, group, first)
         entry_key(last_bytes, group, last)
         key.mv_data, key.mv_size = first_bytes, ENTRY_KEY_SIZE
         code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
         while code == 0 and memcmp(key.mv_data, last_bytes, ENTRY_KEY_SIZE) <= 0:
-            code = cursor_delete(cursor)
-            if code == 0:
-                code = cursor_get(cursor, &key, &value, MDB_NEXT)
+            code = (scout_deletes(cursor, &key, &end, <size_t>-1, &scouted) or cursor_delete(cursor)
+                    or cursor_get(cursor, &key, &value, MDB_NEXT))
+            scouted -= 1
+        read_heads_only(False)
         cursor_close(cursor)
         return 0 if code == MDB_NOTFOUND else code
 

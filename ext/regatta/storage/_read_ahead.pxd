@@ -10,13 +10,13 @@ one. The functions then return EAGAIN, and otherwise 0.
 from libc.stddef cimport size_t
 from libc.stdint cimport uint64_t
 
-from regatta.storage._lmdb_h cimport MDB_path, MDB_val
+from regatta.storage._lmdb_h cimport MDB_path
 
 # The cursor is about to leave its leaf.
 cdef int ahead_of_leaf(const MDB_path *path, bint is_forward) noexcept nogil
 # The cursor is about to read a value of *size* bytes that has its own pages.
 cdef int ahead_of_value(const MDB_path *path, uint64_t page, size_t size) noexcept nogil
-# The cursor is about to delete its record. A run of deletes consumes leaves without moving to them.
-cdef void ahead_of_delete(const MDB_path *path) noexcept nogil
-# The cursor is about to drop the leaves of its parent that end before the key *end*.
-cdef void ahead_of_drop(const MDB_path *path, const MDB_val *end) noexcept nogil
+# A lookup has waited for the disk. If that keeps happening near its key, request the other pages there.
+cdef void ahead_of_lookups(const MDB_path *path) noexcept nogil
+# Say whether the calling thread reads only the first page of each large value, as a delete may.
+cdef void read_heads_only(bint is_on) noexcept nogil

@@ -1,7 +1,8 @@
 from libc.errno cimport EAGAIN
-from libc.stdint cimport uint8_t, uint16_t, uint32_t
-from libc.string cimport memcmp, memcpy
+from libc.stdint cimport int64_t, uint8_t, uint16_t, uint32_t
+from libc.string cimport memcpy
 
+from regatta.base.clock cimport CLOCK_MONOTONIC_COARSE, system_ns
 from regatta.storage._page cimport (
     DEPTH_MAX, NODE_LARGE, PAGE_BRANCH, PAGE_DIRTY, PAGE_HEAD, PAGE_LEAF, Node, Nodes, child_of, open_node,
     open_nodes, value_size,
@@ -11,13 +12,21 @@ from regatta.storage._page_cache cimport (
     thread_is_cold, thread_note_miss,
 )
 
+cdef extern from * nogil:
+    """
+    static __thread int reads_heads_only;
+    """
+    bint reads_heads_only
+
 cdef enum:
     WINDOW_PAGES_MIN = 4
     WINDOW_PAGES_MAX = 1024
     LISTED_PAGES_MAX = 128      # for a read on the event loop, which is short
     GROWTH = 3                  # pages to request for each page that the cursor has read
-    REFILL_EVERY = 8            # leaves or deletes
-    DELETE_PAGES = 64
+    REFILL_EVERY = 8            # leaves
+    LONG_SCAN_PAGES = 64        # such a window also has the next branches
+    WAITS_MIN = 6               # of lookups below a page, before all of its children are requested
+    WAIT_SLOTS = 1 << 15        # enough for 25 GiB of leaves
     BRANCHES_MAX = 32
     WANTED_MAX = WINDOW_PAGES_MAX + BRANCHES_MAX
 
@@ -29,7 +38,6 @@ cdef struct Progress:           # in the notes of a cursor; since its last searc
     # Where to look for the next large value to request: the leaf's distance from the cursor, and a node.
     uint32_t value_leaf
     uint32_t value_node
-    uint32_t deletes
     uint32_t is_backward
 
 cdef struct Walk:               # visits the leaves next to a cursor, without opening them
@@ -42,6 +50,10 @@ cdef struct Walk:               # visits the leaves next to a cursor, without op
 cdef struct Wanted:
     size_t count
     Extent[WANTED_MAX] extents
+
+cdef uint64_t FACTOR = 0x9E3779B97F4A7C15
+cdef int64_t WAITS_PERIOD_NS = 30_000_000_000
+cdef uint32_t[WAIT_SLOTS] waits     # a tag and a count for each page; threads may lose each other's updates
 
 
 cdef int ahead_of_leaf(const MDB_path *path, bint is_forward) noexcept nogil:
@@ -91,33 +103,36 @@ cdef int ahead_of_value(const MDB_path *path, uint64_t page, size_t size) noexce
     return 0
 
 
-cdef void ahead_of_delete(const MDB_path *path) noexcept nogil:
+cdef void ahead_of_lookups(const MDB_path *path) noexcept nogil:
     cdef Progress *progress = <Progress *>path.notes
-    cdef size_t window = min(window_after(progress.deletes // REFILL_EVERY), <size_t>DELETE_PAGES)
-    cdef Extent leaf
-    cdef Walk walk
-    progress.deletes += 1
-    if progress.deletes % REFILL_EVERY or not thread_is_cold():
-        return
-    walk_begin(&walk, path, 1)
-    if not (walk_on(&walk, window // 2, &leaf) and is_cached(leaf)):
-        request_leaves(path, 0, window)
+    cdef Wanted wanted
+    cdef Nodes nodes
+    cdef size_t index
+    wanted.count = 0
+    if path.depth >= 2 and is_frequent(page_at(path, path.depth - 2)) and open_page(
+            &nodes, page_at(path, path.depth - 2), PAGE_BRANCH):
+        for index in range(min(<size_t>nodes.count, <size_t>WINDOW_PAGES_MAX)):
+            wanted.count += child_at(path, &nodes, index, &wanted.extents[wanted.count])
+    elif progress.value_pages and is_frequent(page_at(path, path.depth - 1)) and open_page(
+            &nodes, page_at(path, path.depth - 1), PAGE_LEAF):
+        progress.value_node = progress.value_pages_ahead = 0
+        want_values(path, &nodes, WINDOW_PAGES_MAX, &wanted)
+    submit(path, &wanted)
 
 
-cdef void ahead_of_drop(const MDB_path *path, const MDB_val *end) noexcept nogil:
-    cdef const uint8_t *key
-    cdef size_t count = 0
-    cdef Node node
-    cdef Walk walk
-    if path.depth < 2 or path.indexes[path.depth - 1] != 0 or not thread_is_cold():
-        return
-    walk_begin(&walk, path, 1)
-    while walk.parent >= 0 and walk.indexes[walk.parent] + count + 1 < walk.branches[walk.parent].count:
-        key = open_node(&walk.branches[walk.parent], walk.indexes[walk.parent] + count + 1, &node)
-        if key == NULL or memcmp(key, end.mv_data, min(<size_t>node.key_size, end.mv_size)) >= 0:
-            break
-        count += 1
-    request_leaves(path, 0, min(count, <size_t>WINDOW_PAGES_MAX))
+cdef bint is_frequent(Extent page) noexcept nogil:
+    """Count a wait below a page, and return whether it has had enough recent ones."""
+    cdef uint64_t mixed = (<size_t>page.start + system_ns(CLOCK_MONOTONIC_COARSE) // WAITS_PERIOD_NS) * FACTOR
+    cdef uint32_t *slot = &waits[mixed >> 32 & (WAIT_SLOTS - 1)]
+    cdef uint32_t tag = <uint32_t>(mixed >> 48) << 8
+    cdef uint32_t count = (slot[0] & 255) + 1 if slot[0] >> 8 << 8 == tag else 1
+    slot[0] = tag | count % WAITS_MIN
+    return count == WAITS_MIN
+
+
+cdef void read_heads_only(bint is_on) noexcept nogil:
+    global reads_heads_only
+    reads_heads_only = is_on
 
 
 cdef inline size_t window_after(size_t pages) noexcept nogil:
@@ -132,7 +147,7 @@ cdef inline Extent extent_of(const MDB_path *path, uint64_t page, uint64_t count
 
 
 cdef inline Extent value_extent(const MDB_path *path, uint64_t page, size_t size) noexcept nogil:
-    return extent_of(path, page, (PAGE_HEAD + size + path.page_size - 1) // path.page_size)
+    return extent_of(path, page, 1 if reads_heads_only else (PAGE_HEAD + size + path.page_size - 1) // path.page_size)
 
 
 cdef inline Extent page_at(const MDB_path *path, int level) noexcept nogil:
@@ -165,7 +180,7 @@ cdef size_t request_leaves(const MDB_path *path, size_t skipped, size_t count) n
     while found < count and walk_on(&walk, 1 if found else skipped + 1, &wanted.extents[found]):
         found += 1
     wanted.count = found
-    if count >= DELETE_PAGES or found < count:
+    if count >= LONG_SCAN_PAGES or found < count:
         want_branches(&walk, min(1 + count // BRANCHES_MAX, <size_t>BRANCHES_MAX), &wanted)
     submit(path, &wanted)
     return found

@@ -26,6 +26,7 @@ from regatta.storage._replay cimport MARKS_DAMAGED, Part, is_end, is_less, repla
 from regatta.storage._restoring cimport (
     RESTORE_ID_SIZE, RESTORING_HEAD_SIZE, restoring_drop, restoring_load, restoring_store,
 )
+from regatta.storage._scouting cimport get_scattered
 from regatta.storage._undo cimport user_key
 
 cdef enum:
@@ -410,7 +411,7 @@ cdef bint _is_of_lock(Rebase *rebase, Slice key) noexcept nogil:
     if is_staged and not is_lock(key, &record):
         return False
     stored_key(room, table, key, &stored)
-    if get(rebase.txn, rebase.data, &stored, &value) == 0:
+    if get_scattered(rebase.txn, rebase.data, &stored, &value) == 0:
         return is_stored_lock(key, &value)
     return is_staged or lease_find(rebase.txn, rebase.data, table, lease) == 0
 

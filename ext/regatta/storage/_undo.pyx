@@ -1,12 +1,13 @@
 from libc.stdint cimport uint32_t
 
 from regatta.base.wire._varint cimport varint_read, varint_size, varint_write
-from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, get
+from regatta.storage._env cimport cursor_close, cursor_get, cursor_open
 from regatta.storage._lmdb_h cimport MDB_LAST, MDB_NOTFOUND, MDB_PREV, MDB_SET_RANGE, MDB_cursor
 from regatta.storage._recent_changes cimport recent_after, recent_hash
 from regatta.storage._record cimport (
     CHECKSUM_SIZE, Record, checksum_matches, is_lease_record, record_open, record_parse, stored_checksum,
 )
+from regatta.storage._scouting cimport get_scattered
 
 cdef enum:
     NODE_COST = 10              # LMDB's overhead for each record
@@ -81,7 +82,7 @@ cdef int undo_load(MDB_txn *txn, MDB_dbi history, uint64_t table, uint64_t revis
     cdef uint8_t[UNDO_KEY_MAX] room
     cdef MDB_val stored, value
     undo_key(room, table, revision, key, &stored)
-    cdef int code = get(txn, history, &stored, &value)
+    cdef int code = get_scattered(txn, history, &stored, &value)
     return undo_open(&stored, &value, undo) if code == 0 else code
 
 
@@ -111,7 +112,7 @@ cdef int change_up_to(MDB_txn *txn, MDB_dbi history, uint64_t table, uint64_t *r
 
 cdef int tombstone_load(MDB_txn *txn, MDB_dbi history, const MDB_val *key, uint64_t *revision) noexcept nogil:
     cdef MDB_val value
-    cdef int code = get(txn, history, <MDB_val *>key, &value)
+    cdef int code = get_scattered(txn, history, <MDB_val *>key, &value)
     revision[0] = 0
     if code == 0:
         return tombstone_open(key, &value, revision)
