@@ -62,6 +62,7 @@ class TableWatch:
         # The matching log index, once it is known. It differs if the table is followed.
         self._index: int | None = None
         self.line: int | None = None  # stands for that index while the watch waits in native code
+        self._first_done = replica.done  # the last applied index when the watch was created
         self._last_write = self._start.last_write
         # The last key sent, while the state is being sent; otherwise None.
         self._last_key: bytes | None = None
@@ -275,6 +276,8 @@ class TableWatch:
             with ReadSnapshot(self._data) as snapshot:
                 reader = self._open(snapshot, self._find(snapshot))
                 is_in_memory = reader.index + 1 >= replica.log.recent_index
+                # The values that earlier writes have replaced may have left the page cache.
+                is_in_memory &= not (self._request.prev_kv and reader.index < self._first_done)
                 if is_in_memory and not is_sending_state:
                     arguments = replica.done, limits.slice_bytes_max, self._selected()
                     return self._advance(reader.changes(*arguments, **self._options()))
