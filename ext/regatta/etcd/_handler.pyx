@@ -7,7 +7,7 @@ from libc.string cimport memcmp, memcpy, strlen
 from regatta.base.clock cimport boot_ns, clock_ns
 from regatta.base.http2._grpc cimport NO_TIMEOUT
 from regatta.base.http2._handler cimport (
-    ANSWERED, FALLBACK, PENDING, NativeHandler, Reply, Responder, reply_lend, reply_shrink,
+    ANSWERED, FALLBACK, PENDING, SET_ASIDE, NativeHandler, Reply, Responder, reply_lend, reply_shrink,
     reply_take_back,
 )
 from regatta.base.http2._stream cimport Stream
@@ -34,13 +34,12 @@ from regatta.etcd._requests cimport Permit, WriteShape, identify, is_plain_range
 from regatta.storage._batch_reader cimport BatchReader, read_begin, read_has_missed
 from regatta.storage._etcd_range cimport ETCD_KVS_FIELD, etcd_range_begin, etcd_range_end, etcd_range_step
 from regatta.storage._lmdb_h cimport MDB_cursor
-from regatta.storage._load_queue cimport PageWaiter
 from regatta.storage._names cimport Named, is_in_era
 from regatta.storage._scan cimport Scan, Work, scan_end, scan_look_back
 from regatta.storage._undo cimport Past
 from regatta.tables.kv._permissions cimport Access, Rights
 from regatta.tables.kv._read_cost cimport read_cost
-from regatta.tables.kv._set_aside cimport DiskTimeout, set_aside
+from regatta.tables.kv._set_aside cimport DiskTimeout, serve_confirmed, set_aside
 from regatta.tables.kv._work cimport WORK_SINGLE_US
 
 from regatta.base import limits
@@ -51,7 +50,6 @@ from regatta.etcd.errors import TIMED_OUT, translated
 cdef enum:
     SERVICE_SIZE = 17
     COMMAND_HEAD_MAX = 48       # bytes of a command before the request in it
-    CONFIRMED_PAIRS_MAX = 100   # for a confirmed read, since very many may begin at once
     RESPONSE_BYTES_MIN = 16 << 10   # a write's response may have this size, plus that of its request
 
 cdef const char *SERVICE = "/etcdserverpb.KV/"
@@ -68,7 +66,6 @@ cdef size_t call_bytes_max = limits.native_call_bytes_max
 cdef size_t batch_pairs_max = limits.native_batch_pairs_max
 cdef size_t batch_bytes_max = limits.native_batch_bytes_max
 cdef int64_t wait_ns_max = int(limits.etcd_wait_s_max * 1e9)
-cdef int waits_max = limits.disk_waits_max
 cdef DiskTimeout disk_timeout = DiskTimeout(wait_ns_max, wait_ns_max, UNAVAILABLE | STATUS_WITHOUT_DETAILS, timed_out)
 cdef Buffer made                # shared by pending calls: each response is sent before the next is built
 
@@ -118,15 +115,6 @@ cdef class PendingCall:
         self.end(&made, error.code, encoded)
         return 0
 
-    cdef void decline(self, Slice request) noexcept:
-        """Pass the call to the router, which counts it instead."""
-        if self.stream == NULL:
-            self.end(&made, CANCELLED, NULL)
-            return
-        self.calls.kept_count -= 1
-        self.responder.decline_pending(self.stream, request.data, request.size)
-        self.responder = self.calls = None
-
     cdef bint is_waiting(self, int64_t time_ns) noexcept:
         """Return whether the client still waits. Ends the call if that has taken too long."""
         if self.stream == NULL or time_ns > self.deadline_ns:
@@ -135,44 +123,21 @@ cdef class PendingCall:
 
 
 @cython.final
-cdef class ConfirmedRead(PageWaiter):
+cdef class ConfirmedRead:
     """A linearizable read that waits for the leader's confirmation; a PendingRead."""
 
-    cdef EtcdHandler handler
     cdef PendingCall call
-    cdef bytes message
+    cdef uint64_t group
 
     def begin(self):
-        """Read from a new snapshot, and send the response."""
-        self.resume()
-
-    cpdef int resume(self) except -1:
-        cdef Slice message = Slice(<const uint8_t *>PyBytes_AS_STRING(self.message), len(self.message))
-        cdef const Named *table = NULL
-        cdef EtcdOperation request
-        etcd_request_decode(ETCD_RANGE, message, &request)
-        read_begin(self.handler.view)
-        if (self.call.stream != NULL and self.handler.find(&table)
-                and self.handler.read(table, &request, CONFIRMED_PAIRS_MAX, &made)):
-            self.call.end(&made, OK, NULL)
-        elif not self.wait_for_disk():
-            self.call.decline(message)
-        self.handler.on_batch_end()
-        buffer_recycle(&made)
-        return 0
-
-    cdef bint wait_for_disk(self) except -1:
-        """Set the read aside if it has failed because of uncached pages. Returns whether it waits."""
-        cdef Stream *stream = self.call.stream
-        if not read_has_missed(self.handler.view) or stream.wait_count == waits_max:
-            return False
-        self.deadline_ns = self.call.deadline_ns
-        stream.wait_count += 1
-        return self.handler.view.loader.add(self, <size_t><void *>self.call.responder, stream.wait_count == 1)
-
-    cpdef int expire(self) except -1:
-        self.call.end(&made, UNAVAILABLE, timed_out)
-        return 0
+        """Let the session serve the call again, from a new snapshot and within its limits."""
+        cdef PendingCall call = self.call
+        if call.stream == NULL:
+            call.end(&made, CANCELLED, NULL)
+            return
+        call.calls.kept_count -= 1      # it is counted when it is served
+        serve_confirmed(call.responder, call.stream, self.group, call.begun_ns)
+        call.responder = call.calls = None
 
     def fail(self, error):
         """Send an error."""
@@ -353,11 +318,11 @@ cdef class EtcdHandler(NativeHandler):
                 return FALLBACK
         elif table.is_followed and not self.has_local_reads:
             return FALLBACK
-        elif leader.current_ns != 0:        # other nodes acknowledge writes, too
-            with gil:
-                return self.read_when_confirmed(message, reply)
+        elif leader.current_ns != 0 and reply.stream.confirmed_group != self.group:
+            with gil:           # other nodes acknowledge writes, too
+                return self.read_when_confirmed(reply)
         reply_lend(reply, &out)
-        is_read = self.read(table, &request, call_pairs_max, &out)
+        is_read = self.read(table, &request, &out)
         reply_take_back(reply, &out)
         if not is_read:
             reply_shrink(reply)
@@ -368,21 +333,21 @@ cdef class EtcdHandler(NativeHandler):
             self.ranges.count(OK)
         return ANSWERED
 
-    cdef int read_when_confirmed(self, Slice message, Reply *reply) except -1:
+    cdef int read_when_confirmed(self, Reply *reply) except -1:
         cdef ConfirmedRead read = ConfirmedRead.__new__(ConfirmedRead)
-        read.handler, read.message = self, message.data[:message.size]
+        read.group = self.group
         self.confirm(self.group, read)
         read.call = self.defer(self.ranges, reply)
-        return PENDING
+        return SET_ASIDE
 
-    cdef bint read(self, const Named *table, const EtcdOperation *request, size_t pairs_max,
-                   Buffer *out) noexcept nogil:
+    cdef bint read(self, const Named *table, const EtcdOperation *request, Buffer *out) noexcept nogil:
         """Append a RangeResponse. Returns False if the read fails, or exceeds the budget."""
         cdef uint64_t changed = table.key_space.changed
         cdef uint64_t revision = <uint64_t>request.revision if request.revision > 0 else changed
         cdef Past past = Past(self.view.txn, self.view.environment.history, table.table_id,
                               revision if revision < changed else 0, 0)
-        cdef uint64_t pairs = min(self.budget.pairs_left, pairs_max), size = min(self.budget.bytes_left, call_bytes_max)
+        cdef uint64_t pairs = min(self.budget.pairs_left, call_pairs_max)
+        cdef uint64_t size = min(self.budget.bytes_left, call_bytes_max)
         cdef Work work = Work(pairs, size, 0, NULL, NULL)
         cdef MDB_cursor *cursor = NULL
         cdef Scan scan

@@ -12,7 +12,7 @@ class Scheduler:
 
     @property
     def is_exhausted(self) -> bool:
-        """Whether this iteration has used its quota of requests or reads, so others wait."""
+        """Whether this iteration has used up its quota of requests, so that others wait."""
     def count(self, size: int) -> None:
         """Add the size of a request that Python will read."""
     def reset(self) -> None:

@@ -28,6 +28,9 @@ from regatta.base.http2._stream cimport PREFIX_BYTES, stream_text
 from regatta.base.wire._buffer cimport buffer_append, buffer_free, buffer_recycle, buffer_reserve
 from regatta.base.wire._text cimport append_text
 
+cdef enum:
+    REQUEST_COST = 256          # a long read counts as one more request for each such part of Reply.cost
+
 cdef size_t unsent_bytes_max = limits.connection_stalled_bytes_max
 cdef size_t buffered_bytes_max = limits.http1_buffered_bytes_max
 cdef size_t progress_bytes_min = limits.body_progress_bytes_min
@@ -322,6 +325,7 @@ cdef class Http1Session(Responder):
         reply_begin(&reply, <PyObject *>self, stream)
         outcome = self.ask_handler(&reply)
         reply_end(&reply)
+        self.requests_left = max(self.requests_left - <Py_ssize_t>(reply.cost // REQUEST_COST), 0)
         if outcome == FALLBACK:
             return self.leave_to_python(False)
         if outcome == ERROR:

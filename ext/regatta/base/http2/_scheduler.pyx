@@ -1,4 +1,4 @@
-from regatta.base.http2._work_limit cimport READ_COST_MAX, UNPACKED_BYTES_MAX
+from regatta.base.http2._work_limit cimport UNPACKED_BYTES_MAX
 
 
 cdef class Scheduler:
@@ -6,7 +6,7 @@ cdef class Scheduler:
 
     @property
     def is_exhausted(self):
-        return self.work.unpacked_bytes >= UNPACKED_BYTES_MAX or self.work.read_cost >= READ_COST_MAX
+        return self.work.unpacked_bytes >= UNPACKED_BYTES_MAX
 
     def count(self, size_t size):
         self.work.unpacked_bytes += size

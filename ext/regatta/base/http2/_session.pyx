@@ -237,8 +237,7 @@ cdef class Session:
     cdef void begin_iteration(self) noexcept:
         cdef Streams streams = self.streams
         cdef int _number
-        streams.work_limit.unpacked_bytes = streams.work_limit.packed_bytes = 0
-        streams.work_limit.has_read = False
+        streams.work_limit.unpacked_bytes = streams.work_limit.packed_bytes = streams.work_limit.read_cost = 0
         if streams.scheduler is None and streams.has_postponed():
             streams.output_due = True
             for _number in range(UNPACKED_IN_AN_ITERATION):

@@ -1,6 +1,6 @@
 """The state of a stream: its request and its response. This module does not use libnghttp2."""
 from cpython.object cimport PyObject
-from libc.stdint cimport int32_t, int64_t, uint8_t, uint32_t
+from libc.stdint cimport int32_t, int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memcmp, strlen
 
 from regatta.base.http2._header_pairs cimport Span, pairs_append
@@ -81,7 +81,8 @@ cdef struct Stream:
     int answer_coding           # of responses: the same if the client accepts it
     int64_t timeout_ns          # NO_TIMEOUT when the client gave none
     int64_t set_aside_ns        # when the native handler first set the call aside, or 0
-    int wait_count              # how often it has done so
+    int wait_count              # how often it has waited for the disk
+    uint64_t confirmed_group    # whose leader has confirmed that the call may read here, or 0
     int route, route_options    # the native handler's notes on a plain HTTP request
 
     # The request's body. Invariant: taken <= scanned <= body.size.

@@ -10,7 +10,8 @@ cdef enum:
     # A message is always decompressed completely, so the limit may be exceeded by one message.
     UNPACKED_BYTES_MAX = 128 << 10
     PACKED_BYTES_MAX = 512 << 10
-    READ_COST_MAX = 192 << 10   # see Reply.cost
+    READ_COST_MAX = 128 << 10   # see Reply.cost
+    READ_SHARE = 32 << 10       # of that cost, which each session may use in any case
     NATIVE_UNPACKED_BYTES_MAX = 256 << 10   # Python decompresses larger ones in a thread
 
 cdef struct SharedWork:             # of all sessions of a server, for one iteration
@@ -24,13 +25,13 @@ cdef struct WorkLimit:              # of one session; initially zero
     bint is_resumed                 # the scheduler has resumed the session, which has priority
     size_t unpacked_bytes           # of its requests, including those without compression
     size_t packed_bytes             # of its responses, if *shared* is NULL
-    bint has_read                   # one of its calls had a cost
+    size_t read_cost                # of its native calls
 
 # Return whether the stream's next message must wait for a later iteration.
 cdef bint work_must_wait(const WorkLimit *limit, const Stream *stream) noexcept nogil
 # Count the bytes of a request that is being read.
 cdef void work_count(WorkLimit *limit, size_t size) noexcept nogil
-# Count the cost of a native call. A session's first such call never waits, so short requests pass long ones.
+# Count the cost of a native call.
 cdef void work_count_read(WorkLimit *limit, size_t cost) noexcept nogil
 # Decompress a message into memory that is valid until drop_decompressed. Returns 0, or the gRPC
 # code of an error, with *message* unchanged and the reason in *text*, which has UNPACK_TEXT_BYTES.

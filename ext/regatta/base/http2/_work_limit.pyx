@@ -17,8 +17,7 @@ cdef bint work_must_wait(const WorkLimit *limit, const Stream *stream) noexcept 
     cdef bint compressed = stream_next_is_compressed(stream)
     if stream.may_decompress or not (stream.native or compressed):
         return False
-    if limit.has_read and stream.native and (limit.shared.read_cost >= READ_COST_MAX
-                                             or limit.shared.waiting_count > 0 and not limit.is_resumed):
+    if stream.native and limit.read_cost >= READ_SHARE and limit.shared.read_cost >= READ_COST_MAX:
         return True
     if limit.shared == NULL or (stream.body.size <= SMALL_BYTES and not compressed):
         return limit.unpacked_bytes >= UNPACKED_BYTES_MAX
@@ -35,7 +34,7 @@ cdef void work_count(WorkLimit *limit, size_t size) noexcept nogil:
 
 cdef void work_count_read(WorkLimit *limit, size_t cost) noexcept nogil:
     if limit.shared != NULL:
-        limit.has_read = True
+        limit.read_cost += cost
         limit.shared.read_cost += cost
 
 

@@ -69,6 +69,7 @@ cdef class Connection(Swept):
     cdef bint is_closing        # all data was sent, and the peer has to close
     cdef bytes first_bytes      # buffered while the protocol is unknown
     cdef bint writing_paused, reading_paused
+    cdef bint is_flush_due      # a flush is scheduled
 
     def __cinit__(self, object loop, object listener, NativeHandler handler, object connect,
                   object slot):
@@ -379,8 +380,14 @@ cdef class Connection(Swept):
         self.listener.note_drained(self)
 
     def flush_soon(self):
-        # All responses of one iteration are sent in one write.
-        self.loop.call_soon(self.flush)
+        # All responses of one iteration are sent in one write. Each flush gives the session a new share of work.
+        if not self.is_flush_due:
+            self.is_flush_due = True
+            self.loop.call_soon(self.flush_as_due)
+
+    def flush_as_due(self):
+        self.is_flush_due = False
+        self.flush()
 
     cpdef object flush(self):
         """Send the session's output, and pause or resume reading."""

@@ -3,15 +3,15 @@ cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING
 from libc.stdint cimport int64_t, uint8_t, uint64_t
 from libc.stdlib cimport free, malloc
-from libc.string cimport memcmp, memcpy, memset
+from libc.string cimport memcmp, memcpy
 
 from regatta.base.clock cimport boot_ns, clock_ns
 from regatta.base.http2._grpc cimport NO_TIMEOUT
 from regatta.base.http2._handler cimport (
-    ANSWERED, BATCHED, FALLBACK, PENDING, NativeHandler, Reply, Responder, reply_lend,
+    ANSWERED, BATCHED, FALLBACK, SET_ASIDE, NativeHandler, Reply, Responder, reply_lend,
     reply_reserve, reply_shrink, reply_take_back,
 )
-from regatta.base.http2._stream cimport PREFIX_BYTES, Stream
+from regatta.base.http2._stream cimport Stream
 from regatta.base.measure._native_counters cimport NATIVE_CALLS_NUMBERS, NativeCalls
 from regatta.base.wire._buffer cimport Buffer
 from regatta.base.wire._reader cimport Slice
@@ -25,7 +25,6 @@ from regatta.storage._batch_reader cimport BatchReader, read_begin, read_continu
 from regatta.storage._catalogue cimport INCARNATION_SIZE, META_GROUP, Group
 from regatta.storage._env cimport get
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
-from regatta.storage._load_queue cimport PageWaiter
 from regatta.storage._lookup cimport (
     LOOKUP_STEPS, Lookup, lookup_advance, lookup_begin, lookup_finish,
 )
@@ -41,7 +40,7 @@ from regatta.tables.kv._read_cost cimport read_cost
 from regatta.tables.kv._request cimport (
     KeysRequest, Request, keys_decode, keys_next, request_decode, request_is_sound,
 )
-from regatta.tables.kv._set_aside cimport DiskTimeout, set_aside
+from regatta.tables.kv._set_aside cimport DiskTimeout, serve_confirmed, set_aside
 
 from regatta.base import limits
 from regatta.base.error_encoding import rejection, status_of
@@ -78,11 +77,9 @@ cdef int INTERNAL = Code.INTERNAL
 cdef int DATA_LOSS = rejection(Code.DATA_LOSS)
 cdef int NOT_CONFIRMED = rejection(Code.DEADLINE_EXCEEDED, Reason.NO_LEADER)
 cdef int TABLE_IS_MISSING = rejection(Code.NOT_FOUND, Reason.TABLE_NOT_FOUND)
-cdef int OVERLOADED = rejection(Code.RESOURCE_EXHAUSTED, Reason.OVERLOADED)
 cdef const char *DAMAGED = "a stored record is damaged"
 cdef const char *NO_LEADER = "timed out waiting for the leader to confirm the read"
 cdef int64_t timeout_ns_default = int(limits.read_timeout_s * 1e9)
-cdef const char *TOO_MANY_WAITING = "too many reads are waiting for the disk: retry later"
 cdef DiskTimeout disk_timeout = DiskTimeout(
     timeout_ns_default, int(limits.call_s_max * 1e9), rejection(Code.DEADLINE_EXCEEDED),
     "context deadline exceeded: the data was not in memory, and the disk did not respond in time")
@@ -107,7 +104,7 @@ cdef struct KeyCall:            # a single-key read that is deferred to the end 
 
 
 @cython.final
-cdef class SessionRead(PageWaiter):
+cdef class SessionRead:
     """A linearizable single-key read that waits for the leader's confirmation; a PendingRead.
 
     It has no stream if the confirmation is only for later reads; see ReadHandler.renew.
@@ -119,41 +116,36 @@ cdef class SessionRead(PageWaiter):
     cdef Responder responder
     cdef Stream *stream         # NULL once the response is sent or the stream is closed
     cdef readonly bytes message
+    cdef int64_t begun_ns, deadline_ns
 
     def __dealloc__(self):
         if self.stream != NULL:
             self.stream.slot = NULL
 
     def begin(self):
-        """Read the key from a new snapshot, and send the response."""
+        """Let the session serve the call again, from a new snapshot and within its limits."""
         if self.asked_ns != 0:
             self.handler.leaders.note_current(self.group, self.asked_ns)
-        self.resume()
-
-    cpdef int resume(self) except -1:
-        return 0 if self.stream == NULL else self.handler.answer_confirmed(self)
-
-    cpdef int expire(self) except -1:
-        self.end(NULL, 0, disk_timeout.status, disk_timeout.text)
-        return 0
+        if self.stream != NULL:
+            serve_confirmed(self.responder, self.stream, self.group, self.begun_ns)
+        self.responder = None
 
     def fail(self, error):
         """Send an error."""
         cdef bytes text = str(error).encode()
-        self.end(NULL, 0, status_of(error), PyBytes_AS_STRING(text))
+        self.end(status_of(error), PyBytes_AS_STRING(text))
 
     @property
     def is_wanted(self):
         """Whether the client is still waiting. Sends an error if its deadline has passed."""
         if self.stream != NULL and clock_ns() > self.deadline_ns:
-            self.end(NULL, 0, NOT_CONFIRMED, NO_LEADER)
+            self.end(NOT_CONFIRMED, NO_LEADER)
         return self.stream != NULL
 
-    cdef void end(self, const uint8_t *answer, size_t size, int code, const char *text) noexcept:
+    cdef void end(self, int code, const char *text) noexcept:
         if self.stream != NULL:
-            if code != 0:       # successful reads are already counted
-                self.handler.take(self.stream, False, status_code(code))
-            self.responder.answer_pending(self.stream, answer, size, code, text)
+            self.handler.take(self.stream, False, status_code(code))
+            self.responder.answer_pending(self.stream, NULL, 0, code, text)
         self.responder = None
 
 
@@ -291,6 +283,8 @@ cdef class ReadHandler(NativeHandler):
         if request.revision:
             if not is_in_era(table, request.revision):
                 return FALLBACK     # the router looks in former tables, or waits
+        elif request.linearizable and reply.stream.confirmed_group == table.id:
+            pass
         elif request.linearizable and self.may_lag(table.id):
             if self.confirm is None or iterates or request.query.range_end.size or reply.timeout_ns == 0:
                 return FALLBACK
@@ -394,12 +388,12 @@ cdef class ReadHandler(NativeHandler):
     cdef int answer_when_confirmed(self, uint64_t group, bytes message, Reply *reply) except -1:
         """Defer the response until the leader has confirmed that this node is up to date."""
         cdef SessionRead read = self.session_read(group, message)
-        read.deadline_ns = clock_ns() + (timeout_ns_default if reply.timeout_ns == NO_TIMEOUT
-                                         else reply.timeout_ns)
+        read.begun_ns = clock_ns()
+        read.deadline_ns = read.begun_ns + (timeout_ns_default if reply.timeout_ns == NO_TIMEOUT else reply.timeout_ns)
         self.confirm(group, read)
         read.responder, read.stream = <Responder>reply.responder, reply.stream
         reply.slot = &read.stream
-        return PENDING
+        return SET_ASIDE
 
     cdef SessionRead session_read(self, uint64_t group, bytes message):
         cdef SessionRead read = SessionRead.__new__(SessionRead)
@@ -416,41 +410,6 @@ cdef class ReadHandler(NativeHandler):
                 self.renewed_ns.clear()
             self.renewed_ns[group] = time_ns
             self.confirm(group, self.session_read(group, message))
-        return 0
-
-    cdef int answer_confirmed(self, SessionRead read) except -1:
-        """Serve a confirmed read from a new snapshot."""
-        cdef Request request
-        cdef Reply reply
-        cdef Slice encoded
-        cdef const Named *table = NULL
-        cdef uint8_t[STORED_KEY_MAX] key_bytes
-        cdef MDB_val key
-        cdef int code, state = FALLBACK
-        encoded.data, encoded.size = <uint8_t *>PyBytes_AS_STRING(read.message), len(read.message)
-        memset(&reply, 0, sizeof(reply))
-        reply.stream = read.stream
-        request_decode(encoded, &request)
-        read_begin(self.view)
-        if self.view.renew() == 0:
-            code = self.view.find_with_revisions(request.table.data, request.table.size, &table)
-            if code == MDB_NOTFOUND:
-                reply.status, reply.message, state = TABLE_IS_MISSING, NO_TABLE, ANSWERED
-            elif code == 0:
-                stored_key(key_bytes, table.table_id, request.query.key, &key)
-                state = self.answer_key(table, &request.query, 0, &key, False, &reply)
-        if state == ANSWERED:
-            read.end(reply.data, reply.size, reply.status, reply.message)
-        elif not read_has_missed(self.view):
-            read.end(NULL, 0, DATA_LOSS, DAMAGED)
-        elif self.view.loader.add(read, <size_t><void *>read.responder, read.stream.wait_count == 0):
-            read.stream.set_aside_ns = read.stream.set_aside_ns or clock_ns()
-            read.stream.wait_count += 1
-        else:
-            read.end(NULL, 0, OVERLOADED, TOO_MANY_WAITING)
-        self.view.release()     # only now, for find_incarnation
-        if reply.data != NULL:
-            free(reply.data - PREFIX_BYTES)
         return 0
 
     cdef bint may_lag(self, uint64_t group) noexcept nogil:

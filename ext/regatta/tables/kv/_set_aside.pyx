@@ -2,8 +2,7 @@ cimport cython
 
 from regatta.base.clock cimport clock_ns
 from regatta.base.http2._grpc cimport NO_TIMEOUT
-from regatta.base.http2._handler cimport FALLBACK, SET_ASIDE, Responder, reply_shrink
-from regatta.base.http2._stream cimport Stream
+from regatta.base.http2._handler cimport FALLBACK, SET_ASIDE, reply_shrink
 from regatta.base.wire._status cimport status_code
 from regatta.storage._load_queue cimport PageWaiter
 
@@ -31,9 +30,7 @@ cdef class WaitingCall(PageWaiter):
     cpdef int resume(self) except -1:
         if self.stream == NULL:
             return self.count(CANCELLED)
-        if self.stream.timeout_ns != NO_TIMEOUT:    # for any later wait
-            self.stream.timeout_ns = max(self.stream.timeout_ns - (clock_ns() - self.since_ns), 1)
-        self.responder.serve_again(self.stream)
+        serve_again(self.responder, self.stream, self.since_ns)
         return 0
 
     cpdef int expire(self) except -1:
@@ -46,6 +43,17 @@ cdef class WaitingCall(PageWaiter):
         if self.calls is not None:
             self.calls.count_timed(code, clock_ns() - self.begun_ns)
         return 0
+
+
+cdef void serve_again(Responder responder, Stream *stream, int64_t since_ns) noexcept:
+    if stream.timeout_ns != NO_TIMEOUT:     # for any later wait
+        stream.timeout_ns = max(stream.timeout_ns - (clock_ns() - since_ns), 1)
+    responder.serve_again(stream)
+
+
+cdef void serve_confirmed(Responder responder, Stream *stream, uint64_t group, int64_t since_ns) noexcept:
+    stream.confirmed_group, stream.set_aside_ns = group, stream.set_aside_ns or since_ns
+    serve_again(responder, stream, since_ns)
 
 
 cdef int set_aside(LoadQueue queue, Reply *reply, NativeCalls calls, const DiskTimeout *timeout) except -1:

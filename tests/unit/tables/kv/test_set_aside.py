@@ -64,12 +64,19 @@ class Node(ExitStack):
 
     def __init__(self, applier: Applier) -> None:
         super().__init__()
-        leaders, self.loader = Leaders(), Loader()
+        leaders, self.loader, self.unconfirmed = Leaders(), Loader(), []
         for group in META_GROUP, GROUP:
-            leaders.set(group, 3, 7)
+            leaders.set(group, 3, 7, may_lag=True)
         self.applier, self._peers = applier, []
         reader = BatchReader(applier.machine.environment, self.loader)
-        self.handler = ReadHandler(reader, 7, leaders, txn_keys_max=100)
+        self.handler = ReadHandler(
+            reader,
+            7,
+            leaders,
+            None,
+            lambda _, read: self.unconfirmed.append(read),
+            txn_keys_max=100,
+        )
         self.callback(self.loader.close)
 
     def connect(self, *arguments: object) -> Peer:
@@ -238,6 +245,37 @@ def test_closing_the_loader_resumes_the_reads(node: Node) -> None:
     assert answer.status == Code.OK
 
 
+LINEARIZABLE = RangeRequest(table=b"table", key=b"large", linearizable=True)
+
+
+def test_confirmation_outlasts_a_wait_for_the_disk(node: Node) -> None:
+    peer = node.connect()
+    answer = ask(peer, "Range", LINEARIZABLE)
+    with simulated_misses(1):
+        node.unconfirmed.pop().begin()
+        peer.exchange()
+    assert not answer.closed
+    node.load_all()
+    assert (answer.status, node.unconfirmed) == (Code.OK, [])
+    assert DiskWaits(*node.loader.counts).read_count == 1
+
+
+@pytest.mark.parametrize("share", [0, 1])
+def test_confirmed_reads_stay_within_the_output_limit(node: Node, share: float) -> None:
+    peer, counts = node.connect(), node.handler.calls["/regatta.v1.KV/Range"]
+    answers = [ask(peer, "Range", LINEARIZABLE) for _ in range(200)]
+    with simulated_misses(share):
+        for read in node.unconfirmed:
+            read.begin()
+        peer.client.receive_data(peer.session.output(1 << 10))
+    while node.loader.step():
+        peer.client.receive_data(peer.session.output(1 << 10))
+    assert 0 < sum(counts.handled) < len(answers) / 4
+    peer.exchange()
+    node.load_all()
+    assert {answer.status for answer in answers} == {Code.OK}
+
+
 class Router:
     """Provides the scheduler of a server."""
 
@@ -256,10 +294,11 @@ def test_short_read_passes_the_long_reads_of_another_connection(node: Node) -> N
     greedy.session.receive(b"".join(iter(greedy.client.data_to_send, b"")))
     while output := greedy.session.output(1 << 20):
         greedy.client.receive_data(output)
-    assert (sum(counts.handled), router.scheduler.is_exhausted) == (4, True)
+    assert sum(counts.handled) == 3
     assert ask(modest, "Range", ONE_KEY).status == Code.OK
-    router.scheduler.run()
-    assert sum(counts.handled) == 4 + 1 + 4
-    router.scheduler.run()
+    # Writes and calls of Python would wait behind a queued session.
+    assert (router.scheduler.queue, router.scheduler.is_exhausted) == ([], False)
+    greedy.client.receive_data(greedy.session.output(1 << 20))
+    assert sum(counts.handled) == 3 + 1 + 1
     greedy.exchange()
     assert {answer.status for answer in many} == {Code.OK}
