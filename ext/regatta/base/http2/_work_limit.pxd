@@ -11,7 +11,7 @@ cdef enum:
     UNPACKED_BYTES_MAX = 128 << 10
     PACKED_BYTES_MAX = 512 << 10
     READ_COST_MAX = 128 << 10   # see Reply.cost
-    READ_SHARE = 32 << 10       # of that cost, which each session may use in any case
+    READ_SHARE = 16 << 10       # of that cost, which each session may use in any case
     NATIVE_UNPACKED_BYTES_MAX = 256 << 10   # Python decompresses larger ones in a thread
 
 cdef struct SharedWork:             # of all sessions of a server, for one iteration
