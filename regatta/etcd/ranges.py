@@ -9,15 +9,14 @@ from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import ResourceExhausted
-from regatta.base.wire._json import last_field
 from regatta.etcd._reads import EtcdScan
 from regatta.etcd._sorting import sort_pairs
 from regatta.etcd.callers import Caller
 from regatta.etcd.key_space import KeySpace, check_revision
-from regatta.etcd.pb.kv_pb2 import KeyValue
 from regatta.etcd.pb.rpc_pb2 import RangeRequest, RangeResponse
 from regatta.server.api.responses import joined
 from regatta.tables.engine import ReadSnapshot
+from regatta.tables.history import last_key_in
 
 pair_bytes = 200  # the memory of a key while it is sorted or parsed, besides its encoded size
 
@@ -151,8 +150,8 @@ class RangeRead:
     def remember_rest(self, last_page: bytes) -> None:
         """Remember the count of the keys after those returned, which a client may ask for next."""
         if self._position.more and self._count_key and not has_filters(self._request):
-            last = KeyValue.FromString(last_field(last_page, RangeResponse.KVS_FIELD_NUMBER))
-            rest = RangeRequest(key=last.key + b"\0", range_end=self._request.range_end)
+            last_key = last_key_in(last_page, RangeResponse.KVS_FIELD_NUMBER)
+            rest = RangeRequest(key=last_key + b"\0", range_end=self._request.range_end)
             count_key = (*self._count_key[:3], rest.key, rest.range_end)
             self._counts.put(count_key, self._count - self._position.taken)
 
