@@ -17,7 +17,7 @@ from regatta.storage._damage cimport Damage
 from regatta.storage._lmdb_h cimport *
 from regatta.storage._named_file cimport named_file_is_in_place, named_file_note
 from regatta.storage._page cimport PageHead
-from regatta.storage._page_cache cimport Extent, check_extent
+from regatta.storage._page_cache cimport Extent, check_page
 from regatta.storage._read_ahead cimport ahead_of_leaf, ahead_of_value
 from regatta.storage._seal cimport page_seal
 
@@ -114,7 +114,7 @@ cdef public void regatta_seal_page(void *page, size_t size) noexcept nogil:
 
 cdef public int regatta_before_page(void *check, const void *page, size_t size) noexcept nogil:
     """Return whether a page is missing from the page cache."""
-    return not check_extent(<CacheCheck *>check, Extent(<const uint8_t *>page, size))
+    return not check_page(<CacheCheck *>check, Extent(<const uint8_t *>page, size))
 
 
 cdef public int regatta_before_leaf(MDB_cursor *cursor, int is_forward) noexcept nogil:

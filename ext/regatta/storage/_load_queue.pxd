@@ -1,10 +1,10 @@
 """The queue between reads that were set aside and the threads that load their pages."""
 from libc.stddef cimport size_t
-from libc.stdint cimport int64_t, uint64_t
+from libc.stdint cimport int64_t, uint16_t, uint64_t
 
 from regatta.base.wire._buffer cimport Buffer
 from regatta.storage._lanes cimport Lanes
-from regatta.storage._page_cache cimport CacheCheck
+from regatta.storage._page_cache cimport BRANCH_SLOTS, CacheCheck
 from regatta.storage._pthread_h cimport pthread_cond_t, pthread_mutex_t
 
 cdef enum:                      # the counts of a queue
@@ -24,6 +24,7 @@ cdef class PageWaiter:
 cdef class LoadQueue:
     """See the stub."""
     cdef CacheCheck check       # of all reads of the event loop
+    cdef uint16_t[BRANCH_SLOTS] branches    # of *check*
     cdef uint64_t[::1] counts
     cdef dict waiters           # by number
     cdef uint64_t last_number

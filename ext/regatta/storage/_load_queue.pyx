@@ -9,7 +9,7 @@ from regatta.storage._lanes cimport (
     Item, item_data, lanes_add, lanes_charge, lanes_free, lanes_pick, lanes_release, lanes_tidy,
 )
 from regatta.storage._page_cache cimport (
-    MISSING_MAX, Extent, check_begin, check_trust, extents_merge, pages_await, pages_request,
+    MISSING_MAX, Extent, check_begin, check_trust, extents_load, extents_merge,
 )
 from regatta.storage._pthread_h cimport (
     pthread_cond_broadcast, pthread_cond_destroy, pthread_cond_init, pthread_cond_signal, pthread_cond_wait,
@@ -46,7 +46,7 @@ cdef class LoadQueue:
     def __cinit__(self, *_arguments):
         pthread_mutex_init(&self.lock, NULL)
         pthread_cond_init(&self.filled, NULL)
-        self.waiters, self.wake = {}, -1
+        self.check.branches, self.waiters, self.wake = self.branches, {}, -1
         self.wake = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
 
     def __init__(self, uint64_t[::1] counts not None):
@@ -169,7 +169,7 @@ cdef class LoadQueue:
         """Load the pages of some items together. Returns False if there are none, or after `close`."""
         cdef Extent[MISSING_MAX + TURN_ITEMS_MAX] extents   # each has a page or more
         cdef Loaded[TURN_ITEMS_MAX] loaded
-        cdef size_t count = 0, extent_count = 0, size = 0, i
+        cdef size_t count = 0, extent_count = 0, size = 0
         cdef uint64_t one = 1
         cdef bint is_first
         pthread_mutex_lock(&self.lock)
@@ -184,11 +184,7 @@ cdef class LoadQueue:
         pthread_mutex_unlock(&self.lock)
         if count == 0:
             return False
-        extent_count = extents_merge(extents, extent_count)
-        for i in range(extent_count):
-            pages_request(extents[i])
-        for i in range(extent_count):
-            pages_await(extents[i])
+        extents_load(extents, extents_merge(extents, extent_count))
         pthread_mutex_lock(&self.lock)
         is_first = self.loaded.size == 0
         while buffer_append(&self.loaded, loaded, count * sizeof(Loaded)) < 0:

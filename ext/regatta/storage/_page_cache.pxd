@@ -5,15 +5,16 @@ its major page faults now and then, and is **cold** for a while after a fault or
 cold thread reads ahead, and checks every read.
 """
 from libc.stddef cimport size_t
-from libc.stdint cimport int64_t, uint8_t, uint64_t
+from libc.stdint cimport int64_t, uint8_t, uint16_t, uint64_t
 
 from regatta.base.clock cimport CLOCK_MONOTONIC_COARSE, system_ns
 
 cdef enum:
     MISSING_MAX = 1024          # extents that one attempt of a read can list
     KNOWN_SLOTS = 4096          # a power of two
+    BRANCH_SLOTS = 1 << 16
 
-cdef struct Extent:             # of a map
+cdef struct Extent:             # of a map; has the layout of struct iovec
     const uint8_t *start
     size_t size
 
@@ -25,6 +26,8 @@ cdef struct CacheCheck:
     int64_t tick_ns             # the coarse clock at the last update
     int64_t samples_left        # reads and system calls that are allowed unless the thread is cold
     uint64_t epoch              # entries of *known* from other epochs do not match
+    uint64_t branch_epoch       # the same for *branches*; it lasts longer
+    uint16_t *branches          # BRANCH_SLOTS tags of branch pages that were cached, or NULL
     size_t missing_count
     Extent[MISSING_MAX] missing
     uint64_t[KNOWN_SLOTS] known     # tags of extents that were cached a moment ago
@@ -32,8 +35,8 @@ cdef struct CacheCheck:
 cdef bint is_cached(Extent extent) noexcept nogil
 # Start loading pages. This may block if the disk's queue is full.
 cdef void pages_request(Extent extent) noexcept nogil
-# Wait until pages are loaded and mapped. If they cannot be read, the next access fails as usual.
-cdef void pages_await(Extent extent) noexcept nogil
+# Load and map the pages of all extents at once. If they cannot be read, the next access fails as usual.
+cdef void extents_load(const Extent *extents, size_t count) noexcept nogil
 # Sort extents, and merge those that overlap or nearly touch. Returns their new count.
 cdef size_t extents_merge(Extent *extents, size_t count) noexcept nogil
 
@@ -44,6 +47,8 @@ cdef void thread_note_miss() noexcept nogil
 cdef void check_update(CacheCheck *check) noexcept nogil
 # Return whether a read may access an extent. If not, list it as missing.
 cdef bint check_extent(CacheCheck *check, Extent extent) noexcept nogil
+# The same for a page that LMDB is about to open.
+cdef bint check_page(CacheCheck *check, Extent page) noexcept nogil
 # List an extent that the read will probably need after a missing one.
 cdef void check_add(CacheCheck *check, Extent extent) noexcept nogil
 # Let reads access an extent for a moment, because it was just loaded.

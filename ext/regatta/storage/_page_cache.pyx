@@ -3,6 +3,8 @@ from libc.stdlib cimport qsort
 from posix.mman cimport MADV_WILLNEED, madvise, mincore
 from posix.resource cimport getrusage, rusage
 
+from regatta.storage._page cimport PAGE_BRANCH, PageHead
+
 import mmap
 
 from regatta.base import limits
@@ -11,9 +13,16 @@ cdef extern from * nogil:
     """
     #include <sys/mman.h>
     #include <sys/resource.h>
+    #include <sys/syscall.h>
+    #include <unistd.h>
     #ifndef MADV_POPULATE_READ
     #define MADV_POPULATE_READ 22
     #endif
+    #ifndef SYS_process_madvise
+    #define SYS_process_madvise 440
+    #endif
+    /* -10000 is PIDFD_SELF, since Linux 6.15. */
+    #define advise_all(extents, count, advice) syscall(SYS_process_madvise, -10000, extents, count, advice, 0)
     typedef struct { int64_t tick_ns, cold_until_ns; uint64_t fault_count, miss_count; } ThreadFaults;
     static __thread ThreadFaults thread_faults;
     #define touch(address) ((void)*(const volatile uint8_t *)(address))
@@ -26,6 +35,7 @@ cdef extern from * nogil:
         uint64_t fault_count, miss_count
     ThreadFaults thread_faults
     void touch(const uint8_t *address)
+    Py_ssize_t advise_all(const void *extents, size_t count, int advice)
 
 cdef enum:
     REQUEST_BYTES_MAX = 128 << 10   # the kernel ignores what exceeds the read-ahead size of the disk
@@ -33,6 +43,7 @@ cdef enum:
     ASKED_PAGES_MAX = 1024          # in one system call
     LONG_BYTES = 32 << 10           # longer extents are always checked: they would take many faults
     EPOCH_NS = 50_000_000
+    BRANCH_EPOCH_NS = 2_000_000_000     # lookups keep branches in use, so the kernel evicts them last
     SAMPLES_MAX = 256               # saved up by an idle thread
     REPEATED_MAX = 8                # the last missing extents, which are not listed again
 
@@ -61,6 +72,11 @@ cdef inline bint is_simulated_miss() noexcept nogil:
 
 
 # System calls.
+
+def can_check_pages():
+    cdef unsigned char state
+    return mincore(<void *>aligned(Extent(&state, 1)).start, 1, &state) == 0
+
 
 cdef inline Extent aligned(Extent extent) noexcept nogil:
     """Return an extent from the start of its first page; the file may be from another kernel."""
@@ -101,6 +117,21 @@ cdef void pages_await(Extent extent) noexcept nogil:
     while offset < extent.size:     # before Linux 5.14
         touch(extent.start + offset)
         offset += kernel_page_size
+
+
+cdef void extents_load(const Extent *extents, size_t count) noexcept nogil:
+    cdef Py_ssize_t size = 0
+    cdef bint are_short = True
+    cdef size_t i
+    for i in range(count):
+        size += extents[i].size
+        are_short &= extents[i].size <= REQUEST_BYTES_MAX
+    if not are_short or advise_all(extents, count, MADV_WILLNEED) != size:
+        for i in range(count):
+            pages_request(extents[i])
+    if advise_all(extents, count, MADV_POPULATE_READ) != size:
+        for i in range(count):
+            pages_await(extents[i])
 
 
 cdef int by_start(const void *left, const void *right) noexcept nogil:
@@ -155,6 +186,7 @@ cdef void check_update(CacheCheck *check) noexcept nogil:
     check.samples_left = min(check.samples_left + (check.tick_ns - before_ns) // sample_ns, <int64_t>SAMPLES_MAX)
     # A fault shows that even pages in use may have been evicted.
     check.epoch = (<uint64_t>(check.tick_ns // EPOCH_NS) + thread_faults.fault_count) * FACTOR
+    check.branch_epoch = (<uint64_t>(check.tick_ns // BRANCH_EPOCH_NS) + thread_faults.fault_count) * FACTOR
 
 
 cdef inline uint64_t *slot_of(CacheCheck *check, Extent extent) noexcept nogil:
@@ -183,6 +215,23 @@ cdef bint check_extent(CacheCheck *check, Extent extent) noexcept nogil:
     check.is_active = check.is_cold = True
     check_add(check, extent)
     return False
+
+
+cdef bint check_page(CacheCheck *check, Extent page) noexcept nogil:
+    if not check_is_active(check):
+        return True
+    if check.branches == NULL or simulated_share:
+        return check_extent(check, page)
+    cdef uint64_t hashed = <uint64_t><size_t>page.start * FACTOR
+    cdef uint16_t *slot = &check.branches[hashed >> 48]
+    cdef uint16_t tag = (hashed >> 32) + (check.branch_epoch >> 48)
+    if slot[0] == tag:
+        return True
+    if not check_extent(check, page):
+        return False
+    if (<const PageHead *>page.start).flags == PAGE_BRANCH:
+        slot[0] = tag
+    return True
 
 
 cdef void check_add(CacheCheck *check, Extent extent) noexcept nogil:

@@ -11,6 +11,7 @@ from urllib.parse import quote
 from regatta.config import FLAGS, Settings, default_cert_filename
 from regatta.config.endpoint import Endpoint
 from regatta.config.flags import Address, parse_address
+from regatta.storage._page_cache import can_check_pages
 
 volatile_directories = tuple(map(Path, ("/tmp", "/run", "/dev/shm")))  # emptied by a reboot
 example_client = Path("docs/examples/client.py")  # exists in a checkout
@@ -28,6 +29,11 @@ def announce(
     is_open = settings.api.ca_filename is None  # to clients without a certificate
     if is_open and not all(ip_address(host).is_loopback for host in hosts):
         warn_of_open_access(endpoint, log, is_guarded=settings.api.access_filename is not None)
+    if not can_check_pages():
+        log.warning(
+            "a read of data that is not in memory will stop all other clients: the system call "
+            "mincore is forbidden. Allow it, or install this version's regatta.service"
+        )
     if settings.dev_mode:
         try:
             print(banner(settings, endpoint), flush=True)

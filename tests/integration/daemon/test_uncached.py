@@ -1,6 +1,9 @@
 """Reads through every API after a start with an empty page cache."""
 
 import os
+import re
+import shutil
+import subprocess
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -12,11 +15,13 @@ from regatta.pb.regatta_pb2 import RangeRequest, TxnRequest
 from testing.daemon import KV, Certificate, Daemon
 from testing.etcd import add_etcd_port, etcd_client
 from testing.page_cache import evict_or_skip
+from testing.prerequisites import needs_tracing
 from tests.integration.console.requests import ask
 from tests.integration.daemon.scrape import scrape
 from tests.integration.rest.connections import Http1, Http2, connected
 
 TABLE = b"etcd"
+UNIT = Path(__file__).parents[3] / "deploy/systemd/regatta.service"
 # Values in leaves, with pages of their own, and above the limits of a native read.
 VALUES = {b"%04d" % one: os.urandom((900, 900, 5000, 40_000)[one % 4]) for one in range(600)}
 VALUES[b"huge"] = os.urandom(1 << 20)
@@ -35,14 +40,15 @@ class Node(Daemon):
                 revision = KV(channel).txn(request).header.revision
         return revision
 
-    def start_cold(self, *flags: str) -> None:
+    def start_cold(self, *flags: str, tracing: tuple[str, ...] = ()) -> None:
         """Restart without the scrub, which would cache the data."""
         self.stop()
         for directory in self.environments():
             evict_or_skip(directory / "data.mdb")
         usual, self.flags = self.flags, (*self.flags, "--scrub.max-bytes-per-second=0", *flags)
+        self.command_prefix = ("strace", "-D", "-f", "-qq", *tracing) if tracing else ()
         self.start()
-        self.flags = usual
+        self.flags, self.command_prefix = usual, ()
 
 
 @pytest.fixture(scope="module")
@@ -129,3 +135,41 @@ def test_long_read_is_counted(node: Node) -> None:
         pages = list(KV(channel).iterate_range(request))
     assert {pair.key: pair.value for page in pages for pair in page.kvs} == VALUES
     assert 1 <= waited(node, "long") <= len(pages)
+
+
+def calls_of(name: str) -> set[str]:
+    """Return the system calls that a name in SystemCallFilter stands for."""
+    if not name.startswith("@"):
+        return {name}
+    text = subprocess.check_output(["systemd-analyze", "syscall-filter", name], text=True)
+    return set().union(*map(calls_of, re.findall(r"^ +([@\w-]+)$", text, re.M)))
+
+
+@pytest.mark.long
+@needs_tracing
+@pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="needs systemd")
+def test_systemd_unit_allows_all_system_calls_of_a_node(node: Node, tmp_path: Path) -> None:
+    allowed: set[str] = set()
+    for negation, names in re.findall(r"^SystemCallFilter=(~?)(.*)", UNIT.read_text(), re.M):
+        calls = set().union(*map(calls_of, names.split()))
+        allowed = allowed - calls if negation else allowed | calls
+    node.start_cold("--api.workers=1", tracing=("-o", str(trace := tmp_path / "trace")))
+    assert over_grpc(node) == VALUES
+    node.write({b"huge": VALUES[b"huge"]})
+    subprocess.run(node.asking("backup", tmp_path / "backup"), check=True, capture_output=True)
+    node.start_cold()  # the trace includes the shutdown
+    used = set(re.findall(r"^\d+ +(\w+)\(", trace.read_text(errors="replace"), re.M))
+    assert "mincore" in used
+    assert used - allowed == set()
+
+
+@pytest.mark.long
+@needs_tracing
+@pytest.mark.parametrize("call", ["mincore", "process_madvise", "sched_setattr"])
+def test_reads_succeed_if_a_system_call_is_forbidden(node: Node, call: str) -> None:
+    warning_count = node.stderr.count("mincore is forbidden")
+    refusal = "-e", f"trace={call}", "-e", f"inject={call}:error=EPERM"
+    node.start_cold(tracing=("-o", os.devnull, *refusal))
+    assert over_grpc(node) == VALUES
+    assert (waited(node) > len(VALUES) / 4) == (call != "mincore")
+    assert node.stderr.count("mincore is forbidden") - warning_count == (call == "mincore")
