@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from statistics import median
 
-from bench.isolation.nodes import TIMEOUT_S, Node, Site, seconds_of, write_rows
+from bench.isolation.nodes import TIMEOUT_S, Node, Site, probing, seconds_of, write_rows
 from bench.isolation.options import Options, verdict
 from regatta.pb.regatta_pb2 import PutRequest
 from testing.daemon import KV, free_port
@@ -136,7 +136,7 @@ def random_value(size: int) -> bytes:
 
 def report_probed(name: str, job: Callable[[], object], node: Node, idle: Node) -> None:
     """Run a job while both nodes are probed, and print its row."""
-    with node.probing() as here, idle.probing() as beside:
+    with probing(node, idle) as (here, beside):
         took_s = seconds_of(job)
     is_met = here.ms(0.99) <= max(GOAL_MS, GOAL_RATIO * beside.ms(0.99))
     print(

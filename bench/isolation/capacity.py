@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from functools import partial
 
 from bench.isolation.cold import GIB
-from bench.isolation.nodes import TABLE, Node, Site, items_of, scattered, seconds_of
+from bench.isolation.nodes import TABLE, Node, Site, items_of, probing, scattered, seconds_of
 from bench.isolation.options import Options, verdict
 from bench.load.pairs import Family
 from regatta.pb.regatta_pb2 import RangeRequest
@@ -127,7 +127,7 @@ def evicted(given: Options) -> None:
             node.wait_for_key(TABLE, last)
         terms, count, size = terms_of(nodes), 0, given.scaled(EVICTED_READS)
         end_s = time.monotonic() + duration_s
-        with evicting(nodes) as rounds, nodes[0].probing() as latencies:
+        with evicting(nodes) as rounds, probing(nodes[0]) as (latencies,):
             while time.monotonic() < end_s:
                 for node in nodes:
                     numbers = scattered(family.pair_count, count, count := count + size)

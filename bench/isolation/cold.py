@@ -16,6 +16,7 @@ from bench.isolation.nodes import (
     Node,
     Site,
     items_of,
+    probing,
     scattered,
     seconds_of,
     wait_for,
@@ -87,9 +88,9 @@ def read_round(
 ) -> tuple[float, ...]:
     """Return the rates of the node and of the disk, their ratio, and the p99 at both nodes."""
     node.restart_cold()
-    with node.probing(), idle.probing():  # they take the same processor time from both
+    with probing(node, idle):  # they take the same processor time from both
         disk = fio(node.data_file, given.seconds / 3, "--rw=randread", "--bs=4k", "--iodepth=256")
-    with node.probing() as here, idle.probing() as beside:
+    with probing(node, idle) as (here, beside):
         rate = read()
     return rate, disk["iops"], rate / disk["iops"], here.ms(0.99), beside.ms(0.99)
 

@@ -109,11 +109,6 @@ class Node(Daemon):
         with self.channel() as channel:
             KV(channel).put(PutRequest(**dict(zip(("table", "key", "value"), words, strict=True))))
 
-    def probing(self) -> AbstractContextManager[probe.Latencies]:
-        """Read a cached key at a fixed rate during the block."""
-        self.wait_for_key(probe.TABLE, probe.KEY.encode())  # this caches it
-        return probe.probing(self.port, self.trusted)
-
     def load(
         self,
         table: str,
@@ -173,7 +168,8 @@ class Site(ExitStack):
 
     def node(self, *flags: str, checkout: Path | None = None) -> Node:
         """Start a node of this source tree, or of another built *checkout*."""
-        node = Node(self.new_directory(), self.certificate, *self._given.flags, *flags)
+        flags = "--log-level=INFO", *self._given.flags, *flags
+        node = Node(self.new_directory(), self.certificate, *flags)
         node.has_tls = self._given.tls
         if checkout is not None:
             node.executable = (*python_of(checkout.resolve()), "-m", "regatta")
@@ -191,6 +187,13 @@ class Site(ExitStack):
         """Return a node of this source tree, and one of --before if that is given."""
         before = self._given.before
         return {"this version": make(None), **({"before": make(before)} if before else {})}
+
+
+def probing(*nodes: Node) -> AbstractContextManager[list[probe.Latencies]]:
+    """Read a cached key at each node, at a fixed rate, during the block."""
+    for node in nodes:
+        node.wait_for_key(probe.TABLE, probe.KEY.encode())  # this caches it
+    return probe.probing(*((node.port, node.trusted) for node in nodes))
 
 
 def evict_all(directory: Path) -> None:

@@ -13,7 +13,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 
 TABLE, KEY, VALUE = "probed", "key", "the-probed-value"
@@ -34,20 +34,31 @@ class Latencies:
 
 
 @contextmanager
-def probing(port: int, certificate: str = "") -> Iterator[Latencies]:
-    """Probe a node from another process during the block. The result is filled in afterwards."""
-    command = [sys.executable, __file__, str(port), certificate]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
-        assert process.stdout is not None
-        process.stdout.readline()
-        result = Latencies([])
+def probing(*targets: tuple[int, str]) -> Iterator[list[Latencies]]:
+    """Probe nodes, given by port and certificate, from a process each during the block.
+
+    The results are filled in afterwards. They omit the time in which the processes start and exit.
+    """
+    results, processes = [Latencies([]) for _ in targets], []
+    with ExitStack() as stack:
+        for port, certificate in targets:
+            command = [sys.executable, __file__, str(port), certificate]
+            process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+            processes.append(stack.enter_context(process))
+            assert process.stdout is not None
+            process.stdout.readline()
+        begun_s = time.monotonic()
         try:
-            yield result
+            yield results
         finally:
-            output = process.communicate()[0]
-    if process.returncode:
-        raise subprocess.CalledProcessError(process.returncode, command)
-    result.all_ms += sorted(json.loads(output))
+            end_s = time.monotonic()
+            outputs = [process.communicate()[0] for process in processes]
+    for process, output, result in zip(processes, outputs, results, strict=True):
+        if process.returncode:
+            raise subprocess.CalledProcessError(process.returncode, process.args)
+        first_s, all_ms = json.loads(output)
+        first, last = (int((one - first_s) / INTERVAL_S) for one in (begun_s, end_s))
+        result.all_ms += sorted(all_ms[first : last + 1] or all_ms[-1:])
 
 
 def connect(port: int, certificate: str) -> socket.socket:
@@ -88,7 +99,7 @@ class Probe:
 
 
 def main(port: str, certificate: str) -> None:
-    """Send requests until standard input ends, and print their latencies."""
+    """Send requests until standard input ends, and print the start time and the latencies."""
     with suppress(PermissionError):  # a client on another machine would not wait for a processor
         os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
     probe, ready = Probe(connect(int(port), certificate)), []
@@ -104,7 +115,7 @@ def main(port: str, certificate: str) -> None:
     while len(probe.latencies_ms) < probe.sent_count:
         probe.receive()
     os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))
-    print(json.dumps(probe.latencies_ms))
+    print(json.dumps([probe.due_s(0), probe.latencies_ms]))
 
 
 if __name__ == "__main__":

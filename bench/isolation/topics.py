@@ -34,7 +34,7 @@ def running_broker() -> Iterator[Broker]:
 def consume(node: Node, broker: Broker, topic: str, *flags: str) -> None:
     """Make a node consume a topic from its next start, in a new group."""
     node.flags = (*node.flags, f"--kafka.brokers={broker.address}", f"--kafka.topics={topic}")
-    node.flags += (f"--kafka.group-id=bench-{time.time_ns()}", "--log-level=INFO", *flags)
+    node.flags += (f"--kafka.group-id=bench-{time.time_ns()}", *flags)
 
 
 def start_reading(node: Node, topic: str) -> None:
