@@ -14,7 +14,6 @@ import queue
 import threading
 import time
 import traceback
-from pathlib import Path
 
 from regatta.base.printable import printable
 
@@ -95,7 +94,7 @@ def logger_name(record: logging.LogRecord) -> str:
 
 def caller(record: logging.LogRecord) -> str:
     """Return directory/file:line of the logging call."""
-    return f"{'/'.join(Path(record.pathname).parts[-2:])}:{record.lineno}"
+    return f"{'/'.join(record.pathname.split('/')[-2:])}:{record.lineno}"
 
 
 def stack_trace(record: logging.LogRecord) -> str:

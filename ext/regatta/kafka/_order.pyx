@@ -6,7 +6,7 @@ from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.stdint cimport int32_t, int64_t
 from libc.string cimport memmove
 
-from regatta.kafka._sharing cimport offer_gil, share_gil
+from regatta.kafka._sharing cimport share_gil
 
 from collections import deque
 
@@ -23,7 +23,7 @@ cdef enum:
     KEY_BYTES = 150             # memory for a remembered key, without the key itself
     VERSION_BYTES = 100         # memory for each extra partition of a key, or a value's overhead
     RESTORED_BYTES_MAX = 1 << 20    # maximum growth of a chunk, which must fit into one topic batch
-    SHARDS = 128                # of the remembered keys: growing or freeing a dict holds the GIL
+    SHARDS = 128                # of the remembered keys: growing a dict holds the GIL
     FIRST = -1                  # sorts before every timestamp
     WINDOW = 128                # records of a partition that are compared to find a wrong clock
     DISORDER_MS_MAX = 1000      # smaller disorder is not reported; producers' batches overlap less
@@ -390,10 +390,14 @@ cdef class RecentKeys:
         return self.release_values(self.size_max // 4)
 
     cdef int drop_older(self) except -1:
-        cdef Py_ssize_t i
+        cdef Py_ssize_t i, count = 0
+        cdef dict dropped
         for i in range(SHARDS):
-            self.newer[i], self.older[i] = {}, self.newer[i]
-            offer_gil()
+            dropped, self.newer[i], self.older[i] = self.older[i], {}, self.newer[i]
+            while dropped:
+                dropped.popitem()
+                count += 1
+                share_gil(count)
         self.size = 0
         return 0
 

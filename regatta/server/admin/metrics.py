@@ -101,7 +101,9 @@ class NodeCollector(Collector):
         yield backup_metric(self._node.engine)
         yield from scrub_metrics(self._node.engine)
         yield from comparison_metrics(self._node.engine)
-        yield from table_metrics(self._node.engine)
+        families = table_metrics(self._node.engine)
+        while families:  # freeing all of them at once would hold the GIL for milliseconds
+            yield families.pop(0)
         yield from transport_metrics(self._node.peers, self._node.engine)
         yield from member_metrics(self._node.engine)
         if self._node.consumer is not None:
@@ -442,9 +444,9 @@ class StoreFamilies:
         return self.families[name]
 
 
-def table_metrics(engine: Engine) -> Iterator[Metric]:
+def table_metrics(engine: Engine) -> list[Metric]:
     """Return per-group and per-table metrics for the first limits.metrics_tables_max tables."""
-    yield GaugeMetricFamily("regatta_tables", "Number of tables.", value=len(engine.tables))
+    count = GaugeMetricFamily("regatta_tables", "Number of tables.", value=len(engine.tables))
     of_group, of_table = ("shardid", "replicaid"), ("table", "shard_id")
     has_leader = GaugeMetricFamily(
         "dragonboat_raftnode_has_leader", "1 if the group has a leader.", labels=of_group
@@ -470,4 +472,4 @@ def table_metrics(engine: Engine) -> Iterator[Metric]:
         keys.add_metric(table, group.key_count)
         size.add_metric(table, group.byte_count)
         quotas.add(group, table)
-    yield from (has_leader, term, applied, keys, size, *quotas.families, *counters.families)
+    return [count, has_leader, term, applied, keys, size, *quotas.families, *counters.families]
