@@ -50,7 +50,7 @@ cdef class BatchReader:
 
 cdef inline bint read_begin(BatchReader reader) noexcept nogil:
     """Begin an attempt of a read. Returns whether it must go through LMDB, so that its pages are checked."""
-    return reader.check != NULL and check_begin(reader.check)
+    return reader.check != NULL and check_begin(reader.check, reader.live)
 
 
 cdef inline void read_continue(BatchReader reader) noexcept nogil:

@@ -66,7 +66,7 @@ cdef class LoadQueue:
     # On the event loop.
 
     def begin_read(self):
-        check_begin(&self.check)
+        check_begin(&self.check, False)
 
     @property
     def has_missed(self):
@@ -124,7 +124,7 @@ cdef class LoadQueue:
                 ready.append(self.waiters.pop(loaded[i].number, None))
         finally:
             buffer_free(&taken)
-        check_begin(&self.check)        # for the current epoch
+        check_begin(&self.check, False)     # for the current epoch
         for waiter in ready:
             if waiter is not None:
                 trust(&self.check, waiter.extents)

@@ -13,6 +13,7 @@ cdef enum:
     MISSING_MAX = 1024          # extents that one attempt of a read can list
     KNOWN_SLOTS = 4096          # a power of two
     BRANCH_SLOTS = 1 << 16
+    CLOCK_EVERY = 4             # reads of a batch
 
 cdef struct Extent:             # of a map; has the layout of struct iovec
     const uint8_t *start
@@ -28,6 +29,7 @@ cdef struct CacheCheck:
     uint64_t epoch              # entries of *known* from other epochs do not match
     uint64_t branch_epoch       # the same for *branches*; it lasts longer
     uint16_t *branches          # BRANCH_SLOTS tags of branch pages that were cached, or NULL
+    size_t read_count           # in the current batch
     size_t missing_count
     Extent[MISSING_MAX] missing
     uint64_t[KNOWN_SLOTS] known     # tags of extents that were cached a moment ago
@@ -43,6 +45,8 @@ cdef size_t extents_merge(Extent *extents, size_t count) noexcept nogil
 cdef bint thread_is_cold() noexcept nogil
 cpdef uint64_t thread_miss_count() noexcept nogil
 cdef void thread_note_miss() noexcept nogil
+# Return a number that grows whenever the calling thread reads from a disk.
+cdef uint64_t thread_block_count() noexcept nogil
 
 cdef void check_update(CacheCheck *check) noexcept nogil
 # Return whether a read may access an extent. If not, list it as missing.
@@ -63,9 +67,10 @@ cdef inline bint check_is_active(CacheCheck *check) noexcept nogil:
     return check.is_active
 
 
-cdef inline bint check_begin(CacheCheck *check) noexcept nogil:
+cdef inline bint check_begin(CacheCheck *check, bint continues_batch) noexcept nogil:
     """Begin an attempt of a read. Returns whether it is checked."""
-    if system_ns(CLOCK_MONOTONIC_COARSE) != check.tick_ns:
+    check.read_count = check.read_count + 1 if continues_batch else 0
+    if check.read_count % CLOCK_EVERY == 0 and system_ns(CLOCK_MONOTONIC_COARSE) != check.tick_ns:
         check_update(check)
     check.missing_count = 0
     check.is_active = check.is_cold or check.samples_left > 0

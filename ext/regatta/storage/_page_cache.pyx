@@ -177,6 +177,11 @@ cdef void thread_note_miss() noexcept nogil:
     thread_faults.miss_count += 1
 
 
+cdef uint64_t thread_block_count() noexcept nogil:
+    cdef rusage usage
+    return usage.ru_inblock if getrusage(RUSAGE_THREAD, &usage) == 0 else 0
+
+
 # Checks.
 
 cdef void check_update(CacheCheck *check) noexcept nogil:

@@ -22,6 +22,7 @@ from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_stat, MDB_txn
 from regatta.storage._page cimport (
     DEPTH_MAX, NODE_LARGE, PAGE_HEAD, Node, PageHead, Tree, child_of, value_size,
 )
+from regatta.storage._page_cache cimport thread_block_count
 from regatta.storage._page_faults cimport (
     NO_PAGE, TREE_FREE, TREE_MAIN, TREE_PAIRS, Key, Meta, TreeKind, file_read, file_read_ahead,
     free_list_fault, key_compare, large_fault, large_page_of, meta_fault, meta_read, page_fault,
@@ -110,7 +111,9 @@ cdef class Scrub:
     cdef Fault suspect          # found once, by the last slice
     cdef uint64_t recounted     # the table that is being counted again, or 0
     cdef int failures           # slices of this tree in which the catalogue could not be read
+    cdef uint64_t block_count   # of the thread, before the last slice
     # State of the current slice.
+    cdef bint reads_ahead       # because the last slice has read from the disk
     cdef int64_t bytes_left
     cdef uint64_t page_count, entry_count
     cdef Fault found
@@ -160,7 +163,9 @@ cdef class Scrub:
 
     cdef int _slice(self, int64_t slice_bytes) noexcept nogil:
         """Returns 0 or an LMDB code."""
+        cdef uint64_t block_count = thread_block_count()
         cdef int code
+        self.reads_ahead, self.block_count = block_count != self.block_count, block_count
         self.bytes_left = slice_bytes
         self.page_count = self.entry_count = 0
         self.is_round_over = False
@@ -280,7 +285,7 @@ cdef class Scrub:
                     continue
             elif position.size and key_compare(&key, &position, kind) < 0:
                 continue
-            if depth <= 2 and i >= requested:
+            if self.reads_ahead and depth <= 2 and i >= requested:
                 requested = file_read_ahead(self.environment.descriptor, page, self.page_size, i,
                                             max(self.bytes_left, <int64_t>1))
             if depth > 1:
