@@ -13,4 +13,5 @@ cdef class Scheduler:
 
     def reset(self):
         self.work.unpacked_bytes = self.work.packed_bytes = self.work.read_cost = 0
+        self.work.reset_count += 1
         self.is_notified = False

@@ -32,7 +32,7 @@ from regatta.base.http2._streams cimport Streams, count_memory, update_budget
 from regatta.base.http2._timeouts cimport (
     ANSWER_TIMEOUT, QUEUE_TIMEOUT, REQUEST_TIMEOUT, check_timeout, headers_s_max, progress_idle_s,
 )
-from regatta.base.http2._work_limit cimport work_count, work_must_wait
+from regatta.base.http2._work_limit cimport work_count, work_must_wait, work_renew
 
 cdef int SLOW_REQUEST = pack_status(Code.DEADLINE_EXCEEDED, Reason.CLIENT_TOO_SLOW)
 cdef int SLOW_READER = pack_status(Code.RESOURCE_EXHAUSTED, Reason.CLIENT_TOO_SLOW)
@@ -237,7 +237,7 @@ cdef class Session:
     cdef void begin_iteration(self) noexcept:
         cdef Streams streams = self.streams
         cdef int _number
-        streams.work_limit.unpacked_bytes = streams.work_limit.packed_bytes = streams.work_limit.read_cost = 0
+        work_renew(&streams.work_limit)
         if streams.scheduler is None and streams.has_postponed():
             streams.output_due = True
             for _number in range(UNPACKED_IN_AN_ITERATION):

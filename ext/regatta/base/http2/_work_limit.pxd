@@ -18,6 +18,7 @@ cdef struct SharedWork:             # of all sessions of a server, for one itera
     size_t unpacked_bytes           # of requests, excluding small ones
     size_t packed_bytes             # of responses, before compression
     size_t read_cost                # of native calls
+    size_t reset_count
     Py_ssize_t waiting_count        # sessions with postponed requests
 
 cdef struct WorkLimit:              # of one session; initially zero
@@ -26,6 +27,14 @@ cdef struct WorkLimit:              # of one session; initially zero
     size_t unpacked_bytes           # of its requests, including those without compression
     size_t packed_bytes             # of its responses, if *shared* is NULL
     size_t read_cost                # of its native calls
+    size_t reset_count              # of *shared*, when *read_cost* was reset
+
+# Reset the limits of a session. Its share of reads is renewed only once in an iteration.
+cdef inline void work_renew(WorkLimit *limit) noexcept nogil:
+    cdef const SharedWork *shared = limit.shared
+    limit.unpacked_bytes = limit.packed_bytes = 0
+    if shared != NULL and (shared.read_cost < READ_COST_MAX or shared.reset_count != limit.reset_count):
+        limit.read_cost, limit.reset_count = 0, shared.reset_count
 
 # Return whether the stream's next message must wait for a later iteration.
 cdef bint work_must_wait(const WorkLimit *limit, const Stream *stream) noexcept nogil

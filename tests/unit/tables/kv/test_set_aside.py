@@ -298,7 +298,11 @@ def test_short_read_passes_the_long_reads_of_another_connection(node: Node) -> N
     assert ask(modest, "Range", ONE_KEY).status == Code.OK
     # Writes and calls of Python would wait behind a queued session.
     assert (router.scheduler.queue, router.scheduler.is_exhausted) == ([], False)
-    greedy.client.receive_data(greedy.session.output(1 << 20))
-    assert sum(counts.handled) == 3 + 1 + 1
+    assert greedy.session.output(1 << 20) == b""  # it has had its share of this iteration
+    for expected in 6, 9, 10:
+        router.scheduler.reset()
+        while output := greedy.session.output(1 << 20):
+            greedy.client.receive_data(output)
+        assert sum(counts.handled) == expected + 1
     greedy.exchange()
     assert {answer.status for answer in many} == {Code.OK}
