@@ -198,7 +198,7 @@ native_batch_bytes_max = 2 * MIB
 # Reads of pages that are not in the page cache.
 cold_s = 2.0  # after a thread has missed a page, it checks its reads and reads ahead for this long
 # Reads and page checks of an event loop that is not cold. Each takes about 1 us.
-cache_samples_per_s = 1000
+cache_samples_per_s = 2000
 page_loader_threads = 4  # each has up to 64 reads, or 256 KiB, at the disk
 disk_waits_max = 16  # of a read on the event loop; then it is left to a reader thread
 disk_waiters_bytes_max = 8 * MIB  # of memory for the reads that wait: about 20,000 single keys

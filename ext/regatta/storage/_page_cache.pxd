@@ -29,7 +29,7 @@ cdef struct CacheCheck:
     uint64_t epoch              # entries of *known* from other epochs do not match
     uint64_t branch_epoch       # the same for *branches*; it lasts longer
     uint16_t *branches          # BRANCH_SLOTS tags of branch pages that were cached, or NULL
-    size_t read_count           # in the current batch
+    size_t read_count           # since the last update
     size_t missing_count
     Extent[MISSING_MAX] missing
     uint64_t[KNOWN_SLOTS] known     # tags of extents that were cached a moment ago
@@ -69,8 +69,9 @@ cdef inline bint check_is_active(CacheCheck *check) noexcept nogil:
 
 cdef inline bint check_begin(CacheCheck *check, bint continues_batch) noexcept nogil:
     """Begin an attempt of a read. Returns whether it is checked."""
-    check.read_count = check.read_count + 1 if continues_batch else 0
-    if check.read_count % CLOCK_EVERY == 0 and system_ns(CLOCK_MONOTONIC_COARSE) != check.tick_ns:
+    check.read_count += 1
+    if ((not continues_batch or check.read_count % CLOCK_EVERY == 0)
+            and system_ns(CLOCK_MONOTONIC_COARSE) != check.tick_ns):
         check_update(check)
     check.missing_count = 0
     check.is_active = check.is_cold or check.samples_left > 0

@@ -44,7 +44,8 @@ cdef enum:
     LONG_BYTES = 32 << 10           # longer extents are always checked: they would take many faults
     EPOCH_NS = 50_000_000
     BRANCH_EPOCH_NS = 2_000_000_000     # lookups keep branches in use, so the kernel evicts them last
-    SAMPLES_MAX = 256               # saved up by an idle thread
+    SAMPLES_MAX = 32                # saved up by an idle thread
+    BUSY_READ_NS = 200_000          # with reads at shorter intervals, a sample would hardly prevent a fault
     REPEATED_MAX = 8                # the last missing extents, which are not listed again
 
 cdef uint64_t FACTOR = 0x9E3779B97F4A7C15
@@ -188,7 +189,10 @@ cdef void check_update(CacheCheck *check) noexcept nogil:
     cdef int64_t before_ns = check.tick_ns
     check.is_cold = thread_is_cold()
     check.tick_ns = thread_faults.tick_ns
-    check.samples_left = min(check.samples_left + (check.tick_ns - before_ns) // sample_ns, <int64_t>SAMPLES_MAX)
+    cdef int64_t passed_ns = check.tick_ns - before_ns
+    if <int64_t>check.read_count * BUSY_READ_NS <= passed_ns:
+        check.samples_left = min(check.samples_left + passed_ns // sample_ns, <int64_t>SAMPLES_MAX)
+    check.read_count = 0
     # A fault shows that even pages in use may have been evicted.
     check.epoch = (<uint64_t>(check.tick_ns // EPOCH_NS) + thread_faults.fault_count) * FACTOR
     check.branch_epoch = (<uint64_t>(check.tick_ns // BRANCH_EPOCH_NS) + thread_faults.fault_count) * FACTOR
