@@ -115,6 +115,15 @@ cdef class PendingCall:
         self.end(&made, error.code, encoded)
         return 0
 
+    cdef void decline(self, Slice request) noexcept:
+        """Pass the call to the router, which counts it instead."""
+        if self.stream == NULL:
+            self.end(&made, CANCELLED, NULL)
+            return
+        self.calls.kept_count -= 1
+        self.responder.decline_pending(self.stream, request.data, request.size)
+        self.responder = self.calls = None
+
     cdef bint is_waiting(self, int64_t time_ns) noexcept:
         """Return whether the client still waits. Ends the call if that has taken too long."""
         if self.stream == NULL or time_ns > self.deadline_ns:

@@ -43,6 +43,18 @@ def test_range_of_several_mib_is_complete(etcd: Client, prefix: bytes) -> None:
     assert [pair for chunk in chunks for pair in chunk.kvs] == list(found.kvs)
 
 
+def test_short_write_returns_large_previous_value(etcd: Client, prefix: bytes) -> None:
+    first, second, third = put_large(etcd, prefix, 3)
+    assert etcd.put(key=first[0], prev_kv=True).prev_kv.value == first[1]
+    assert etcd.delete_range(key=second[0], prev_kv=True).prev_kvs[0].value == second[1]
+    done = etcd.txn(success=[{"request_put": {"key": third[0], "prev_kv": True}}])
+    assert done.responses[0].response_put.prev_kv.value == third[1]
+    assert [(one.key, one.version) for one in etcd.range(**under(prefix)).kvs] == [
+        (first[0], 2),
+        (third[0], 2),
+    ]
+
+
 @pytest.mark.long
 def test_other_responses_of_several_mib_are_complete(etcd: Client, prefix: bytes) -> None:
     put_large(etcd, prefix)

@@ -62,6 +62,8 @@ cdef class Responder:
     # handler's slot to NULL.
     cdef void answer_pending(self, Stream *stream, const void *message, size_t size, int code,
                              const char *text) noexcept
+    # Pass a pending gRPC call to Python after all; *message* is its request. As above otherwise.
+    cdef void decline_pending(self, Stream *stream, const void *message, size_t size) noexcept
     # Pass a call that was set aside to the handler again, now or soon. As above otherwise.
     cdef void serve_again(self, Stream *stream) noexcept
 

@@ -66,6 +66,9 @@ cdef class Responder:
                              const char *text) noexcept:
         pass
 
+    cdef void decline_pending(self, Stream *stream, const void *message, size_t size) noexcept:
+        pass
+
     cdef void serve_again(self, Stream *stream) noexcept:
         pass
 

@@ -8,7 +8,7 @@ that owns the session; `nogil` only makes Cython check that it uses no Python ob
 cimport cython
 from cpython.bytes cimport PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.stdint cimport int32_t, uint8_t, uint32_t
-from libc.string cimport memcmp, strlen
+from libc.string cimport memcmp, memcpy, strlen
 
 from regatta.base import limits
 from regatta.base.error_encoding import pack_status
@@ -29,7 +29,7 @@ from regatta.base.http2._headers cimport (
 )
 from regatta.base.http2._linked_list cimport link_alone, link_append, link_init, link_remove
 from regatta.base.http2._memory cimport block_memory
-from regatta.base.http2._native_calls cimport answer_batched, send_plain, serve_native
+from regatta.base.http2._native_calls cimport answer_batched, decline, send_plain, serve_native
 from regatta.base.http2._responses cimport send_error, send_grpc_error, send_http_error, with_outcome
 from regatta.base.http2._nghttp2_h cimport *
 from regatta.base.http2._output_limit cimport (
@@ -42,13 +42,13 @@ from regatta.base.http2._short_responses cimport (
     close_stream, encode_blocks, is_between_frames, take_answer, write_answer,
 )
 from regatta.base.http2._stream cimport (
-    FAULT_TEXT_BYTES, SCAN_FINE, Source, Stream, stream_answer, stream_fault,
-    stream_free, stream_header, stream_new, stream_receive, stream_scan, stream_slim,
+    FAULT_TEXT_BYTES, PREFIX_BYTES, SCAN_FINE, Source, Stream, stream_answer, stream_fault,
+    stream_free, stream_header, stream_new, stream_prefix, stream_receive, stream_scan, stream_slim,
     stream_text,
 )
 from regatta.base.http2._window cimport WINDOW_BYTES
 from regatta.base.http2._work_limit cimport READ_COST_MAX, READ_SHARE, work_must_wait
-from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffer_recycle
+from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffer_recycle, buffer_reserve
 
 cdef int CONNECTION_OVERLOADED = pack_status(Code.RESOURCE_EXHAUSTED, Reason.OVERLOADED)
 cdef int NODE_OVERLOADED = pack_status(Code.UNAVAILABLE, Reason.OVERLOADED)
@@ -547,6 +547,19 @@ cdef class Streams(Responder):
                 self.submit_native(stream)
         if failed < 0:
             self.broken = self.output_due = True
+        self.wake()
+
+    cdef void decline_pending(self, Stream *stream, const void *message, size_t size) noexcept:
+        stream.slot[0] = NULL
+        stream.slot = NULL
+        if buffer_reserve(&stream.body, PREFIX_BYTES + size) < 0:
+            self.broken = self.output_due = True
+        else:
+            stream_prefix(stream.body.data, False, size)
+            memcpy(stream.body.data + PREFIX_BYTES, message, size)
+            stream.body.size = stream.scanned = PREFIX_BYTES + size
+            count_memory(self, stream)
+            decline(self, stream)
         self.wake()
 
     cdef void serve_again(self, Stream *stream) noexcept:
