@@ -16,7 +16,7 @@ from Cython.Build import Cache, cythonize
 from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 
-from tools import options
+from tools import cython_checks, options
 
 LMDB, NGHTTP2, LLHTTP = "third_party/lmdb/lib", "third_party/nghttp2/lib", "third_party/llhttp"
 HTTP2 = ("regatta.base.http2._streams", "regatta.base.http2._client", "regatta_client._calls")
@@ -64,6 +64,7 @@ if PROFILE != "none" and not Path(LMDB, "mdb.c").exists():
 # Cython's syntax trees have millions of live nodes. With the default thresholds, garbage collection
 # takes a quarter of its run time.
 gc.set_threshold(50_000, 20, 100)
+cython_checks.reject_unknown_attributes()
 
 
 def forget_outdated(sources):
