@@ -50,6 +50,9 @@ class Config:
     validates_conf_changes: bool = True
     # A leader that is no longer a voter becomes a follower.
     steps_down_on_removal: bool = False
+    # A heartbeat response repeats no probe that is still unsent. A peer that was suspended responds
+    # to many heartbeats at once, and each probe may have *message_bytes_max*.
+    coalesces_probes: bool = True
 
     def __post_init__(self) -> None:
         """Check the settings."""

@@ -163,11 +163,22 @@ cdef int append_refused(RaftState state, Progress peer, Message message) except 
 
 cdef int heartbeat_answered(RaftState state, Progress peer) except -1:
     peer.recently_active = True
+    if (state.coalesces_probes and peer.sending == PROGRESS_PROBE and peer.flow_paused
+            and has_unsent_append(state, peer)):
+        return 0
     # The peer is reachable, so resend anything that may have been lost.
     peer.resume()
     if peer.match < state.log.last_index() or peer.sending == PROGRESS_PROBE:
         send_append(state, peer, True)
     return 0
+
+
+cdef bint has_unsent_append(RaftState state, Progress peer) except -1:
+    cdef Message message
+    for message in state.messages:
+        if message.type == MSG_APP and message.to == peer.node:
+            return True
+    return False
 
 
 # --- The driver's reports ------------------------------------------------------------------------

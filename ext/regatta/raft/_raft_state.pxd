@@ -50,7 +50,7 @@ cdef class RaftState:
 
     # Settings: see Config.
     cdef bint check_quorum, pre_vote, lease_reads, forwards_proposals
-    cdef bint validates_conf_changes, steps_down_on_removal
+    cdef bint validates_conf_changes, steps_down_on_removal, coalesces_probes
     cdef uint64_t message_bytes_max, uncommitted_bytes_max
 
     # Output for the next ready(). messages_after_append holds votes and acknowledgements, which

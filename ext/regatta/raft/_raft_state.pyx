@@ -49,6 +49,7 @@ cdef class RaftState:
         self.forwards_proposals = config.forwards_proposals
         self.validates_conf_changes = config.validates_conf_changes
         self.steps_down_on_removal = config.steps_down_on_removal
+        self.coalesces_probes = config.coalesces_probes
         self.message_bytes_max = config.message_bytes_max
         self.uncommitted_bytes_max = config.uncommitted_bytes_max
         self.votes = {}

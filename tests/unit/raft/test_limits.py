@@ -65,6 +65,15 @@ def test_in_flight_bytes_are_limited():
     assert sent == [[4], [5]]
 
 
+def test_burst_of_heartbeat_responses_repeats_probe_once():
+    core, storage = replicating()
+    for _ in range(2):
+        for _ in range(100):
+            for sender in 2, 3:
+                core.step(Message(MessageType.HEARTBEAT_RESP, sender=sender, to=1, term=1))
+        assert [(one.to, len(one.entries)) for one in work(core, storage)] == [(3, 1)]
+
+
 def test_uncommitted_proposals_are_limited_until_applied():
     replicas = Replicas(uncommitted_bytes_max=200)
     leader = replicas.elect(1)

@@ -181,6 +181,7 @@ class InteractionSuite:
             # No scenario depends on a timeout that it did not set itself.
             draw_timeout=lambda low, high: high,
             applied=snapshot.index,
+            coalesces_probes=False,  # as in etcd
             **settings,
         )
         storage = MemoryStorage(snapshot)
