@@ -33,7 +33,7 @@ HOP_BY_HOP = frozenset(
 STATUS = frozenset((b":status", b"content-type", b"grpc-status", b"grpc-message")) | {
     *(b"grpc-encoding", b"grpc-accept-encoding")
 }
-no_node = "the node is not responding: the write may still take effect"
+no_node = "the node is not responding: a write may still take effect"
 too_many = "too many calls are being forwarded to the node: retry, or use fewer connections"
 
 
