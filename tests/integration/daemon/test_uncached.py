@@ -16,6 +16,7 @@ from testing.daemon import KV, Certificate, Daemon
 from testing.etcd import add_etcd_port, etcd_client
 from testing.page_cache import evict_or_skip
 from testing.prerequisites import needs_tracing
+from testing.waiting import wait_until
 from tests.integration.console.requests import ask
 from tests.integration.daemon.scrape import scrape
 from tests.integration.rest.connections import Http1, Http2, connected
@@ -135,6 +136,17 @@ def test_long_read_is_counted(node: Node) -> None:
         pages = list(KV(channel).iterate_range(request))
     assert {pair.key: pair.value for page in pages for pair in page.kvs} == VALUES
     assert 1 <= waited(node, "long") <= len(pages)
+
+
+@pytest.mark.long
+@needs_tracing
+def test_scrub_reads_ahead(node: Node, tmp_path: Path) -> None:
+    tracing = "-o", str(trace := tmp_path / "trace"), "-e", "trace=fadvise64"
+    node.start_cold("--scrub.max-bytes-per-second=1GiB", tracing=tracing)
+    wait_until(lambda: scrape(node)("regatta_scrub_rounds_total"), "a round of the scrub")
+    node.start_cold()
+    sizes = re.findall(r"(\d+), POSIX_FADV_WILLNEED", trace.read_text())
+    assert sum(map(int, sizes)) > sum(map(len, VALUES.values())) / 2
 
 
 def calls_of(name: str) -> set[str]:
