@@ -15,6 +15,10 @@ cdef enum:
     BRANCH_SLOTS = 1 << 16
     CLOCK_EVERY = 4             # reads of a batch
 
+cdef inline uint64_t spread(uint64_t number) noexcept nogil:
+    """Return a hash whose high bits depend on all bits of a number."""
+    return number * 0x9E3779B97F4A7C15ULL
+
 cdef struct Extent:             # of a map; has the layout of struct iovec
     const uint8_t *start
     size_t size

@@ -48,7 +48,6 @@ cdef enum:
     BUSY_READ_NS = 200_000          # with reads at shorter intervals, a sample would hardly prevent a fault
     REPEATED_MAX = 8                # the last missing extents, which are not listed again
 
-cdef uint64_t FACTOR = 0x9E3779B97F4A7C15
 cdef size_t kernel_page_size = mmap.PAGESIZE
 cdef int64_t cold_ns = int(limits.cold_s * 1e9)
 cdef int64_t sample_ns = 1_000_000_000 // limits.cache_samples_per_s
@@ -194,12 +193,12 @@ cdef void check_update(CacheCheck *check) noexcept nogil:
         check.samples_left = min(check.samples_left + passed_ns // sample_ns, <int64_t>SAMPLES_MAX)
     check.read_count = 0
     # A fault shows that even pages in use may have been evicted.
-    check.epoch = (<uint64_t>(check.tick_ns // EPOCH_NS) + thread_faults.fault_count) * FACTOR
-    check.branch_epoch = (<uint64_t>(check.tick_ns // BRANCH_EPOCH_NS) + thread_faults.fault_count) * FACTOR
+    check.epoch = spread(<uint64_t>(check.tick_ns // EPOCH_NS) + thread_faults.fault_count)
+    check.branch_epoch = spread(<uint64_t>(check.tick_ns // BRANCH_EPOCH_NS) + thread_faults.fault_count)
 
 
 cdef inline uint64_t *slot_of(CacheCheck *check, Extent extent) noexcept nogil:
-    return &check.known[(<uint64_t><size_t>extent.start * FACTOR >> 40) & (KNOWN_SLOTS - 1)]
+    return &check.known[(spread(<size_t>extent.start) >> 40) & (KNOWN_SLOTS - 1)]
 
 
 cdef inline uint64_t tag_of(const CacheCheck *check, Extent extent) noexcept nogil:
@@ -231,7 +230,7 @@ cdef bint check_page(CacheCheck *check, Extent page) noexcept nogil:
         return True
     if check.branches == NULL or simulated_share:
         return check_extent(check, page)
-    cdef uint64_t hashed = <uint64_t><size_t>page.start * FACTOR
+    cdef uint64_t hashed = spread(<size_t>page.start)
     cdef uint16_t *slot = &check.branches[hashed >> 48]
     cdef uint16_t tag = (hashed >> 32) + (check.branch_epoch >> 48)
     if slot[0] == tag:

@@ -9,7 +9,7 @@ from regatta.storage._page cimport (
 )
 from regatta.storage._page_cache cimport (
     CacheCheck, Extent, check_add, check_extent, check_is_active, extents_merge, is_cached, pages_request,
-    thread_is_cold, thread_note_miss,
+    spread, thread_is_cold, thread_note_miss,
 )
 
 cdef extern from * nogil:
@@ -51,7 +51,6 @@ cdef struct Wanted:
     size_t count
     Extent[WANTED_MAX] extents
 
-cdef uint64_t FACTOR = 0x9E3779B97F4A7C15
 cdef int64_t WAITS_PERIOD_NS = 30_000_000_000
 cdef uint32_t[WAIT_SLOTS] waits     # a tag and a count for each page; threads may lose each other's updates
 
@@ -122,7 +121,7 @@ cdef void ahead_of_lookups(const MDB_path *path) noexcept nogil:
 
 cdef bint is_frequent(Extent page) noexcept nogil:
     """Count a wait below a page, and return whether it has had enough recent ones."""
-    cdef uint64_t mixed = (<size_t>page.start + system_ns(CLOCK_MONOTONIC_COARSE) // WAITS_PERIOD_NS) * FACTOR
+    cdef uint64_t mixed = spread(<size_t>page.start + system_ns(CLOCK_MONOTONIC_COARSE) // WAITS_PERIOD_NS)
     cdef uint32_t *slot = &waits[mixed >> 32 & (WAIT_SLOTS - 1)]
     cdef uint32_t tag = <uint32_t>(mixed >> 48) << 8
     cdef uint32_t count = (slot[0] & 255) + 1 if slot[0] >> 8 << 8 == tag else 1

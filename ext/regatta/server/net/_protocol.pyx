@@ -380,7 +380,7 @@ cdef class Connection(Swept):
         self.listener.note_drained(self)
 
     def flush_soon(self):
-        # All responses of one iteration are sent in one write. Each flush gives the session a new share of work.
+        # All responses of one iteration are sent in one write.
         if not self.is_flush_due:
             self.is_flush_due = True
             self.loop.call_soon(self.flush_as_due)
