@@ -16,6 +16,7 @@ cdef extern from "lmdb.h" nogil:
         const unsigned char *map
         size_t page_size
         size_t page_count
+        int descriptor
         void *check
         unsigned int depth
         void *pages

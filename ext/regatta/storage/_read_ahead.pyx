@@ -1,6 +1,7 @@
 from libc.errno cimport EAGAIN
 from libc.stdint cimport int64_t, uint8_t, uint16_t, uint32_t
 from libc.string cimport memcpy
+from posix.stat cimport fstat, struct_stat
 
 from regatta.base.clock cimport CLOCK_MONOTONIC_COARSE, system_ns
 from regatta.storage._page cimport (
@@ -139,7 +140,7 @@ cdef inline size_t window_after(size_t pages) noexcept nogil:
 
 
 cdef inline Extent extent_of(const MDB_path *path, uint64_t page, uint64_t count) noexcept nogil:
-    """Return an extent of pages; it is empty unless they are in the file."""
+    """Return an extent of pages; it is empty unless the transaction has them."""
     if page >= path.page_count or count > path.page_count - page:
         return Extent(NULL, 0)
     return Extent(path.map + page * path.page_size, count * path.page_size)
@@ -151,6 +152,16 @@ cdef inline Extent value_extent(const MDB_path *path, uint64_t page, size_t size
 
 cdef inline Extent page_at(const MDB_path *path, int level) noexcept nogil:
     return Extent((<const uint8_t **>path.pages)[level], path.page_size)
+
+
+cdef bint may_open(const MDB_path *path, Extent page) noexcept nogil:
+    """Return whether a page can be read from the map at once.
+
+    The new pages of a write transaction may lie beyond the end of the file, where a read raises SIGBUS.
+    """
+    cdef struct_stat status
+    return (is_cached(page) and fstat(path.descriptor, &status) == 0
+            and page.start + page.size <= path.map + status.st_size)
 
 
 cdef inline bint open_page(Nodes *nodes, Extent page, uint16_t kind) noexcept nogil:
@@ -212,7 +223,7 @@ cdef void request_values(const MDB_path *path, size_t window) noexcept nogil:
     if distance == 0:
         progress.value_node = max(progress.value_node, <uint32_t>path.indexes[path.depth - 1] + 1)
     while ((distance == 0 or progress.value_leaf <= progress.leaves_ahead and walk_on(&walk, distance, &leaf)
-            and is_cached(leaf)) and open_page(&nodes, leaf, PAGE_LEAF)
+            and may_open(path, leaf)) and open_page(&nodes, leaf, PAGE_LEAF)
            and want_values(path, &nodes, window, &wanted)):
         progress.value_leaf, progress.value_node, distance = progress.value_leaf + 1, 0, 1
     submit(path, &wanted)
@@ -284,7 +295,7 @@ cdef bint move(Walk *walk, int level, size_t distance) noexcept nogil:
         if not (level > 0 and move(walk, level - 1, 1)
                 and child_at(walk.path, &walk.branches[level - 1], walk.indexes[level - 1], &page)):
             return False
-        if not (is_cached(page) and open_page(branch, page, PAGE_BRANCH)):
+        if not (may_open(walk.path, page) and open_page(branch, page, PAGE_BRANCH)):
             walk.indexes[level - 1] -= walk.step    # for want_branches
             return False
         index[0] = branch.count - 1 if walk.step < 0 else 0

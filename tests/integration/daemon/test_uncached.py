@@ -185,3 +185,23 @@ def test_reads_succeed_if_a_system_call_is_forbidden(node: Node, call: str) -> N
     assert over_grpc(node) == VALUES
     assert (waited(node) > len(VALUES) / 4) == (call != "mincore")
     assert node.stderr.count("mincore is forbidden") - warning_count == (call == "mincore")
+
+
+@pytest.mark.long
+@needs_tracing
+def test_transaction_scans_its_new_pages_if_mincore_is_forbidden(
+    tmp_path: Path, certificate: Certificate
+) -> None:
+    def put(number: int, suffix: bytes) -> RequestOp:
+        return RequestOp(request_put={"key": b"%04d%b" % (number, suffix), "value": bytes(3000)})
+
+    with Node(tmp_path, certificate) as node:
+        node.write({b"%04d" % number: bytes(3000) for number in range(4000)})
+        refusal = "-e", "trace=mincore", "-e", "inject=mincore:error=EPERM"
+        node.start_cold(tracing=("-o", os.devnull, *refusal))
+        with node.channel() as channel:
+            for first in range(0, 4000, 500):
+                puts = [put(number, b"+") for number in range(first, first + 500)]
+                bounds = {"key": b"%04d" % first, "range_end": b"%04d" % (first + 500)}
+                request = TxnRequest(table=TABLE, success=[*puts, RequestOp(request_range=bounds)])
+                assert len(KV(channel).txn(request).responses[-1].response_range.kvs) == 1000
