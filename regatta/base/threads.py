@@ -48,7 +48,8 @@ async def in_background(function: Callable[P, T], /, *args: P.args, **kwargs: P.
 def without_gc() -> Iterator[None]:
     """Disable garbage collection in a block that creates long-lived objects, and exempt them.
 
-    Each full collection would scan them all, and hold the GIL meanwhile.
+    Each full collection would scan them all, and hold the GIL meanwhile. Use it only at startup:
+    it exempts all objects that exist, including those of running requests.
     """
     gc.disable()
     try:

@@ -3,10 +3,8 @@
 import logging
 import math
 from collections.abc import Callable
-from contextlib import nullcontext
 
 from regatta.base import clock, limits
-from regatta.base.threads import without_gc
 from regatta.server.admin.node_parts import NodeParts
 from regatta.server.admin.rates import Rates
 from regatta.server.api.members import problem_of
@@ -23,7 +21,6 @@ class NodeStatus:
         self.on_stopping: set[Callable[[], None]] = set()  # each ends a long-lived response
         self.membership_problem: Callable[[], str] = str  # a further reason not to be ready
         self.begun_s = clock.monotonic()
-        self._was_scraped = False
         self._lone_s = math.inf  # when a node that is waiting for its peers starts to be healthy
 
     def wait(self, log: logging.Logger, reason: str, *, level: int = logging.INFO) -> None:
@@ -88,8 +85,6 @@ class NodeStatus:
         Safe to call from any thread.
         """
         # Imported here so that prometheus-client does not slow down startup.
-        with nullcontext() if self._was_scraped else without_gc():
-            from regatta.server.admin.metrics import render
+        from regatta.server.admin.metrics import render
 
-        self._was_scraped = True
         return render(self.node, accept, is_ready=not self.problem())
