@@ -58,6 +58,12 @@ class RaftLog(BatchWriter):
     def durable(self) -> DurableCount:
         """The number of items in the journal, which the data thread must not get ahead of."""
     @property
+    def has_discarded_entries(self) -> bool:
+        """Whether the environment may still have entries that a leader has replaced.
+
+        Their successors may be applied already, since they are durable in the journal.
+        """
+    @property
     def wants_checkpoint(self) -> bool:
         """Whether a checkpoint is due, also to free space in the journal before it is full."""
     def replay(self) -> None:

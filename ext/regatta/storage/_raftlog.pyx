@@ -39,7 +39,7 @@ from regatta.storage._read_ahead cimport read_heads_only
 from regatta.storage._record cimport number_read, number_write, stored_checksum, checksum_matches
 from regatta.storage._scouting cimport scout_deletes
 from regatta.storage._writer_thread cimport (
-    ITEM_UNDONE, JOURNAL_GONE, RETRY_WAIT_US, BatchWriter, load_acquire, store_release_int,
+    ITEM_UNDONE, JOURNAL_GONE, RETRY_WAIT_US, BatchWriter, load_acquire, store_release, store_release_int,
 )
 
 import secrets
@@ -205,6 +205,7 @@ cdef class RaftLog(BatchWriter):
     # Items not yet in the environment: their total size, and the deadline for writing them.
     cdef size_t late_bytes
     cdef int64_t late_until_ns
+    cdef uint64_t discarding_ticket     # *queued* after the last item that discards uncommitted entries
     cdef object checkpointing   # a lock
 
     def __cinit__(self, Environment environment not None, int wake_descriptor):
@@ -306,6 +307,11 @@ cdef class RaftLog(BatchWriter):
     def committed(self):
         """The number of durable items, which are in the journal."""
         return load_acquire(&self.durable.count)
+
+    @property
+    def has_discarded_entries(self):
+        """Whether the environment may still have entries that a leader has replaced."""
+        return load_acquire(&self.done) < load_acquire(&self.discarding_ticket)
 
     @property
     def wants_checkpoint(self):
@@ -669,6 +675,10 @@ cdef class GroupLog(Backing):
 
     cpdef void truncate(self, uint64_t first) except *:
         self.log.enqueue(ITEM_TRUNCATE, 0, self.group, first, 0, NULL, 0)
+        self._note_discarded()
+
+    cdef void _note_discarded(self) noexcept:
+        store_release(&self.log.discarding_ticket, self.log.queued)
 
     cpdef uint64_t readable(self) except? 0:
         cdef uint64_t done = load_acquire(&self.log.done)
@@ -700,9 +710,11 @@ cdef class GroupLog(Backing):
     cpdef void reset(self, uint64_t index, uint64_t term) except *:
         self.state.compacted_index, self.state.compacted_term = index, term
         self._queue_with_state(ITEM_RESET, 0)
+        self._note_discarded()
 
     cpdef void remove(self) except *:
         self.log.enqueue(ITEM_REMOVE, 0, self.group, 0, 0, NULL, 0)
+        self._note_discarded()
 
     cdef int _queue_with_state(self, uint32_t kind, uint64_t index) except -1:
         """Queue an item that includes the state."""

@@ -45,7 +45,8 @@ class LogReader:
     """Reads the entries after an index, as of one read snapshot.
 
     Each read stays within one segment. The methods that take the node's *log* read its LMDB
-    environment, and may run in a thread; the others must run on the event loop's thread.
+    environment, which lags a little, so they may return nothing. They may run in a thread; the
+    others must run on the event loop's thread.
     """
 
     def __init__(
@@ -101,6 +102,8 @@ class LogReader:
         self, log: RaftLog, bytes_max: int, selected: tuple[bytes, bytes], **options: Any
     ) -> Changes:
         """Return the same as `changes`, up to the table's applied index."""
+        if log.has_discarded_entries:
+            return Changes([], self.index, self.revision)
         table, options = self._segment.limit(self.table), options | self._upstream_option()
         return Changes(
             *read_changes(self._snapshot, log, table, self.index, bytes_max, *selected, **options)
@@ -111,5 +114,7 @@ class LogReader:
 
     def stored_entries(self, log: RaftLog) -> tuple[bytes, int, int]:
         """Return the next entries for a snapshot chunk, and the index and term of the last one."""
+        if log.has_discarded_entries:
+            return b"", self.index, 0
         table = self._segment.limit(self.table)
         return read_entries(self._snapshot, log, table, self.index, limits.copy_entries_bytes_max)

@@ -66,8 +66,13 @@ def next_part(
 def wait_for_log(log: RaftLog, table: TableState) -> None:
     """Wait briefly until the log's LMDB environment has all entries applied in *table*."""
     deadline_s = clock.monotonic() + log_wait_s
-    while log.last_index(table.group) < table.applied_index and clock.monotonic() < deadline_s:
+    while stored_index(log, table.group) < table.applied_index and clock.monotonic() < deadline_s:
         time.sleep(log_wait_s / 20)
+
+
+def stored_index(log: RaftLog, group: int) -> int:
+    """Return the last index that can be read from the log's LMDB environment now, or 0."""
+    return 0 if log.has_discarded_entries else log.last_index(group)
 
 
 def check_known(index: int, begin: int) -> None:

@@ -33,6 +33,7 @@ from regatta.tables.history.reading import (
     last_key_in,
     next_part,
     pairs_from,
+    stored_index,
     wait_for_log,
 )
 from regatta.tables.history.revisions import line_of, newest_revision, readable, swaps_of
@@ -272,17 +273,16 @@ class TableWatch:
         if self.is_current:
             return []
         is_sending_state = self._last_key is not None
+        is_recent = False
         if self._revision or not is_sending_state:
             with ReadSnapshot(self._data) as snapshot:
                 reader = self._open(snapshot, self._find(snapshot))
-                is_in_memory = reader.index + 1 >= replica.log.recent_index
-                # The values that earlier writes have replaced may have left the page cache.
-                is_in_memory &= not (self._request.prev_kv and reader.index < self._first_done)
-                if is_in_memory and not is_sending_state:
+                is_recent = reader.index + 1 >= replica.log.recent_index and not is_sending_state
+                if is_recent and not self._needs_old_values(reader.index):
                     arguments = replica.done, limits.slice_bytes_max, self._selected()
                     return self._advance(reader.changes(*arguments, **self._options()))
         try:
-            found = await in_background(self._read)
+            found = await in_background(self._read, is_recent=is_recent)
         except OutOfRange:
             with ReadSnapshot(self._data) as snapshot:
                 self._open(snapshot, self._find(snapshot))  # raises a more specific error
@@ -291,6 +291,11 @@ class TableWatch:
             await self._wait_for_entry()
             found[-1] += WatchResponse(written_ms=self._written_ms()).SerializeToString()
         return found
+
+    def _needs_old_values(self, index: int) -> bool:
+        """Return whether the previous values after an index may have left the page cache."""
+        is_earlier = self._request.prev_kv and index < self._first_done
+        return is_earlier and index < stored_index(self._log, self.replica.id)
 
     def _options(self) -> dict[str, Any]:
         """Return the keyword arguments for encoding the next changes."""
@@ -312,8 +317,11 @@ class TableWatch:
             self._resumed = (0, 0)
         return found if self._last_key is None else [one + self._state_token for one in found]
 
-    def _read(self) -> list[bytes]:
-        """Read changes from the stored log, then more of the state if needed. Runs in a thread."""
+    def _read(self, *, is_recent: bool) -> list[bytes]:
+        """Read changes from the stored log, then more of the state if needed. Runs in a thread.
+
+        If the changes are recent, the event loop has those that the stored log still lacks.
+        """
         assert self._index is not None
         with ReadSnapshot(self._data) as snapshot:
             table = self._find(snapshot)
@@ -324,6 +332,8 @@ class TableWatch:
                     "the changes are no longer known: read the table again",
                     reason=Reason.CHANGES_UNAVAILABLE,
                 )
+            if is_recent:
+                return self._next_changes(snapshot, line)[0]
             if line is not table:  # at its end, `_open` decides whether to cross the swap
                 wait_for_log(self._log, line)
                 return self._next_changes(snapshot, line)[0]
