@@ -29,6 +29,10 @@ from testing.program import ProgramError
 KEYS, READS, SCATTERED_KEYS, OVERWRITES = 1_500_000, 60_000, 400_000, 40_000
 RATE_GOAL, P99_GOAL_MS, COUNT_GOAL = 0.5, 3.0, 2.0
 GIB = 2**30
+HEAD = (
+    "| API | reads/s | fio | ratio | goal | p99 ms, cached key | idle node | idle node during fio "
+    "| goal |\n|---|--:|--:|--:|---|--:|--:|--:|---|"
+)
 
 
 def fio(path: Path, seconds: float, *flags: str) -> dict[str, float]:
@@ -64,16 +68,15 @@ def cold(given: Options) -> None:
         node, idle = site.node(), idle_node(site)
         node.store_probed()
         node.load(TABLE, items_of(family))
-        print("| API | reads/s | fio | ratio | goal | p99 ms, cached key | idle node | goal |")
-        print("|---|--:|--:|--:|---|--:|--:|---|")
+        print(HEAD)
         for name, read in ("gRPC", Node.rate), ("REST", rest_rate):
             rounds = [read_round(node, idle, partial(read, node, family, numbers), given)
                       for _ in range(given.rounds)]  # fmt: skip
-            rate, disk, ratio, p99_ms, idle_ms = map(median, zip(*rounds, strict=True))
+            rate, disk, ratio, p99_ms, idle_ms, fio_ms = map(median, zip(*rounds, strict=True))
             print(
                 f"| {name} | {rate:,.0f} | {disk:,.0f} | {ratio:.2f} "
                 f"| {verdict(ratio >= RATE_GOAL)} | {p99_ms:.2f} | {idle_ms:.2f} "
-                f"| {verdict(p99_ms <= P99_GOAL_MS)} |"
+                f"| {fio_ms:.2f} | {verdict(p99_ms <= P99_GOAL_MS)} |"
             )
         rounds = [count_round(node, family, given) for _ in range(given.rounds)]
         count_s, file_s, ratio = map(median, zip(*rounds, strict=True))
@@ -86,13 +89,14 @@ def cold(given: Options) -> None:
 def read_round(
     node: Node, idle: Node, read: Callable[[], float], given: Options
 ) -> tuple[float, ...]:
-    """Return the rates of the node and of the disk, their ratio, and the p99 at both nodes."""
+    """Return the rates of the node and of the disk, their ratio, and the probes' p99."""
     node.restart_cold()
-    with probing(node, idle):  # they take the same processor time from both
+    with probing(node, idle) as (_, during_fio):  # they take the same processor time from both
         disk = fio(node.data_file, given.seconds / 3, "--rw=randread", "--bs=4k", "--iodepth=256")
     with probing(node, idle) as (here, beside):
         rate = read()
-    return rate, disk["iops"], rate / disk["iops"], here.ms(0.99), beside.ms(0.99)
+    p99s_ms = (one.ms(0.99) for one in (here, beside, during_fio))
+    return rate, disk["iops"], rate / disk["iops"], *p99s_ms
 
 
 def count_round(node: Node, family: Family, given: Options) -> tuple[float, ...]:
