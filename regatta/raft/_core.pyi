@@ -139,6 +139,8 @@ class Core:
     @property
     def last_index(self) -> int:
         """The last index, stable or not."""
+    def entries(self, low: int, high: int, bytes_max: int) -> list[Entry]:
+        """Return entries as `Storage.entries` does, whether they are stable or not."""
     @property
     def configuration(self) -> Configuration:
         """The membership as of the applied index."""

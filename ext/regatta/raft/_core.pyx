@@ -243,6 +243,10 @@ cdef class Core:
     def last_index(self):
         return self.state.log.last_index()
 
+    def entries(self, uint64_t low, uint64_t high, uint64_t bytes_max):
+        cdef uint64_t size_bytes = 0
+        return self.state.log.entries(low, high, bytes_max, &size_bytes)
+
     @property
     def configuration(self):
         return self.state.membership.configuration

@@ -84,7 +84,8 @@ def last_received_up_to(
 ) -> int:
     """Return the last revision up to *revision* in a followed table's log. Raises OutOfRange."""
     index = index_of(snapshot, replica, table, revision)
-    if not (found := next_batch(snapshot, replica, index, index + 1)):
+    found = next_batch(snapshot, replica, index, index + 1)
+    if not found or found[0] > replica.log.last_index():  # it was applied a moment ago
         return revision
     batch_index, previous = found
     reader = LogReader(snapshot, replica, table, batch_index - 1, previous)

@@ -110,7 +110,7 @@ def index_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revisi
         return revision - segment.offset
     if revision >= segment.last_revision:
         return segment.last_index
-    high = min(segment.last_index, replica.log.last_index())
+    high = segment.last_index
     found = next_batch(snapshot, replica, low, high)
     check_known(revision, found[1] if found else segment.last_revision)
     assert found is not None
@@ -131,7 +131,7 @@ def revision_at_index(
         return segment.start.revision
     if not segment.is_followed:
         return index + segment.offset
-    found = next_batch(snapshot, replica, index, min(segment.last_index, replica.log.last_index()))
+    found = next_batch(snapshot, replica, index, segment.last_index)
     return found[1] if found else segment.last_revision
 
 
@@ -204,9 +204,14 @@ def next_batch(
     snapshot: ReadSnapshot, replica: Replica, after: int, last: int
 ) -> tuple[int, int] | None:
     """Return the index of the first batch between two indexes, and the revision before it."""
+    # An entry may be applied a moment before this thread knows that it is stable. The core has such
+    # entries, unless it is about to install a snapshot.
+    core, stable = replica.core, replica.log
+    log = core if core.first_index <= after + 1 else stable
+    last = min(last, core.last_index if log is core else stable.last_index())
     while after < last:
         end = min(after + probed_entries, last) + 1
-        entries = replica.log.entries(after + 1, end, limits.slice_bytes_max)
+        entries = log.entries(after + 1, end, limits.slice_bytes_max)
         if found := first_batch(snapshot, replica.id, entries):
             return found
         after = entries[-1].index

@@ -1,0 +1,34 @@
+"""The mapping between the revisions of a followed table and the indexes of its log."""
+
+import asyncio
+from pathlib import Path
+from types import SimpleNamespace
+
+from regatta.tables.history.revisions import index_of, revision_at_index
+from tests.unit.cluster.replica.nodes import TABLE, engine_in, put, write
+from tests.unit.replication.link import Link
+
+
+def test_batch_is_found_before_the_event_loop_knows_that_it_is_stable(tmp_path: Path) -> None:
+    async def main() -> None:
+        async with engine_in(tmp_path / "1") as leader, engine_in(tmp_path / "2") as follower:
+            (copied,) = await write(leader, put(b"first"))
+            await follower.cluster_id()
+            await follower.tables.create_followed(TABLE, 0)
+            link = Link(leader, follower, await leader.cluster_id())
+            await link.copy()
+            replica = follower.tables.intact[TABLE]
+            index = replica.log.last_index()
+            await write(leader, put(b"second"), put(b"third"))
+            await link.stream()
+            log = SimpleNamespace(
+                last_index=lambda: index, compacted_index=0, entries=replica.log.entries
+            )
+            earlier = SimpleNamespace(id=replica.id, core=replica.core, log=log)
+            with follower.snapshot() as snapshot:
+                table = snapshot.find(TABLE)
+                assert table.applied_index > index
+                assert index_of(snapshot, earlier, table, copied) == index
+                assert revision_at_index(snapshot, earlier, table, index) == copied
+
+    asyncio.run(main())
