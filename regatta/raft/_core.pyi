@@ -3,7 +3,7 @@ from collections.abc import Callable
 from typing_extensions import disjoint_base
 
 from regatta.raft._membership import Configuration
-from regatta.raft._message import ConfChange, ConfState, Message, Role
+from regatta.raft._message import ConfChange, ConfState, Entry, Message, Role
 from regatta.raft._ready import Ready, Status
 from regatta.raft._storage import Storage
 from regatta.raft.config import Config
