@@ -10,13 +10,8 @@ from regatta.tables.history import reading
 from regatta.tables.history.log_reader import LogReader
 from regatta.tables.watch import watching
 from testing import virtual_time
-from testing.waiting import wait_until
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, put, write
-
-
-def catch_up(log):
-    log.flush()
-    wait_until(lambda: log.done == log.queued, "the log's environment")
+from tests.unit.storage.storage import settle
 
 
 @pytest.mark.parametrize("discard", ["truncate", "reset", "remove"])
@@ -27,10 +22,10 @@ def test_entry_that_a_leader_has_replaced_is_not_read(tmp_path: Path, discard: s
             (index,) = await write(engine, put(b"committed"))
             replica, log = engine.tables.intact[TABLE], engine._driver.storage.log
             (entry,) = replica.log.entries(index, index + 1, 1 << 20)
-            catch_up(log)
+            settle(log)
             stored = log.group(replica.id, log.states()[replica.id])
             stored.append([Entry(entry.term, index, data=put(b"lost").SerializeToString())])
-            catch_up(log)
+            settle(log)
             arguments = {"truncate": [index], "reset": [index - 1, entry.term], "remove": []}
             getattr(stored, discard)(*arguments[discard])
             stored.append([entry])  # both reach the environment only after a flush
@@ -45,7 +40,7 @@ def test_entry_that_a_leader_has_replaced_is_not_read(tmp_path: Path, discard: s
 
             assert read() == (b"", b"")
             assert reading.stored_index(log, replica.id) < index
-            catch_up(log)
+            settle(log)
             assert all(b"committed" in found for found in read())
             assert reading.stored_index(log, replica.id) == index
 
@@ -61,7 +56,7 @@ def test_resumed_watch_of_previous_values_does_not_wait_for_the_log(
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             revisions = await write(engine, put(b"key"), put(b"key"))
-            catch_up(engine._driver.storage.log)
+            settle(engine._driver.storage.log)
             revisions += await write(engine, put(b"key"), put(b"key"))
             request = WatchRequest(table=TABLE, key=b"key", since_revision=revisions[0])
             request.prev_kv = True
