@@ -23,6 +23,7 @@ from regatta.tables.history.log_reader import LogReader
 from regatta.tables.history.revisions import (
     history_begin,
     index_of,
+    log_after,
     newest_revision,
     next_batch,
     revision_at_index,
@@ -84,8 +85,7 @@ def last_received_up_to(
 ) -> int:
     """Return the last revision up to *revision* in a followed table's log. Raises OutOfRange."""
     index = index_of(snapshot, replica, table, revision)
-    found = next_batch(snapshot, replica, index, index + 1)
-    if not found or found[0] > replica.log.last_index():  # it was applied a moment ago
+    if not (found := next_batch(snapshot, replica, index, index + 1)):
         return revision
     batch_index, previous = found
     reader = LogReader(snapshot, replica, table, batch_index - 1, previous)
@@ -209,12 +209,13 @@ def fingerprint_of(replica: Replica, table: TableState, index: int) -> Fingerpri
 
 def entries_back(replica: Replica, index: int, after: int) -> Iterator[Entry]:
     """Yield the entries from *index* back to the one that follows *after*, up to a limit."""
-    if index > replica.log.last_index():  # it was applied a moment ago
+    log, last_index = log_after(replica, after)
+    if index > last_index:
         return
     bytes_left = limits.searched_entries_bytes_max
     with suppress(DamagedLog, StartError):  # a read of the changes reports the damage
         for at in range(index, max(after, index - limits.searched_entries_max), -1):
-            (entry,) = replica.log.entries(at, at + 1, bytes_left)
+            (entry,) = log.entries(at, at + 1, bytes_left)
             yield entry
             bytes_left -= len(entry.data)
             if bytes_left <= 0:

@@ -10,7 +10,7 @@ from regatta.storage import RaftLog, ReadSnapshot, TableState
 from regatta.tables.history._changes import encode_changes, read_changes
 from regatta.tables.history._entries import read_entries
 from regatta.tables.history._entry_batches import encode_batches
-from regatta.tables.history.revisions import Segment, segment_after
+from regatta.tables.history.revisions import Segment, log_after, segment_after
 
 ENDLESS = 1 << 63  # above all revisions and times
 log_wait_s = 0.001  # until the event loop learns of an applied entry
@@ -61,11 +61,10 @@ class LogReader:
         return segment_after(self._snapshot, self.table, self.index)
 
     def _reach(self, last_index: int) -> int:
-        # An entry may be applied a moment before this thread knows that the log has it.
-        return min(last_index, self._segment.last_index, self._replica.log.last_index())
+        return min(last_index, self._segment.last_index, log_after(self._replica, self.index)[1])
 
     def _entries(self, last_index: int, bytes_max: int) -> list[Entry]:
-        log, end = self._replica.log, self._reach(last_index) + 1
+        log, end = log_after(self._replica, self.index)[0], self._reach(last_index) + 1
         return log.entries(self.index + 1, end, bytes_max) if self.index + 1 < end else []
 
     def is_within(self, last_index: int, bytes_max: int) -> bool:

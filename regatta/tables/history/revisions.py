@@ -14,6 +14,7 @@ from typing import NamedTuple
 from regatta.base import limits
 from regatta.base.errors import Reason, Unavailable, table_not_found
 from regatta.cluster.replica.replica import Replica
+from regatta.raft import Core, StableLog
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._env import Environment
 from regatta.storage.table_meta import Promotion
@@ -200,15 +201,24 @@ def history_begin(snapshot: ReadSnapshot, replica: Replica, table: TableState) -
     return max(replica.log.compacted_index, line_of(snapshot, table))
 
 
+def log_after(replica: Replica, index: int) -> tuple[Core | StableLog, int]:
+    """Return the log from which to read the applied entries after *index*, and its last index.
+
+    An entry may be applied a moment before the event loop knows that it is stable. The core has
+    such entries, unless it is about to install a snapshot.
+    """
+    core = replica.core
+    if core.first_index <= index + 1:
+        return core, core.last_index
+    return replica.log, replica.log.last_index()
+
+
 def next_batch(
     snapshot: ReadSnapshot, replica: Replica, after: int, last: int
 ) -> tuple[int, int] | None:
     """Return the index of the first batch between two indexes, and the revision before it."""
-    # An entry may be applied a moment before this thread knows that it is stable. The core has such
-    # entries, unless it is about to install a snapshot.
-    core, stable = replica.core, replica.log
-    log = core if core.first_index <= after + 1 else stable
-    last = min(last, core.last_index if log is core else stable.last_index())
+    log, last_index = log_after(replica, after)
+    last = min(last, last_index)
     while after < last:
         end = min(after + probed_entries, last) + 1
         entries = log.entries(after + 1, end, limits.slice_bytes_max)

@@ -4,12 +4,13 @@ import asyncio
 from pathlib import Path
 from types import SimpleNamespace
 
+from regatta.tables.history.lineage import checksum_of, fingerprint_of
 from regatta.tables.history.revisions import index_of, revision_at_index
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, put, write
 from tests.unit.replication.link import Link
 
 
-def test_batch_is_found_before_the_event_loop_knows_that_it_is_stable(tmp_path: Path) -> None:
+def test_batch_is_read_before_the_event_loop_knows_that_it_is_stable(tmp_path: Path) -> None:
     async def main() -> None:
         async with engine_in(tmp_path / "1") as leader, engine_in(tmp_path / "2") as follower:
             (copied,) = await write(leader, put(b"first"))
@@ -30,5 +31,9 @@ def test_batch_is_found_before_the_event_loop_knows_that_it_is_stable(tmp_path: 
                 assert table.applied_index > index
                 assert index_of(snapshot, earlier, table, copied) == index
                 assert revision_at_index(snapshot, earlier, table, index) == copied
+                checksum = checksum_of(snapshot, replica, table, copied + 1)
+                assert checksum_of(snapshot, earlier, table, copied + 1) == checksum != 0
+                fingerprint = fingerprint_of(replica, table, table.applied_index)
+                assert fingerprint_of(earlier, table, table.applied_index) == fingerprint
 
     asyncio.run(main())
