@@ -45,6 +45,12 @@ def parse_arguments() -> tuple[list[str], Options]:
     add("--only", action="append", default=[], metavar="JOB", help="a job or format to measure")
     add("--flag", action="append", default=[], dest="flags", help="a flag for the nodes")
     add("--tls", action="store_true", help="serve the API with TLS")
+    add(
+        "--client-policy",
+        choices=("idle", "other"),
+        default="idle",
+        help="scheduling policy of the commands and the broker (%(default)s)",
+    )
     add("--scale", type=float, default=1.0, help="factor for the numbers of keys")
     add("--seconds", type=float, default=6.0, help="duration of a repeated job (%(default)s)")
     add("--rounds", type=int, default=3, help="of which the median counts (%(default)s)")

@@ -121,6 +121,7 @@ def evicted(given: Options) -> None:
         set_members(nodes, lambda _, called: nodes[called - 1].raft_port)
         site.enter_context(running(nodes))
         nodes[0].store_probed()
+        nodes[0].client_policy = given.client_policy
         nodes[0].load(TABLE, items_of(family))
         last = family.key(family.pair_count - 1)
         for node in nodes:

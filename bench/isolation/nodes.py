@@ -35,6 +35,7 @@ class Node(Daemon):
     """A daemon that serves in plain text, unless it has TLS."""
 
     has_tls = False
+    client_policy = "idle"
 
     @property
     def url(self) -> str:
@@ -60,9 +61,10 @@ class Node(Daemon):
         return grpc.insecure_channel(f"127.0.0.1:{self.port}", CHANNEL_OPTIONS, compression)
 
     def ask(self, *words: object) -> None:
-        """Run a command at the lowest priority, since it would normally be on another machine."""
-        command = ["chrt", "--idle", "0", sys.executable, "-m", "regatta", *map(str, words)]
-        command += [f"--address={self.url}", *([f"--ca={self.trusted}"] * self.has_tls)]
+        """Run a command, by default at the lowest priority, as if it were on another machine."""
+        command = ["chrt", f"--{self.client_policy}", "0", sys.executable, "-m", "regatta"]
+        command += [*map(str, words), f"--address={self.url}"]
+        command += [f"--ca={self.trusted}"] * self.has_tls
         done = subprocess.run(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
         if done.returncode:
             raise ProgramError(f"regatta {words[0]} failed: {done.stderr[-2000:]}")
@@ -170,7 +172,7 @@ class Site(ExitStack):
         """Start a node of this source tree, or of another built *checkout*."""
         flags = "--log-level=INFO", *self._given.flags, *flags
         node = Node(self.new_directory(), self.certificate, *flags)
-        node.has_tls = self._given.tls
+        node.has_tls, node.client_policy = self._given.tls, self._given.client_policy
         if checkout is not None:
             node.executable = (*python_of(checkout.resolve()), "-m", "regatta")
         return self.enter_context(node)

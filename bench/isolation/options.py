@@ -13,6 +13,7 @@ class Options:
     only: list[str]
     flags: list[str]
     tls: bool
+    client_policy: str
     scale: float
     seconds: float
     rounds: int

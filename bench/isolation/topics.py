@@ -21,13 +21,14 @@ CASES = "raw", "json", "avro", "debezium-json"
 
 
 @contextmanager
-def running_broker() -> Iterator[Broker]:
-    """Run a broker at the lowest priority, since it would normally be on another machine."""
+def running_broker(policy: str) -> Iterator[Broker]:
+    """Run a broker with a scheduling policy."""
     with (
         tempfile.TemporaryDirectory(prefix="regatta-broker-") as name,
         Broker(Path(name)) as broker,
     ):
-        subprocess.run(["chrt", "-a", "--idle", "-p", "0", str(broker.process.pid)], check=False)
+        command = ["chrt", "-a", f"--{policy}", "-p", "0", str(broker.process.pid)]
+        subprocess.run(command, check=False)
         yield broker
 
 
@@ -71,7 +72,7 @@ def kafka(given: Options) -> None:
         return
     print(f"\n{busy.HEAD}")
     count, found = given.scaled(RECORDS), {}
-    with running_broker() as broker, StandInRegistry() as registry:
+    with running_broker(given.client_policy) as broker, StandInRegistry() as registry:
         for topic in filter(given.selects, CASES):
             with Site(given) as site:
                 fill(broker, topic, case := decoded.case_of(topic, registry, site.directory), count)
@@ -114,7 +115,7 @@ def cold_kafka(given: Options) -> None:
         print(f"skipped: a broker needs {' and '.join(missing)}")
         return
     print("| version | records/s |\n|---|--:|")
-    with running_broker() as broker, Site(given) as site:
+    with running_broker(given.client_policy) as broker, Site(given) as site:
         topics.create(broker.address, "cold", 1)
         topics.fill(broker.address, "cold", range(count), value=lambda _: COLD_VALUE)
         nodes = site.versions(lambda checkout: site.node(checkout=checkout))

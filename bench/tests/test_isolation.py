@@ -21,6 +21,7 @@ needs_tools = pytest.mark.skipif(
 def test_row_prints_table(row: str) -> None:
     scale = 0.0005 if row == "capacity" else 0.01
     options = [f"--scale={scale}", "--rounds=1", "--seconds=0.3", f"--before={ROOT}"]
+    options.append("--client-policy=other")  # other tests would starve the commands
     done = subprocess.run(
         [sys.executable, "-m", "bench.isolation", *options, row],
         capture_output=True, text=True, timeout=300,
