@@ -243,7 +243,9 @@ class Ledger:
         if (is_change or before.is_followed) and not self._is_local(cluster, table):
             newest = self.newest.get(table, head.version)
             Invariant.ONE_WRITER.check(
-                self.forks or newest.state[:3] == before[:3],
+                self.forks
+                or newest.state[:3] == before[:3]
+                or self._has_late_options(table, newest, before),
                 "a cluster accepts writes to an outdated table",
                 *(
                     f"table {table} in {cluster} has",
@@ -262,6 +264,15 @@ class Ledger:
             )
             self._check_once(version)
         return version
+
+    def _has_late_options(self, table: str, newest: Version, copy: State) -> bool:
+        """Return whether a copy differs only in options that were set during the switchover."""
+        handed = (one.state for one in self.shown[newest.cluster, table] if one.version is newest)
+        if not any(one.is_followed and one[:3] == copy[:3] for one in handed):
+            return False
+        change = Change(newest.state, newest.state._replace(options=copy.options), 0, now_ms())
+        asked = [one for one in self.pending + self.ended if one.table == table]
+        return any(not one.is_acknowledged for one in causes_of(change, asked))
 
     def _check_once(self, version: Version) -> None:
         if len(version.causes) == 1 and not version.causes[0].is_repeatable:
