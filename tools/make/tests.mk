@@ -119,14 +119,14 @@ coverage: $(DEV) ## report which lines of Python and Cython the tests reach; muc
 	COVERAGE_CORE=ctrace $(call PYTEST_OF,coverage,-m coverage run) $(ARGS)
 	.venv/bin/python -m coverage report
 
-# AddressSanitizer and UBSan abort the process at the first error. Tests that start a daemon are left
-# out, because the daemon would be instrumented, too.
+# AddressSanitizer and UBSan abort the process at the first error. Most tests that start a daemon are
+# left out, because the daemon is instrumented, too.
 SANITIZED = PYTHONMALLOC=malloc ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_stacktrace=1 \
   LD_PRELOAD="$$(cc -print-file-name=libasan.so) $$(cc -print-file-name=libubsan.so)"
 SANITIZED_TESTS := tests/unit/base/wire tests/unit/base/http1 tests/unit/base/http2 tests/unit/raft tests/unit/storage \
   tests/unit/tables tests/unit/replication/test_swap_copies.py tests/unit/cluster/replica \
   tests/integration/python_client/test_calls.py tests/unit/server/net/test_tls_transport.py \
-  tests/unit/server/api --ignore=tests/unit/server/api/test_sockets.py
+  tests/integration/daemon/test_uncached.py tests/unit/server/api --ignore=tests/unit/server/api/test_sockets.py
 SANITIZED_TESTS_SHORT := tests/unit/base/wire tests/unit/base/http1 tests/unit/base/http2 \
   tests/unit/raft --ignore=tests/unit/raft/conformance tests/unit/storage/test_state_machine.py \
   tests/unit/storage/test_journal.py tests/unit/storage/test_replay.py tests/unit/tables/kv/test_read.py \

@@ -35,6 +35,7 @@ from tests.unit.server.api.peer import router_of
 
 pytestmark = [needs_curl, pytest.mark.long]
 certificate = fixtures.certificate
+CURL = "env", "--unset=LD_PRELOAD", "curl"  # curl hangs with the libraries of `make sanitize`
 VERSIONS = ["--http1.1", "--http2"]
 
 
@@ -52,7 +53,7 @@ class Follower:
     def __init__(self, node: Daemon, query: str, *options: str) -> None:
         self._process = subprocess.Popen(
             [
-                *("curl", "--silent", "--show-error", "--no-buffer"),
+                *(*CURL, "--silent", "--show-error", "--no-buffer"),
                 *("--cacert", str(node.certificate.certificate_path), *options),
                 f"https://localhost:{node.port}/v1/watch?{query}",
             ],
@@ -268,7 +269,7 @@ def test_errors_before_first_event_use_http_status(node: Daemon, kv: KV, version
     ):
         answer = subprocess.run(
             [
-                *("curl", "--silent", version, "--write-out", "\n%{http_code}"),
+                *(*CURL, "--silent", version, "--write-out", "\n%{http_code}"),
                 *("--cacert", str(node.certificate.certificate_path)),
                 f"https://localhost:{node.port}/v1/watch?{query}",
             ],
@@ -396,7 +397,7 @@ async def test_client_disconnect_ends_watch(option: str) -> None:
     url = f"http://127.0.0.1:{listener.addresses[0][1]}/v1/watch"
     # uvloop would fork this process, which has run other tests (testing.program.output_of).
     curl = subprocess.Popen(
-        ["curl", "--silent", "--no-buffer", option, url], stdout=subprocess.PIPE
+        [*CURL, "--silent", "--no-buffer", option, url], stdout=subprocess.PIPE
     )
     assert curl.stdout is not None
     with curl.stdout as events:
