@@ -42,9 +42,12 @@ def running_browser() -> "Iterator[Browser]":
         raise ProgramError("needs Chromium")
     # Chromium's sandbox does not work as root.
     is_root = os.geteuid() == 0
+    # It hangs with the libraries that `make sanitize` preloads.
+    variables: dict[str, str | float | bool] = dict(os.environ)
+    variables.pop("LD_PRELOAD", None)
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(
-            executable_path=path, args=FLAGS, chromium_sandbox=not is_root
+            executable_path=path, args=FLAGS, chromium_sandbox=not is_root, env=variables
         )
         yield browser
         browser.close()

@@ -396,9 +396,7 @@ async def test_client_disconnect_ends_watch(option: str) -> None:
     listener = await listen("127.0.0.1", 0, None, None, router.connection)
     url = f"http://127.0.0.1:{listener.addresses[0][1]}/v1/watch"
     # uvloop would fork this process, which has run other tests (testing.program.output_of).
-    curl = subprocess.Popen(
-        [*CURL, "--silent", "--no-buffer", option, url], stdout=subprocess.PIPE
-    )
+    curl = subprocess.Popen([*CURL, "--silent", "--no-buffer", option, url], stdout=subprocess.PIPE)
     assert curl.stdout is not None
     with curl.stdout as events:
         while (line := await asyncio.to_thread(events.readline)) != b"event: progress\n":
