@@ -19,6 +19,7 @@ from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.continuation import IndexPosition
 from regatta.tables.history.lineage import Fingerprint, fingerprint_of
 from regatta.tables.history.log_reader import log_wait_s
+from regatta.tables.history.revisions import is_logged
 
 IDENTITY = struct.Struct(">16s2I")
 
@@ -89,10 +90,10 @@ async def own_incarnation(engine: Engine, table: TableState, incarnation: bytes)
 
 
 async def wait_until_logged(replica: Replica, index: int) -> None:
-    """Wait until the event loop's view of the log has an applied entry. Raises Unavailable."""
+    """Wait until an applied entry can be read, which a snapshot may delay. Raises Unavailable."""
     try:
         async with asyncio.timeout(limits.backup_timeout_s):
-            while replica.log.last_index() < index:
+            while not is_logged(replica, index):
                 await asyncio.sleep(log_wait_s)
     except TimeoutError:
         raise Unavailable(

@@ -60,21 +60,21 @@ class LogReader:
     def _segment(self) -> Segment:
         return segment_after(self._snapshot, self.table, self.index)
 
-    def _reach(self, last_index: int) -> int:
-        return min(last_index, self._segment.last_index, log_after(self._replica, self.index)[1])
-
-    def _entries(self, last_index: int, bytes_max: int) -> list[Entry]:
-        log, end = log_after(self._replica, self.index)[0], self._reach(last_index) + 1
-        return log.entries(self.index + 1, end, bytes_max) if self.index + 1 < end else []
+    def _entries(self, last_index: int, bytes_max: int) -> tuple[list[Entry], int]:
+        """Return the next entries, and the index that a read of any size could reach."""
+        log, logged_index = log_after(self._replica, self.index)
+        reach = min(last_index, self._segment.last_index, logged_index)
+        entries = log.entries(self.index + 1, reach + 1, bytes_max) if self.index < reach else []
+        return entries, reach
 
     def is_within(self, last_index: int, bytes_max: int) -> bool:
         """Return whether one read of *bytes_max* gets as near to an index as any read does."""
-        entries = self._entries(last_index, bytes_max)
-        return not entries or entries[-1].index == self._reach(last_index)
+        entries, reach = self._entries(last_index, bytes_max)
+        return not entries or entries[-1].index == reach
 
     def batches(self, last_index: int, last: int = ENDLESS, until_ms: int = ENDLESS) -> Batches:
         """Return the next batches, up to an index, the revision *last* and the time *until_ms*."""
-        entries = self._entries(last_index, limits.follower_batch_bytes)
+        entries, _ = self._entries(last_index, limits.follower_batch_bytes)
         found, index, withheld_ms = encode_batches(
             *(self._snapshot, self._replica.id, entries, self.revision),
             is_followed=self._segment.is_followed,
@@ -92,7 +92,8 @@ class LogReader:
         self, last_index: int, bytes_max: int, selected: tuple[bytes, bytes], **options: Any
     ) -> Changes:
         """Return the next changes to the *selected* keys. See `encode_changes` for *options*."""
-        if not (entries := self._entries(last_index, bytes_max)):
+        entries, _ = self._entries(last_index, bytes_max)
+        if not entries:
             return Changes([], self.index, self.revision)
         table, options = self._segment.limit(self.table), options | self._upstream_option()
         return Changes(*encode_changes(self._snapshot, table, entries, *selected, **options))

@@ -213,6 +213,11 @@ def log_after(replica: Replica, index: int) -> tuple[Core | StableLog, int]:
     return replica.log, replica.log.last_index()
 
 
+def is_logged(replica: Replica, index: int) -> bool:
+    """Return whether `log_after` reaches an applied index, wherever a reader begins."""
+    return index <= log_after(replica, replica.log.compacted_index)[1]
+
+
 def next_batch(
     snapshot: ReadSnapshot, replica: Replica, after: int, last: int
 ) -> tuple[int, int] | None:

@@ -36,7 +36,7 @@ from regatta.tables.history.reading import (
     stored_index,
     wait_for_log,
 )
-from regatta.tables.history.revisions import line_of, newest_revision, readable, swaps_of
+from regatta.tables.history.revisions import is_logged, line_of, newest_revision, readable, swaps_of
 from regatta.tables.history.waiting import wait_for_revision
 from regatta.tables.watch.resume_tokens import WatchPosition, position_of
 
@@ -135,10 +135,10 @@ class TableWatch:
     async def _wait_for_entry(self) -> bool:
         """Wait until `_written_ms` can read the client's last entry; return False if it could.
 
-        The data thread may apply an entry before the event loop learns that the log has it.
+        It cannot while the replica is about to install a snapshot.
         """
         index = self.complete_index
-        if index is None or index <= self.replica.log.last_index():
+        if index is None or is_logged(self.replica, index):
             return False
         await wait_for_revision(self.replica, index)
         return True

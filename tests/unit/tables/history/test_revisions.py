@@ -5,7 +5,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 from regatta.tables.history.lineage import checksum_of, fingerprint_of
-from regatta.tables.history.revisions import index_of, revision_at_index
+from regatta.tables.history.revisions import index_of, is_logged, revision_at_index
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, put, write
 from tests.unit.replication.link import Link
 
@@ -29,6 +29,8 @@ def test_batch_is_read_before_the_event_loop_knows_that_it_is_stable(tmp_path: P
             with follower.snapshot() as snapshot:
                 table = snapshot.find(TABLE)
                 assert table.applied_index > index
+                assert is_logged(earlier, table.applied_index)
+                assert not is_logged(earlier, replica.core.last_index + 1)
                 assert index_of(snapshot, earlier, table, copied) == index
                 assert revision_at_index(snapshot, earlier, table, index) == copied
                 checksum = checksum_of(snapshot, replica, table, copied + 1)
