@@ -35,6 +35,7 @@ class Request:
     is_repeatable: bool = False  # it may take several entries
     asked_ms: int = field(default_factory=now_ms)
     is_acknowledged: bool = False
+    is_rejected: bool = False
 
     def __repr__(self) -> str:
         return self.name
@@ -272,7 +273,7 @@ class Ledger:
             return False
         change = Change(newest.state, newest.state._replace(options=copy.options), 0, now_ms())
         asked = [one for one in self.pending + self.ended if one.table == table]
-        return any(not one.is_acknowledged for one in causes_of(change, asked))
+        return any(not (one.is_acknowledged or one.is_rejected) for one in causes_of(change, asked))
 
     def _check_once(self, version: Version) -> None:
         if len(version.causes) == 1 and not version.causes[0].is_repeatable:
@@ -294,6 +295,7 @@ class Ledger:
     def withdraw(self, request: Request, error: object) -> None:
         """Check that a request has had no effect."""
         self.end(request)
+        request.is_rejected = True
         for version in self.versions[request.table]:
             if request in version.causes:
                 version.causes.remove(request)
