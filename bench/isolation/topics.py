@@ -17,7 +17,6 @@ from testing.schema_registry import StandInRegistry
 
 RECORDS, OVERWRITES, PARTITIONS = 600_000, 100_000, 4
 COLD_VALUE = bytes(1000)
-CASES = "raw", "json", "avro", "debezium-json"
 
 
 @contextmanager
@@ -73,7 +72,7 @@ def kafka(given: Options) -> None:
     print(f"\n{busy.HEAD}")
     count, found = given.scaled(RECORDS), {}
     with running_broker(given.client_policy) as broker, StandInRegistry() as registry:
-        for topic in filter(given.selects, CASES):
+        for topic in filter(given.selects, decoded.CASES):
             with Site(given) as site:
                 fill(broker, topic, case := decoded.case_of(topic, registry, site.directory), count)
                 flags = [f"--kafka.topic-setting={topic}.{one}" for one in case.settings]
