@@ -127,6 +127,11 @@ def test_damaged_free_list_is_repaired_at_next_start(
         async with engine_in(tmp_path) as engine:
             for number in range(50):
                 await write(engine, put(b"%d" % number))
+            # A checkpoint moves the free list to another page, and would leave the damage behind.
+            storage = engine._driver.storage
+            await wait_until_async(
+                lambda: storage.checkpointer.durable == storage.machine.committed
+            )
             spoil_free_list(tmp_path / "data" / "data.mdb")
             await wait_until_async(lambda: len(engine.tables.damaged))
             with pytest.raises(DataLoss):
