@@ -29,7 +29,7 @@ def start_again(daemon: DiskDaemon) -> str:
     """Restart without faults, and return the log message of the page check."""
     daemon.command_prefix = ()
     daemon.start()
-    assert daemon.has_logged("the previous run crashed")
+    assert daemon.logged("the previous run crashed")
     return daemon.logged("pages checked in")
 
 
@@ -73,7 +73,7 @@ def test_failed_page_write_is_retried(daemon: DiskDaemon, strace: Strace, report
         assert client.put(b"%03d" % number, bytes(20_000)) == OK
         slowest_s = max(slowest_s, time.monotonic() - began_s)
     said = daemon.logged("writes are stalled")
-    assert daemon.has_logged("writes have resumed")
+    assert daemon.logged("writes have resumed")
     assert slowest_s >= 0.2  # the delay between retries
     report(
         Outcome(

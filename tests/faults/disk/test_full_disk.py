@@ -94,7 +94,7 @@ def test_full_disk_rejects_puts_accepts_deletes_and_recovers(
         assert client.delete(key) == OK
     put_until_taken(client, b"again", bytes(150_000))
     said = daemon.logged("low disk space for")
-    assert daemon.has_logged("disk space is available: accepting all writes again")
+    assert daemon.logged("disk space is available: accepting all writes again")
     assert not daemon.has_logged("writes are stalled")
     daemon.kill_9()
     daemon.start()
