@@ -334,7 +334,7 @@ def test_unstorable_records_are_skipped(
     scene = Scene(broker, daemon, account)
     scene.wait_until_consumed(topic)
     for reason in ("key is null", "key is empty", "key has 1,025 bytes", "has 2,097,153 bytes"):
-        assert daemon.has_logged(reason)
+        wait_until(lambda reason=reason: daemon.has_logged(reason))
     note = "values over 2 MiB, keys over 1,024 bytes, null and empty keys"
     report(scene.judge("unstorable records among valid ones", topic, note))
 
@@ -384,7 +384,7 @@ def test_recreated_topic_is_consumed_from_beginning(
     if not running:
         daemon.start()
     scene.wait_until_equal(topic)
-    assert daemon.has_logged("recreated")
+    wait_until(lambda: daemon.has_logged("recreated"))
     name = f"topic deleted and recreated, daemon {'running' if running else 'stopped'}"
     report(scene.judge(name, topic, "the new topic's records were applied on top of the table"))
 
@@ -405,7 +405,7 @@ def test_recreated_topic_with_more_records_is_detected(
     fill(Writer(broker.address, account), topic, 1, 3_000, 2)
     daemon.start()
     scene.wait_until_equal(topic)
-    assert daemon.has_logged("recreated")
+    wait_until(lambda: daemon.has_logged("recreated"))
     note = "the old position is also valid in the new topic; only the topic id differs"
     report(scene.judge("topic recreated with more records", topic, note))
 
@@ -427,7 +427,7 @@ def test_records_deleted_while_daemon_is_down_are_reported(
     account.drop(topic, 1, range(1_000, 1_300))
     daemon.start()
     scene.wait_until_consumed(topic)
-    assert daemon.has_logged("partition 1: records 1000 to 1299 were removed")
+    wait_until(lambda: daemon.has_logged("partition 1: records 1000 to 1299 were removed"))
     assert not daemon.has_logged("partition 0: records")
     note = "300 records were deleted before they were read, as the log reports"
     report(scene.judge("records deleted below and above the position", topic, note))
