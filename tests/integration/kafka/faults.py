@@ -113,10 +113,6 @@ class TopicDaemon(Daemon):
                     return {}
                 raise
 
-    def has_logged(self, text: str, count: int = 1) -> bool:
-        """Return whether at least *count* log lines contain *text*."""
-        return sum(text in line for line in self.stderr.splitlines()) >= count
-
     def wait_until_assigned(self) -> None:
         """Wait until the most recently launched process has been assigned partitions."""
         wait_until(

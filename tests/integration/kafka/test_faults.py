@@ -334,7 +334,7 @@ def test_unstorable_records_are_skipped(
     scene = Scene(broker, daemon, account)
     scene.wait_until_consumed(topic)
     for reason in ("key is null", "key is empty", "key has 1,025 bytes", "has 2,097,153 bytes"):
-        wait_until(lambda reason=reason: daemon.has_logged(reason))
+        daemon.wait_for_line(reason)
     note = "values over 2 MiB, keys over 1,024 bytes, null and empty keys"
     report(scene.judge("unstorable records among valid ones", topic, note))
 
@@ -384,7 +384,7 @@ def test_recreated_topic_is_consumed_from_beginning(
     if not running:
         daemon.start()
     scene.wait_until_equal(topic)
-    wait_until(lambda: daemon.has_logged("recreated"))
+    daemon.wait_for_line("recreated")
     name = f"topic deleted and recreated, daemon {'running' if running else 'stopped'}"
     report(scene.judge(name, topic, "the new topic's records were applied on top of the table"))
 
@@ -405,7 +405,7 @@ def test_recreated_topic_with_more_records_is_detected(
     fill(Writer(broker.address, account), topic, 1, 3_000, 2)
     daemon.start()
     scene.wait_until_equal(topic)
-    wait_until(lambda: daemon.has_logged("recreated"))
+    daemon.wait_for_line("recreated")
     note = "the old position is also valid in the new topic; only the topic id differs"
     report(scene.judge("topic recreated with more records", topic, note))
 
@@ -427,8 +427,8 @@ def test_records_deleted_while_daemon_is_down_are_reported(
     account.drop(topic, 1, range(1_000, 1_300))
     daemon.start()
     scene.wait_until_consumed(topic)
-    wait_until(lambda: daemon.has_logged("partition 1: records 1000 to 1299 were removed"))
-    assert not daemon.has_logged("partition 0: records")
+    daemon.wait_for_line("partition 1: records 1000 to 1299 were removed")
+    assert "partition 0: records" not in daemon.stderr
     note = "300 records were deleted before they were read, as the log reports"
     report(scene.judge("records deleted below and above the position", topic, note))
 
@@ -610,7 +610,7 @@ def test_broker_signed_by_another_ca_is_not_trusted(
     fill(Writer(broker.address, account), topic, 1, 10, 1)
     daemon = daemon_of([topic], *flags, address=broker.tls_address)
     daemon.start()
-    wait_until(lambda: daemon.has_logged("certificate verify failed"), lambda: daemon.stderr)
+    daemon.wait_for_line("certificate verify failed")
     assert daemon.table(topic) == {}
     assert daemon.stop() == 0
 

@@ -60,8 +60,8 @@ def test_consumer_recovers_when_broker_loses_newest_records(
         daemon.start()
     expected = dict(numbered("old", 1_000) + numbered("new", 2_000))
     wait_until(lambda: daemon.table(topic) == expected, lambda: daemon.stderr)
-    wait_until(lambda: daemon.has_logged("partition 0: the brokers lost records "))
-    wait_until(lambda: daemon.has_logged("to 999 after they were read"))
+    daemon.wait_for_line("partition 0: the brokers lost records ")
+    daemon.wait_for_line("to 999 after they were read")
     assert daemon.stop() == 0
 
 
