@@ -6,10 +6,11 @@ import pytest
 
 from regatta_client import Aborted, Unavailable
 from testing.daemon import free_port
+from testing.waiting import wait_until
 from tests.integration.backups.sites import ReplacingListener
 from tests.integration.daemon.backup_commands import LAST_BACKUP
 from tests.integration.daemon.node_calls import metrics
-from tests.integration.replication.clusters import Site, wait_until_equal
+from tests.integration.replication.clusters import Site, problem_of, wait_until_equal
 from tests.integration.upgrade.nodes import run_command as run, start_cluster, start_node, upgrade
 from tests.integration.upgrade.releases import NEW, Feature, for_releases, has
 
@@ -121,6 +122,7 @@ def test_promoted_cluster_keeps_backup_of_older_leader(site: Site, release: str)
     wait_until_equal(site.client(hub), region, "table")
     site.client(hub).backup(directory := site.directory / "backup")
     hub.kill_9()
+    wait_until(lambda: problem_of(region), "the loss of the leader")
     region.promote()
     region.backup(directory)
     assert len(list(directory.rglob("*.bak"))) == 2
