@@ -132,7 +132,7 @@ endif
 
 # tools/sources.py fetches and patches the C libraries, also for builds by pip.
 third_party/.unpacked: tools/sources.py tools/requirements/sources.txt $(shell find ext -name '*.patch') | .venv/.requirements-build
-	$(STEP) "Fetching the sources of LMDB, nghttp2 and llhttp" .venv/bin/python -m tools.sources
+	$(STEP) "Fetching the sources of LMDB, nghttp2, llhttp and zstd" .venv/bin/python -m tools.sources
 	@touch $@
 
 include $(FRAGMENTS)

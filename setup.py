@@ -1,4 +1,4 @@
-"""Compiles ext/, including LMDB, libnghttp2 and llhttp. Other settings are in pyproject.toml."""
+"""Compiles ext/, with LMDB, libnghttp2, llhttp and zstd. Other settings are in pyproject.toml."""
 
 import gc
 import os
@@ -19,9 +19,10 @@ from setuptools.command.build_ext import build_ext
 from tools import cython_checks, options
 
 LMDB, NGHTTP2, LLHTTP = "third_party/lmdb/lib", "third_party/nghttp2/lib", "third_party/llhttp"
+ZSTD = "third_party/zstd/lib"
 HTTP2 = ("regatta.base.http2._streams", "regatta.base.http2._client", "regatta_client._calls")
 SYSTEM_NGHTTP2 = os.environ.get("USE_SYSTEM_LIBS") == "1"
-HEADERS = [LMDB, f"{LLHTTP}/include", *([] if SYSTEM_NGHTTP2 else [f"{NGHTTP2}/includes"])]
+HEADERS = [LMDB, ZSTD, f"{LLHTTP}/include", *([] if SYSTEM_NGHTTP2 else [f"{NGHTTP2}/includes"])]
 PROFILE = os.environ.get("REGATTA_BUILD", "release")
 ANNOTATE = os.environ.get("REGATTA_ANNOTATE") == "1"
 # Coverage looks for each C file next to its .pyx file.
@@ -55,6 +56,14 @@ DIRECTIVES = options.DIRECTIVES | CHECKS
 # A failed sync is fatal, but a commit error does not reveal it, so a wrapper in _env records it.
 SYNC = "__extension__({ extern int regatta_fdatasync(int); regatta_fdatasync(fd); })"
 LMDB_MACROS = [("MDB_MAXKEYSIZE", "0"), ("MDB_FDATASYNC_WORKS", "1"), ("MDB_FDATASYNC(fd)", SYNC)]
+# Omit zstd's slow strategies, which take most of its compile time, and hide its symbols. The
+# smaller of its two Huffman tables is faster for short values, since it stays in the cache.
+ZSTD_MACROS = [
+    ("HUF_FORCE_DECOMPRESS_X1", "1"),
+    *((f"ZSTD_EXCLUDE_{name}_BLOCK_COMPRESSOR", "1")
+      for name in ("GREEDY", "LAZY", "LAZY2", "BTLAZY2", "BTOPT", "BTULTRA")),
+    *((f"{name}_VISIBLE", "") for name in ("ZSTDLIB", "ZDICTLIB", "ZSTDERRORLIB")),
+]  # fmt: skip
 
 if PROFILE != "none" and not Path(LMDB, "mdb.c").exists():
     sys.exit("The C libraries are missing: download them with `python3 -m tools.sources`, "
@@ -129,6 +138,9 @@ def extensions():
             extension.sources += [f"{LMDB}/mdb.c", f"{LMDB}/midl.c"]
             extension.define_macros += LMDB_MACROS
             extension.undef_macros += ["NDEBUG"]  # keep LMDB's page assertions
+        elif extension.name == "regatta.storage._zstd":
+            extension.sources += [f"{ZSTD}/zstd.c"]
+            extension.define_macros += ZSTD_MACROS
         elif extension.name == "regatta.base.http1._parser":
             extension.sources += sorted(glob(f"{LLHTTP}/src/*.c"))
         elif extension.name in HTTP2 and SYSTEM_NGHTTP2:
@@ -145,6 +157,8 @@ def optimize(extension):
     if extension.name in INLINED:
         extension.extra_compile_args = [*COMPILE, *INLINE]
         extension.extra_link_args = [*LINK, *INLINE]
+    elif extension.name == "regatta.storage._zstd":
+        extension.extra_compile_args = [*COMPILE, "-O3", "-g0"]
     elif extension.name in (*HTTP2, SHARED) or extension.name.partition(".")[2].startswith(LIGHT):
         extension.extra_compile_args = [*COMPILE, "-O1", "-g0"]
 

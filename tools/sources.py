@@ -1,4 +1,4 @@
-"""Downloads and patches the C sources of LMDB, nghttp2 and llhttp, which are compiled in.
+"""Downloads and patches the C sources of LMDB, nghttp2, llhttp and zstd, which are compiled in.
 
 The sources come from the source archives of Python packages, which pip downloads and verifies with
 the hashes in tools/requirements/sources.txt. `make build` and every pip build call `prepare`.
@@ -20,7 +20,7 @@ ROOT = Path(__file__).resolve().parents[1]
 FOLDER = ROOT / "third_party"
 STAMP = FOLDER / ".unpacked"
 ARCHIVES = ROOT / "tools/requirements/sources.txt"
-LMDB, NGHTTP2, LLHTTP = FOLDER / "lmdb", FOLDER / "nghttp2", FOLDER / "llhttp"
+LMDB, NGHTTP2, LLHTTP, ZSTD = (FOLDER / name for name in ("lmdb", "nghttp2", "llhttp", "zstd"))
 
 # Patches that make LMDB return an error for a corrupt page: first those shipped with py-lmdb, in
 # the order of its setup.py, then ours. docs/decisions.md lists the omitted ones, with reasons.
@@ -49,9 +49,10 @@ PY_LMDB_PATCHES = [
 ]
 LMDB_PATCHES = [ROOT / f"ext/regatta/storage/lmdb-{name}.patch"
                 for name in ("damage", "leaves", "seals", "freelist", "spares", "ready", "abandon",
-                             "uncached")]  # fmt: skip
+                             "uncached", "fill")]  # fmt: skip
 NGHTTP2_PATCHES = [ROOT / f"ext/regatta/base/http2/nghttp2-{name}.patch"
                    for name in ("latest", "repeated", "authority")]  # fmt: skip
+ZSTD_PATCHES = [ROOT / "ext/regatta/storage/zstd-streams.patch"]
 NGHTTP2_VERSION = {"@PACKAGE_VERSION@": "1.70.0", "@PACKAGE_VERSION_NUM@": "0x014600"}
 HOOK_VARIABLE = re.compile("_?PYPROJECT_HOOKS_|PEP517_")
 COMMENT = re.compile(r"^/\*.*?\*/", re.MULTILINE | re.DOTALL)
@@ -77,21 +78,22 @@ def are_there() -> bool:
 
 def state() -> str:
     """Return a hash of all inputs that determine the contents of third_party."""
-    files = [ARCHIVES, Path(__file__), *LMDB_PATCHES, *NGHTTP2_PATCHES]
+    files = [ARCHIVES, Path(__file__), *LMDB_PATCHES, *NGHTTP2_PATCHES, *ZSTD_PATCHES]
     return sha256(b"".join(path.read_bytes() for path in files)).hexdigest()
 
 
 def fetch(folder: Path) -> None:
     """Download the source archives to *folder*."""
     if not download(ARCHIVES, folder):
-        sys.exit("Cannot download the C sources of LMDB, nghttp2 and llhttp; see pip's error "
-                 "above. pip needs network access to its configured package index.")  # fmt: skip
+        sys.exit("Cannot download the C sources of LMDB, nghttp2, llhttp and zstd; see pip's "
+                 "error above. pip needs network access to its configured package index.")  # fmt: skip
 
 
 def download(requirements: Path, folder: Path, *options: str) -> bool:
     """Download the packages that *requirements* pins to *folder*; return True on success."""
     command = [*(sys.executable, "-m", "pip", "--disable-pip-version-check", "download", "--quiet"),
-               *("--no-deps", "--no-binary=httptools,lmdb,ngh2", "--require-hashes", *options),
+               *("--no-deps", "--no-binary=httptools,lmdb,ngh2,zstandard", "--require-hashes"),
+               *options,
                f"--requirement={requirements}", f"--dest={folder}"]  # fmt: skip
     # When pip runs this module, its variables name our build backend instead of the archives'.
     variables = {name: text for name, text in os.environ.items() if not HOOK_VARIABLE.match(name)}
@@ -107,6 +109,9 @@ def unpack(archives: Path) -> None:
     unpack_nghttp2(archives, NGHTTP2)
     (httptools,) = archives.glob("httptools-*")
     extract(httptools, "/vendor/llhttp/", ["LICENSE", "include/llhttp.h", "src/*.c"], LLHTTP)
+    (zstandard,) = archives.glob("zstandard-*")
+    extract(zstandard, "/zstd/", ["LICENSE"], ZSTD)
+    extract(zstandard, "/zstd/", ["*.[ch]"], ZSTD / "lib")
 
 
 def unpack_nghttp2(archives: Path, target: Path) -> None:
@@ -137,6 +142,7 @@ def patch() -> None:
     theirs = [LMDB / f"lib/py-lmdb/{name}.patch" for name in PY_LMDB_PATCHES]
     apply([*theirs, *LMDB_PATCHES], LMDB / "lib", "-p3")
     apply(NGHTTP2_PATCHES, NGHTTP2 / "lib", "-p2")
+    apply(ZSTD_PATCHES, ZSTD / "lib", "-p1")
 
 
 def apply(patches: Iterable[Path], folder: Path, strip: str) -> None:

@@ -1,5 +1,7 @@
 """Limits that several modules share or operators may ask about, each with its unit in its name."""
 
+import os
+
 KIB = 1024
 MIB = 1024 * KIB
 
@@ -249,6 +251,18 @@ checkpoint_costly_intervals = 4
 # Space reserved after the end of each data.mdb, or a 32nd of a small disk, so that the journal can
 # be copied to LMDB even after other programs have filled the disk.
 file_room_bytes = 8 * MIB
+# Compression. A table gets a dictionary if that leaves at most this share of its size.
+compressed_table_bytes_min = 16 * MIB
+compressed_value_bytes_min = 128
+compressed_share_max = 0.8
+dictionary_bytes_max = 112 * KIB
+conversion_step_bytes = 256 * KIB  # about 3 ms of the data thread
+conversion_pause_s = 0.01  # between steps
+conversion_kept_bytes_max = 16 * MIB  # a conversion waits while a long read holds more freed pages
+# For tests: compress every value of every table, even if it grows.
+forces_compression = os.environ.get("REGATTA_FORCE_COMPRESSION") == "1"
+if forces_compression:
+    compressed_table_bytes_min, compressed_share_max = 1, float("inf")
 # The scrub of the data pages. A slice is about 0.5 ms of work; 16 MiB/s is 1 % of a core, and
 # 100 GiB in less than two hours.
 scrub_bytes_per_second = 16 * MIB  # flag default

@@ -272,6 +272,13 @@ FLAGS = Flags(
             "a quarter of the available memory",
         ),
         Flag(
+            "storage.compression",
+            BOOL,
+            "true",
+            "compress the values of large tables on this node, if they shrink enough; false "
+            "decompresses them",
+        ),
+        Flag(
             "scrub.max-bytes-per-second",
             SIZE,
             str(limits.scrub_bytes_per_second),
@@ -587,7 +594,7 @@ FLAGS = Flags(
         "memberlist": "Cluster and node names",
         "raft": "Raft and storage",
         "raft.tls": "TLS between nodes",
-        "storage": "Caches",
+        "storage": "Compression and caches",
         "replication": "Following another cluster",
     },
     suggestions={

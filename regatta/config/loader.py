@@ -18,7 +18,13 @@ from regatta.config.kafka import kafka_settings
 from regatta.config.raft import raft_settings
 from regatta.config.replication import replication_settings
 from regatta.config.replication_port import replication_port_settings
-from regatta.config.settings import ConsoleSettings, MemberlistSettings, ScrubSettings, Settings
+from regatta.config.settings import (
+    ConsoleSettings,
+    MemberlistSettings,
+    ScrubSettings,
+    Settings,
+    StorageSettings,
+)
 from regatta.config.unused_settings import idle_settings
 
 
@@ -40,6 +46,7 @@ def load(*sources: Source, warnings: Sequence[str] = ()) -> Settings:
         maintenance=maintenance_settings(values),
         txn=txn_settings(values),
         memory=memory_settings(values),
+        storage=StorageSettings(values["storage.compression"]),
         scrub=ScrubSettings(values["scrub.max-bytes-per-second"]),
         history=history_settings(values),
         etcd=etcd_settings(values),

@@ -93,6 +93,13 @@ class MemorySettings:
 
 
 @dataclass(frozen=True, slots=True)
+class StorageSettings:
+    """How this node stores its tables."""
+
+    compression: bool
+
+
+@dataclass(frozen=True, slots=True)
 class ScrubSettings:
     """Settings of the background check for corrupt data."""
 
@@ -240,6 +247,7 @@ class Settings:
     maintenance: MaintenanceSettings
     txn: TxnSettings
     memory: MemorySettings
+    storage: StorageSettings
     scrub: ScrubSettings
     history: HistorySettings
     etcd: EtcdSettings | None  # None unless the node serves etcd's API

@@ -907,20 +907,34 @@ class StagingCheckResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ...) -> None: ...
 
 class ListTablesRequest(_message.Message):
-    __slots__ = ("with_hidden",)
+    __slots__ = ("with_hidden", "with_sizes")
     WITH_HIDDEN_FIELD_NUMBER: _ClassVar[int]
+    WITH_SIZES_FIELD_NUMBER: _ClassVar[int]
     with_hidden: bool
-    def __init__(self, with_hidden: _Optional[bool] = ...) -> None: ...
+    with_sizes: bool
+    def __init__(self, with_hidden: _Optional[bool] = ..., with_sizes: _Optional[bool] = ...) -> None: ...
 
 class TableInfo(_message.Message):
-    __slots__ = ("name", "id", "config")
+    __slots__ = ("name", "id", "config", "size")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     CONFIG_FIELD_NUMBER: _ClassVar[int]
+    SIZE_FIELD_NUMBER: _ClassVar[int]
     name: str
     id: str
     config: _struct_pb2.Struct
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[str] = ..., config: _Optional[_Union[_struct_pb2.Struct, _Mapping]] = ...) -> None: ...
+    size: TableSize
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[str] = ..., config: _Optional[_Union[_struct_pb2.Struct, _Mapping]] = ..., size: _Optional[_Union[TableSize, _Mapping]] = ...) -> None: ...
+
+class TableSize(_message.Message):
+    __slots__ = ("keys", "logical_bytes", "stored_bytes")
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    LOGICAL_BYTES_FIELD_NUMBER: _ClassVar[int]
+    STORED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    keys: int
+    logical_bytes: int
+    stored_bytes: int
+    def __init__(self, keys: _Optional[int] = ..., logical_bytes: _Optional[int] = ..., stored_bytes: _Optional[int] = ...) -> None: ...
 
 class ListTablesResponse(_message.Message):
     __slots__ = ("tables", "hidden")

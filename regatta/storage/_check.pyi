@@ -27,6 +27,7 @@ class StoredRange(NamedTuple):
     first_index: int  # 0 for a table
     term: int
     logical_bytes: int = 0  # of a table
+    plain_bytes: int = 0  # of a table: byte_count without compression
 
 class FormerTable(NamedTuple):
     """The former contents of an emptied, replaced or deleted table, which are kept as history."""

@@ -14,7 +14,7 @@ class TableState(NamedTuple):
     applied_term: int
     table_id: int
     key_count: int
-    byte_count: int  # total size of keys and stored values
+    byte_count: int  # total size of keys and uncompressed records
     membership: bytes = b""  # as of the applied entry, an encoded ConfState; empty if unknown
     first_index: int = 1  # first index of its log
     closed_index: int = 0  # index of the entry that closed the table for deletion, or 0
@@ -28,6 +28,12 @@ class TableState(NamedTuple):
     is_size_estimated: bool = False  # logical_bytes is not exact until the node starts again
     last_write: LastWrite = ...  # it has had no write after that revision
     inherited_write: LastWrite = ...  # the last write from the leader before the last promotion
+    stored_bytes: int = 0  # byte_count after this node's compression
+    has_dictionary: bool = False
+
+    @property
+    def has_estimated_bytes(self) -> bool:
+        """Whether byte_count is not exact until the node starts again."""
 
     @property
     def charged_bytes(self) -> int:

@@ -89,6 +89,23 @@ class StateMachine(BatchWriter):
     def abandoned_count(self) -> int:
         """How often the history was given up, on request or after a write met damage."""
 
+    def allow_compression(self, is_allowed: bool) -> None:
+        """Set whether `limits.forces_compression` applies."""
+    def switch_compression(self, table_id: int, is_on: bool, dictionary: bytes) -> None:
+        """Queue a change of how a table id's new records are stored. No result.
+
+        It begins a conversion of the others. *dictionary* is used unless the table id has one.
+        """
+    def convert(self, table_id: int) -> None:
+        """Queue one step of a table id's conversion. No result."""
+    @property
+    def conversion_count(self) -> int:
+        """The number of committed switches and steps, including those that had no effect."""
+    @property
+    def unconvertible_table(self) -> int:
+        """The last table id whose conversion has met a damaged page, or 0."""
+    def take_plain_writes(self) -> list[tuple[int, int]]:
+        """Return the new writes to large table ids without a dictionary: id, and bytes of values."""
     def take_touched(self) -> set[bytes]:
         """Return the names of the tables whose history may have changed since the last call."""
 

@@ -180,18 +180,28 @@ def key_faults(
     faults = data.faults_of(table.table_id)
     if faults:
         return faults
-    if (run.pair_count, run.byte_count) != (table.key_count, table.byte_count):
+    stored_bytes = table.byte_count if isinstance(table, FormerTable) else table.stored_bytes
+    if (run.pair_count, run.byte_count) != (table.key_count, stored_bytes):
         return [
             f"found {run.pair_count} keys of {run.byte_count} bytes, expected {table.key_count} "
-            f"keys of {table.byte_count} bytes"
+            f"keys of {stored_bytes} bytes"
         ]
-    if (
-        isinstance(table, FormerTable)
-        or table.is_size_estimated
-        or run.logical_bytes == table.logical_bytes
-    ):
+    return [] if isinstance(table, FormerTable) else size_faults(data, run, table)
+
+
+def size_faults(data: Contents, run: StoredRange, table: TableState) -> list[str]:
+    """Return the faults in a table's dictionary, and in its sizes without compression."""
+    if table.has_dictionary and b"z" + table.table_id.to_bytes(8, "big") not in data.records:
+        return ["its compression dictionary is missing"]
+    if table.is_size_estimated:
         return []
-    return [f"found a logical size of {run.logical_bytes} bytes, expected {table.logical_bytes}"]
+    if run.logical_bytes != table.logical_bytes:
+        return [
+            f"found a logical size of {run.logical_bytes} bytes, expected {table.logical_bytes}"
+        ]
+    if run.plain_bytes != table.byte_count:
+        return [f"found {run.plain_bytes} bytes without compression, expected {table.byte_count}"]
+    return []
 
 
 def history_sizes(data: Contents) -> Counter[int]:

@@ -40,6 +40,7 @@ if TYPE_CHECKING:
         Status as Status,
         Switchover as Switchover,
         TableInfo as TableInfo,
+        TableSize as TableSize,
         TableStatus as TableStatus,
     )
     from regatta_client.errors import (
@@ -131,6 +132,7 @@ _PLACES = {
     "Switchover": "cluster",
     "Refilled": "cluster",
     "TableInfo": "cluster",
+    "TableSize": "cluster",
     "TableStatus": "cluster",
     "Aborted": "errors",
     "Cancelled": "errors",

@@ -30,6 +30,14 @@ class TableInfo(NamedTuple):
     id: str
 
 
+class TableSize(NamedTuple):
+    """The size of a table on one node, without its history."""
+
+    key_count: int
+    logical_bytes: int  # what a quota counts; the same on all nodes
+    stored_bytes: int  # after the node's compression
+
+
 class Refilled(NamedTuple):
     """The result of reading a table's Kafka topic again."""
 

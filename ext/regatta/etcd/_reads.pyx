@@ -8,16 +8,16 @@ from regatta.base.wire._buffer cimport Buffer, buffer_free
 from regatta.base.wire._bytes cimport bytes_of
 from regatta.base.wire._etcd cimport ETCD_RANGE, EtcdOperation, etcd_request_decode
 from regatta.base.wire._reader cimport Slice
-from regatta.storage._catalogue cimport CATALOGUE_DAMAGED
 from regatta.storage._env cimport cursor_close, cursor_open
 from regatta.storage._etcd_range cimport ETCD_KVS_FIELD, RANGE_PAUSED, etcd_range_begin, etcd_range_step
 from regatta.storage._etcd_txn cimport EtcdRun, etcd_transact
 from regatta.storage._lmdb_h cimport MDB_cursor
-from regatta.storage._pairs cimport PAIRS_DAMAGED, CommandStatus, Table
+from regatta.storage._pairs cimport CommandStatus
 from regatta.storage._prefetch cimport prefetch_txn
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
 from regatta.storage._record cimport USER_KEY_MAX
 from regatta.storage._scan cimport Scan, scan_end, scan_look_back
+from regatta.storage._table_sizes cimport Table
 from regatta.storage._txn cimport reading_begin
 from regatta.storage._undo cimport Past, user_key
 
@@ -37,7 +37,7 @@ cdef inline Slice slice_of(bytes content) noexcept:
 cdef int check_read(int code) except -1:
     if code == ENOMEM:
         raise MemoryError
-    return check(CATALOGUE_DAMAGED if code == PAIRS_DAMAGED else code)
+    return check(code)
 
 
 @cython.final

@@ -16,7 +16,7 @@ from libc.stdint cimport uint8_t, uint16_t, uint32_t, uint64_t
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._table_meta cimport ROLE_FOLLOWED, TableMeta
 from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn, MDB_val
-from regatta.storage._pairs cimport Table
+from regatta.storage._table_sizes cimport Table
 from regatta.storage._undo cimport Era
 
 cpdef enum:

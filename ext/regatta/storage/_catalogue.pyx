@@ -7,8 +7,10 @@ from regatta.storage._env cimport (
     txn_begin, txn_commit,
 )
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor
-from regatta.storage._pairs cimport LOGICAL_FIELD_SIZE, StoredTable, logical_field_write, table_head, table_read
 from regatta.storage._record cimport number_read, number_write, stored_checksum, checksum_matches
+from regatta.storage._table_sizes cimport (
+    COMPRESSION_NONE, LOGICAL_FIELD_SIZE, STORED_SIZES_MAX, StoredTable, sizes_write, table_head, table_read,
+)
 
 from regatta.base.errors import StartError
 
@@ -17,8 +19,8 @@ cdef enum:
     GROUP_RECORD_MAX = 1152     # enough for the longest name and membership
 
 # Little-endian. Followed by a TableMeta without its KeySpace, a LocalState, the KeySpace and two
-# LastWrites (omitted as far as they are all zeroes), the logical size (optional), the table name and
-# the membership.
+# LastWrites (omitted as far as they are all zeroes), the StoredSizes, the table name and the
+# membership. Nothing is omitted if the table has a dictionary.
 cdef struct GroupRecord:
     uint32_t checksum           # covers the key and everything after this field
     uint16_t name_size
@@ -86,7 +88,9 @@ cdef int group_parse(const MDB_val *key, const MDB_val *value, Group *group) noe
     memcpy(&record, value.mv_data, group_record_min)
     names_size = <size_t>record.name_size + record.membership_size
     size = names_at = value.mv_size - names_size
-    if size - LOGICAL_FIELD_SIZE in (sizeof(record), local_at, key_space_at, last_write_at, inherited_at, size_max):
+    if size == size_max + STORED_SIZES_MAX:
+        size = size_max
+    elif size - LOGICAL_FIELD_SIZE in (sizeof(record), local_at, key_space_at, last_write_at, inherited_at, size_max):
         size -= LOGICAL_FIELD_SIZE
     if (record.name_size > NAME_SIZE_MAX or record.membership_size > MEMBERSHIP_SIZE_MAX
             or value.mv_size < names_size
@@ -107,7 +111,7 @@ cdef int group_parse(const MDB_val *key, const MDB_val *value, Group *group) noe
         memcpy(&group.inherited_write, <const uint8_t *>value.mv_data + inherited_at, sizeof(LastWrite))
     group.id = number_read(key_bytes + 1)
     group.applied_index, group.applied_term = record.applied_index, record.applied_term
-    group.table = table_read(record.table, <const uint8_t *>value.mv_data + size if size < names_at else NULL)
+    group.table = table_read(record.table, <const uint8_t *>value.mv_data + size, names_at - size)
     group.name_size = record.name_size
     group.membership_size = record.membership_size
     group.first_index, group.closed_index = max(record.first_index, <uint64_t>1), record.closed_index
@@ -124,7 +128,7 @@ cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept no
     cdef GroupRecord record
     cdef MDB_val key, value
     cdef size_t size = sizeof(record)
-    cdef bint has_inherited_write = group.inherited_write.written_ms != 0
+    cdef bint has_inherited_write = group.inherited_write.written_ms != 0 or group.table.compression != COMPRESSION_NONE
     cdef bint has_last_write = has_inherited_write or group.last_write.written_ms != 0
     cdef bint has_key_space = has_last_write or group.meta.key_space.changed != 0
     cdef bint has_local = has_key_space or memcmp(&group.local, &default_local, sizeof(LocalState)) != 0
@@ -151,7 +155,7 @@ cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept no
     if has_inherited_write:
         memcpy(content + size, &group.inherited_write, sizeof(LastWrite))
         size += sizeof(LastWrite)
-    size += logical_field_write(&group.table, content + size)
+    size += sizes_write(&group.table, content + size)
     memcpy(content + size, group.name, group.name_size)
     memcpy(content + size + group.name_size, group.membership, group.membership_size)
     value.mv_data = content

@@ -20,7 +20,6 @@ from regatta.storage._groups cimport CachedGroup, group_add, group_changed, grou
 from regatta.storage._lanes cimport item_data
 from regatta.storage._last_backup cimport LAST_BACKUP_RECORD, last_backup_key
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
-from regatta.storage._pairs cimport empty_table
 from regatta.storage._positions cimport positions_drop
 from regatta.storage._record cimport number_read, number_write
 from regatta.storage._recorder cimport wall_ms
@@ -32,6 +31,7 @@ from regatta.storage._snapshot_transfer cimport (
     TableHead, catalogue_has, copy_store, table_next_in,
 )
 from regatta.storage._staging cimport staging_begin, staging_end
+from regatta.storage._table_sizes cimport empty_table
 from regatta.storage._undo_points cimport UNDO_POINTS_RECORD, undo_points_key
 
 from regatta.base.error_encoding import rejection

@@ -16,6 +16,7 @@ from libc.string cimport memcmp, memcpy, memset, strlen
 from regatta.base.wire._buffer cimport (
     Buffer, buffer_append, buffer_free, buffer_recycle, buffer_reserve,
 )
+from regatta.storage._dictionaries cimport dictionary_owner
 from regatta.storage._eras cimport EndedEra
 from regatta.storage._lmdb_h cimport MDB_val
 from regatta.storage._outcomes cimport OUTCOME_KEY_SIZE
@@ -26,8 +27,8 @@ from regatta.storage._page_faults cimport (
     NO_PAGE, TREE_FREE, TREE_MAIN, TREE_PAIRS, Key, Meta, TreeKind, file_read, file_read_ahead, large_fault,
     large_page_count, large_page_of, meta_fault, meta_read, page_fault, page_node, page_nodes,
 )
-from regatta.storage._pairs cimport Table, count_added, empty_table
 from regatta.storage._record cimport TABLE_ID_SIZE, number_read, checksum_matches, key_size_is_right
+from regatta.storage._table_sizes cimport Table, count_added, empty_table
 from regatta.storage._undo cimport record_cost, undo_prefix
 
 from typing import NamedTuple
@@ -65,6 +66,7 @@ cdef struct FoundRun:
     uint64_t first_index
     uint64_t term
     uint64_t logical_bytes
+    uint64_t plain_bytes
 
 
 class DamagedPage(NamedTuple):
@@ -90,6 +92,7 @@ class StoredRange(NamedTuple):
     first_index: int
     term: int
     logical_bytes: int = 0
+    plain_bytes: int = 0
 
 
 class FormerTable(NamedTuple):
@@ -199,7 +202,7 @@ cdef class PageCheck:
 
     @property
     def records(self):
-        """The records in ``meta``, except outcomes, Kafka positions and the garbage list."""
+        """The records in ``meta``, except outcomes, Kafka positions and the garbage list. Dictionaries are empty."""
         cdef uint32_t[2] sizes
         cdef size_t at = 0
         found = {}
@@ -349,6 +352,7 @@ cdef class PageCheck:
         cdef const char *fault = NULL
         cdef uint64_t id = 0
         cdef Tree tree
+        cdef int own_tree = self.tree
         if self.tree == IN_PAIRS and key.size >= TABLE_ID_SIZE:
             id = number_read(key.data)
         if kind == TREE_MAIN and is_text(key, b"history"):
@@ -367,7 +371,10 @@ cdef class PageCheck:
         elif fault == NULL and self.with_values:
             fault = self._value_fault(key, value, size)
         if fault != NULL:
+            if self.tree == IN_RECORDS and dictionary_owner(key.data, key.size):    # it affects only its table
+                self.tree, id = IN_PAIRS, dictionary_owner(key.data, key.size)
             self._note(page, fault, id, id if self.tree == IN_PAIRS else LAST)
+            self.tree = own_tree
         buffer_recycle(&self.value)
 
     cdef const char *_read_large(self, uint64_t number, size_t size, TreeKind kind) noexcept nogil:
@@ -421,7 +428,12 @@ cdef class PageCheck:
         cdef uint8_t letter = (<const uint8_t *>key.mv_data)[0] if key.mv_size else 0
         cdef bint is_journal = key.mv_size == 7 and letter == c'j'
         cdef uint32_t[2] sizes
+        cdef MDB_val nothing = MDB_val(0, NULL)
         self.is_log = self.is_log or is_journal or (letter == c's' and key.mv_size == 9)
+        if dictionary_owner(<const uint8_t *>key.mv_data, key.mv_size):
+            if not checksum_matches(key, value):
+                return b"has a compression dictionary with a checksum mismatch"
+            value = &nothing
         if has_checksum(letter, key.mv_size) and not checksum_matches(key, value):
             return b"has a metadata record with a checksum mismatch"
         if letter in (c'd', c'h', c'o', c'p', c'x') or is_put_note(letter, key.mv_size):
@@ -451,7 +463,7 @@ cdef class PageCheck:
             memcpy(&run.term, <const uint8_t *>value.mv_data + 8, sizeof(run.term))
         else:
             count_added(&one, key, value)
-        run.logical_bytes = one.logical_bytes
+        run.logical_bytes, run.plain_bytes = one.logical_bytes, one.byte_count
         if runs.size:
             last = <FoundRun *>(runs.data + runs.size - sizeof(run))
             if (last.id == run.id and last.term == run.term
@@ -459,6 +471,7 @@ cdef class PageCheck:
                 last.count += 1
                 last.byte_count += run.byte_count
                 last.logical_bytes += run.logical_bytes
+                last.plain_bytes += run.plain_bytes
                 return NULL
         return NO_MEMORY if buffer_append(runs, &run, sizeof(run)) < 0 else NULL
 
@@ -466,7 +479,7 @@ cdef class PageCheck:
 cdef list ranges_in(const Buffer *runs):
     cdef const FoundRun *found = <const FoundRun *>runs.data
     return [StoredRange(found[i].id, found[i].count, found[i].byte_count, found[i].first_index,
-                        found[i].term, found[i].logical_bytes)
+                        found[i].term, found[i].logical_bytes, found[i].plain_bytes)
             for i in range(runs.size // sizeof(FoundRun))]
 
 
@@ -482,6 +495,6 @@ cdef inline bint has_checksum(uint8_t letter, size_t key_size) noexcept nogil:
     """Return whether the records of ``meta`` with such keys begin with a checksum."""
     if letter in (c'd', c'e', c'o', c'p') or is_put_note(letter, key_size):
         return True
-    if letter in (c'c', c'g', c'h', c'm', c's'):
+    if letter in (c'c', c'g', c'h', c'm', c's', c'y'):
         return key_size == 9
     return (letter == c'i' and key_size == 1) or (letter == c'j' and key_size == 7)

@@ -10,7 +10,7 @@ from regatta.storage._lmdb_h cimport (
 )
 from regatta.storage._lock_keys cimport is_stored_lock, named_lease
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
-from regatta.storage._record cimport STORED_KEY_MAX, TABLE_ID_SIZE, number_read, stored_key
+from regatta.storage._record cimport STORED_KEY_MAX, TABLE_ID_SIZE, number_read, plain_size, stored_key
 from regatta.storage._scan cimport compare_bytes
 from regatta.storage._scouting cimport get_scattered
 from regatta.storage._undo cimport (
@@ -182,7 +182,7 @@ cdef class ClientWrites:
                 return code
             count += 1
             if flags & UNDO_DELETED:
-                count += (TABLE_ID_SIZE + key.size + undo.old.mv_size) // OLD_PAGE_BYTES
+                count += (TABLE_ID_SIZE + key.size + plain_size(&undo.old)) // OLD_PAGE_BYTES
             code = cursor_get(self.cursor, &self.stored, &self.value, MDB_NEXT)
         is_full[0] = count >= <size_t>(OLD_DELETE_STEP if flags & UNDO_DELETED else OLD_TOUCH_STEP)
         return 0 if code == MDB_NOTFOUND else code

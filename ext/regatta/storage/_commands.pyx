@@ -57,8 +57,7 @@ from regatta.storage._outcomes cimport (
     marks_set_part,
 )
 from regatta.storage._pairs cimport (
-    Step, Table, Touched, batch_touch, pair_expire, pair_put, pair_put_at, pairs_delete,
-    pairs_touch, status_from_code,
+    Step, Touched, batch_touch, pair_expire, pair_put, pair_put_at, pairs_delete, pairs_touch, status_from_code,
 )
 from regatta.storage._positions cimport (
     SourcePosition, position_advance, position_claim, positions_compare, positions_drop,
@@ -78,6 +77,7 @@ from regatta.storage._staging cimport (
     staging_check, staging_copy, staging_drop_expired, staging_load, staging_write,
 )
 from regatta.storage._swaps cimport is_staged_write, line_end
+from regatta.storage._table_sizes cimport Table
 from regatta.storage._txn cimport transact
 from regatta.storage._undo_points cimport UNDO_POINTS_KEY, undo_points_key
 from regatta.storage._writer_thread cimport ITEM_UNDONE

@@ -4,7 +4,7 @@ from libc.stdint cimport uint64_t
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._catalogue cimport Group
 from regatta.storage._lmdb_h cimport MDB_txn
-from regatta.storage._pairs cimport Table
+from regatta.storage._table_sizes cimport Table
 from regatta.storage._tables cimport Tables
 
 # End the era of the table *old*, which was at the revision *last*, and begin that of its copy.

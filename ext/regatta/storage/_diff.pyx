@@ -11,18 +11,20 @@ from regatta.base.wire._bytes cimport bytes_of
 from regatta.base.wire._command cimport COMMAND_BATCH_FIELD, DEADLINE_FIELD, LEASE_FIELD
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._writer cimport message_begin, message_end, write_bytes, write_varint
+from regatta.storage._dictionaries cimport DICTIONARY_DAMAGED
 from regatta.storage._env cimport cursor_close, cursor_open
 from regatta.storage._leases cimport lease_load
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor
 from regatta.storage._lock_keys cimport is_lock
-from regatta.storage._pairs cimport logical_size
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
-from regatta.storage._record cimport Record, is_lease_key, record_open, record_parse
+from regatta.storage._record cimport Record, is_lease_key, record_parse, record_verify
 from regatta.storage._scan cimport (
     KEY_ABSENT, Query, Scan, compare_bytes, scan_begin, scan_end, scan_look_back, scan_next,
     write_pair,
 )
+from regatta.storage._table_sizes cimport logical_size
 from regatta.storage._undo cimport PAST_WALKING, UNDO_DAMAGED, Past, user_key
+from regatta.storage._values cimport FIRST_VALUE, RECORD_DAMAGED, SECOND_VALUE, record_restore
 
 from regatta.base import limits
 
@@ -160,8 +162,11 @@ cdef class DiffScan:
                 or before == after):
             return 0            # the same record, or none
         if (before != NULL and self._open_old(before, &old) < 0
-                or after != NULL and record_open(&after.key, &after.value, &new) < 0):
+                or after != NULL and record_verify(&after.key, &after.value, &new) < 0):
             return UNDO_DAMAGED
+        cdef int code = self._decompress(before, &old, after, &new)
+        if code != 0:
+            return code
         if before != NULL and after != NULL and is_same(&old, &new) and not self._has_other_ttl(&old, &new):
             self.unchanged += 1
             return 0
@@ -180,8 +185,18 @@ cdef class DiffScan:
     cdef inline int _open_old(self, const Scan *before, Record *old) noexcept nogil:
         """Parse a record of the first side. One that is only counted needs no verification."""
         if self.has_writes or self.listed_left:
-            return record_open(&before.key, &before.value, old)
+            return record_verify(&before.key, &before.value, old)
         return record_parse(&before.value, old)
+
+    cdef inline int _decompress(self, const Scan *before, Record *old, const Scan *after, Record *new) noexcept nogil:
+        """Decompress both values. If the difference is only counted, their sizes may suffice."""
+        cdef bint is_counted = not (self.has_writes or self.listed_left)
+        if is_counted and (before == NULL or after == NULL or old.value.size != new.value.size):
+            return 0
+        cdef int code = 0 if before == NULL else record_restore(self.snapshot.txn, &before.key, old, FIRST_VALUE)
+        if is_counted and code in (RECORD_DAMAGED, DICTIONARY_DAMAGED):
+            return 0            # it counts as changed
+        return code or (0 if after == NULL else record_restore(self.snapshot.txn, &after.key, new, SECOND_VALUE))
 
     cdef inline bint _has_other_ttl(self, const Record *old, const Record *new) noexcept nogil:
         """Return whether two expiry times count as different. A rollback does not undo renewals."""
@@ -300,6 +315,7 @@ cdef inline int order_of(const Side *before, const Side *after) noexcept nogil:
 
 cdef inline bint is_same(const Record *old, const Record *new) noexcept nogil:
     return ((old.deadline_ms == 0) == (new.deadline_ms == 0) and old.lease == new.lease
+            and old.value.size == new.value.size and old.frame.data == NULL
             and compare_bytes(old.value.data, old.value.size, new.value.data, new.value.size) == 0)
 
 

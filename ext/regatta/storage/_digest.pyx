@@ -5,15 +5,14 @@ from libc.stdint cimport uint8_t, uint64_t
 from cpython.bytes cimport PyBytes_FromStringAndSize
 
 from regatta.base.wire._reader cimport Slice
-from regatta.storage._catalogue cimport CATALOGUE_DAMAGED, TABLE_DAMAGED, Group, group_load
+from regatta.storage._catalogue cimport TABLE_DAMAGED, Group, group_load
 from regatta.storage._damage cimport damage_covers
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_val
 from regatta.storage._names cimport siphash_1_3
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
-from regatta.storage._record cimport (
-    TABLE_ID_SIZE, USER_KEY_MAX, Record, number_read, record_open, stored_key,
-)
+from regatta.storage._record cimport TABLE_ID_SIZE, USER_KEY_MAX, Record, number_read, stored_key
+from regatta.storage._values cimport record_open
 
 cdef enum:
     PAIR_COST = 64              # bytes charged per record, in addition to its key and value
@@ -62,8 +61,9 @@ cdef int _digest(ReadSnapshot snapshot, MDB_cursor *cursor, Slice first, Part *p
     stored_key(room, part.table, first, &key)
     cdef int code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
     while code == 0 and number_read(<const uint8_t *>key.mv_data) == part.table:
-        if record_open(&key, &value, &record) < 0:
-            return CATALOGUE_DAMAGED
+        code = record_open(snapshot.txn, &key, &value, &record)
+        if code != 0:
+            return code
         part.last = <const uint8_t *>key.mv_data + TABLE_ID_SIZE
         part.last_size = key.mv_size - TABLE_ID_SIZE
         part.digest = mix(part.digest, record.create_revision, part.last, part.last_size)

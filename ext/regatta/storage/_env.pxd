@@ -7,6 +7,7 @@ from libc.stddef cimport size_t
 from libc.stdint cimport int64_t, uint8_t, uint64_t
 
 from regatta.base.measure._histogram cimport Histogram
+from regatta.base.wire._buffer cimport Buffer
 from regatta.storage._damage cimport Damage
 from regatta.storage._lmdb_h cimport (
     MDB_cursor, MDB_cursor_op, MDB_dbi, MDB_env, MDB_envinfo, MDB_path, MDB_stat, MDB_txn, MDB_val,
@@ -18,7 +19,14 @@ cdef enum:
     MAIN_DATABASE = 1           # LMDB's unnamed database, which lists the named ones
     NO_DATABASE = 0xFFFF        # LMDB rejects this handle
 
+cdef struct Context:            # what code that has only a transaction needs of its environment
+    uint64_t serial             # unique in the process
+    MDB_dbi meta
+    bint forces_compression     # of all values; see limits.forces_compression
+    Buffer plain_writes         # of the write transaction; see `storage._compression_state`
+
 cdef class Environment:
+    cdef Context context
     cdef MDB_env *env           # NULL once closed
     cdef MDB_dbi data           # user keys, or log entries
     cdef MDB_dbi meta           # all other records
@@ -91,12 +99,14 @@ cdef int txn_renew(MDB_txn *txn) noexcept nogil
 # Check the pages of a read-only transaction before they are read; NULL ends that.
 cdef void txn_check(MDB_txn *txn, CacheCheck *check) noexcept nogil
 cdef size_t txn_id(MDB_txn *txn) noexcept nogil
+cdef Context *txn_context(MDB_txn *txn) noexcept nogil
 cdef int stat(MDB_txn *txn, MDB_dbi dbi, MDB_stat *stat) noexcept nogil
 cdef int get(MDB_txn *txn, MDB_dbi dbi, MDB_val *key, MDB_val *value) noexcept nogil
 cdef int put(MDB_txn *txn, MDB_dbi dbi, MDB_val *key, MDB_val *value, unsigned int flags) noexcept nogil
 cdef int delete(MDB_txn *txn, MDB_dbi dbi, MDB_val *key) noexcept nogil
 cdef int cursor_open(MDB_txn *txn, MDB_dbi dbi, MDB_cursor **cursor) noexcept nogil
 cdef int cursor_open_beside(MDB_cursor *other, MDB_cursor **cursor) noexcept nogil
+cdef MDB_txn *cursor_txn(MDB_cursor *cursor) noexcept nogil
 cdef void cursor_path(MDB_cursor *cursor, MDB_path *path) noexcept nogil
 cdef void cursor_close(MDB_cursor *cursor) noexcept nogil
 cdef int cursor_renew(MDB_txn *txn, MDB_cursor *cursor) noexcept nogil

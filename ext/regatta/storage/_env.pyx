@@ -1,4 +1,5 @@
 import gc
+import itertools
 import os
 import shutil
 import resource
@@ -13,6 +14,7 @@ from libc.string cimport memcpy
 from posix.unistd cimport fdatasync, pread
 
 from regatta.base.measure._histogram cimport Histogram, now_ns
+from regatta.base.wire._buffer cimport buffer_free
 from regatta.storage._damage cimport Damage
 from regatta.storage._lmdb_h cimport *
 from regatta.storage._named_file cimport named_file_is_in_place, named_file_note
@@ -89,6 +91,7 @@ MAP_BYTES = 1 << 40             # address space, not disk
 
 # The histograms of each open environment's syncs, by file descriptor.
 cdef PyObject *SYNC_TIMES[DESCRIPTORS_MAX]
+cdef object serial_numbers = itertools.count(1)
 cdef SyncStats stats            # written by the storage threads, with atomic operations
 
 
@@ -110,6 +113,10 @@ cdef public int regatta_fdatasync(int fd) noexcept nogil:
 cdef public void regatta_seal_page(void *page, size_t size) noexcept nogil:
     """Store a page's checksum. LMDB calls this for each page before writing it."""
     (<PageHead *>page).pad = page_seal(<const uint8_t *>page, size)
+
+
+cdef public int regatta_page_is_intact(const void *page, size_t size) noexcept nogil:
+    return (<const PageHead *>page).pad == page_seal(<const uint8_t *>page, size)
 
 
 cdef public int regatta_before_page(void *check, const void *page, size_t size) noexcept nogil:
@@ -159,6 +166,7 @@ cdef class Environment:
     def __cinit__(self):
         self.env = NULL
         self.descriptor = -1
+        self.context.serial = next(serial_numbers)
         self.sync_time = Histogram(disk_bounds_s)
 
     def __init__(self, path, *, bint checkpointed=False, bint read_only=False, Damage damage=None):
@@ -238,6 +246,7 @@ cdef class Environment:
                 mdb_txn_abort(txn)
                 self._check(code)
             self._check(mdb_txn_commit(txn))
+            self.context.meta = self.meta
         except BaseException:
             self.close()
             raise
@@ -360,6 +369,7 @@ cdef class Environment:
 
     def __dealloc__(self):
         self.close_file()
+        buffer_free(&self.context.plain_writes)
 
     def _reserve_lock_file(self):
         """Allocate the disk space of the reader table.
@@ -453,6 +463,7 @@ cdef class Environment:
         cdef size_t map_bytes = MAP_BYTES
         while True:
             self._check(mdb_env_create(&self.env))
+            self._check(mdb_env_set_userctx(self.env, &self.context))
             self._check(mdb_env_set_maxdbs(self.env, 3))
             self._check(mdb_env_set_maxreaders(self.env, READERS_MAX))
             self._check(mdb_env_set_mapsize(self.env, map_bytes))
@@ -483,6 +494,7 @@ cdef class Environment:
             mdb_txn_abort(txn)
             self._check(MDB_INVALID if code == MDB_NOTFOUND else code)
         self._check(mdb_txn_commit(txn))
+        self.context.meta = self.meta
 
     cdef int _open_history(self, MDB_txn *txn, unsigned int flags) noexcept:
         cdef int code = mdb_dbi_open(txn, b"history", flags, &self.history)
@@ -798,6 +810,9 @@ cdef void txn_check(MDB_txn *txn, CacheCheck *check) noexcept nogil:
 cdef size_t txn_id(MDB_txn *txn) noexcept nogil:
     return mdb_txn_id(txn)
 
+cdef Context *txn_context(MDB_txn *txn) noexcept nogil:
+    return <Context *>mdb_env_get_userctx(mdb_txn_env(txn))
+
 cdef int stat(MDB_txn *txn, MDB_dbi dbi, MDB_stat *stat) noexcept nogil:
     return mdb_stat(txn, dbi, stat)
 
@@ -815,6 +830,9 @@ cdef int cursor_open(MDB_txn *txn, MDB_dbi dbi, MDB_cursor **cursor) noexcept no
 
 cdef int cursor_open_beside(MDB_cursor *other, MDB_cursor **cursor) noexcept nogil:
     return mdb_cursor_open(mdb_cursor_txn(other), mdb_cursor_dbi(other), cursor)
+
+cdef MDB_txn *cursor_txn(MDB_cursor *cursor) noexcept nogil:
+    return mdb_cursor_txn(cursor)
 
 cdef void cursor_path(MDB_cursor *cursor, MDB_path *path) noexcept nogil:
     regatta_cursor_path(cursor, path)

@@ -8,7 +8,7 @@ from libc.stdint cimport uint64_t
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._catalogue cimport Group
 from regatta.storage._lmdb_h cimport MDB_txn
-from regatta.storage._pairs cimport Table
+from regatta.storage._table_sizes cimport Table
 from regatta.storage._tables cimport Tables
 
 cdef struct Trim:               # which of the oldest history of a name to delete

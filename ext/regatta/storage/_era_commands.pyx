@@ -17,13 +17,14 @@ from regatta.storage._groups cimport CachedGroup, group_changed, group_find
 from regatta.storage._lmdb_h cimport (
     MDB_NEXT, MDB_NOTFOUND, MDB_SET_KEY, MDB_SET_RANGE, MDB_cursor, MDB_val,
 )
-from regatta.storage._pairs cimport pairs_discard, table_head
+from regatta.storage._pairs cimport pairs_discard
 from regatta.storage._read_ahead cimport read_heads_only
 from regatta.storage._record cimport STORED_KEY_MAX, stored_key
 from regatta.storage._recorder cimport (
     Recorder, history_checked, recorder_close, recorder_open,
 )
 from regatta.storage._scan cimport compare_bytes
+from regatta.storage._table_sizes cimport StoredTable
 from regatta.storage._undo cimport (
     TOMBSTONE_SIZE, UNDO_IN_TOMBSTONE, UNDO_KEY_MAX, Era, Undo, change_up_to, record_cost,
     tombstone_open, undo_key, undo_key_parse, undo_parse, undo_prefix,
@@ -137,7 +138,8 @@ cdef int era_end(Tables *tables, MDB_txn *txn, const Group *group, const Table *
         code = drop_before_gap(tables, txn, group)
     elif code == 0 and group.local.era.floor <= last and last:
         memset(&ended, 0, sizeof(ended))
-        ended.cause, ended.table, ended.era = <uint8_t>cause, table_head(old), group.local.era
+        ended.cause, ended.era = <uint8_t>cause, group.local.era
+        ended.table = StoredTable(old.id, old.key_count, old.stored_bytes)
         ended.last, ended.end, ended.end_ms = last, end, recorder.time_ms
         ended.retention_ms = group.meta.options.history_retention_ms
         ended.quotas = EndedQuotas(group.meta.options.quota_bytes, group.meta.quota_keys)

@@ -9,7 +9,7 @@ from libc.stdint cimport uint8_t, uint32_t, uint64_t
 
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn, MDB_val
-from regatta.storage._pairs cimport StoredTable
+from regatta.storage._table_sizes cimport StoredTable
 from regatta.storage._undo cimport AUTHOR_SIZE_MAX, Era
 
 cdef enum:                      # why an era has ended; as in regatta.v1.HistoryChange.Kind
@@ -34,7 +34,7 @@ cdef struct EndedEra:           # stored without the unused part of the author, 
     uint8_t author_size
     uint8_t is_detached         # later history was trimmed first: only its own states can be read
     uint8_t unused
-    StoredTable table
+    StoredTable table           # with the stored size as its byte count
     Era era
     uint64_t last               # the last revision that can be read
     uint64_t end                # the revision that ended it; above last + 1 if some are unknown

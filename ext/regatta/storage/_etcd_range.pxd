@@ -22,7 +22,7 @@ cdef void etcd_range_begin(Scan *scan, const EtcdOperation *request, uint64_t ta
                            MDB_cursor *cursor) noexcept nogil
 # Append the next keys to *out* as field *number*. Returns 0 at the end of the range, or unless
 # *counts_all* at the limit. Returns RANGE_PAUSED after *steps* steps, or once *out* has *size_max*
-# bytes. Errors are PAIRS_DAMAGED, WORK_* or an LMDB code.
+# bytes. Errors are those of record_open, and WORK_*.
 cdef int etcd_range_step(Scan *scan, Buffer *out, uint32_t number, bint counts_all, size_t steps,
                          size_t size_max) noexcept nogil
 # Append a KeyValue as field *number*. Returns -1 if out of memory.

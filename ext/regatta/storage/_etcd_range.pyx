@@ -6,11 +6,12 @@ from regatta.base.wire._sized cimport (
     bytes_size, bytes_write, head_write, message_field_size, number_size, number_write,
 )
 from regatta.base.wire._writer cimport write_varint
+from regatta.storage._env cimport cursor_txn
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND
-from regatta.storage._pairs cimport PAIRS_DAMAGED
-from regatta.storage._record cimport record_open, version_of
+from regatta.storage._record cimport plain_size, record_verify, version_of
 from regatta.storage._scan cimport KEY_ABSENT, Query, passes, scan_begin, scan_next, scan_skip_values, work_count_pair
 from regatta.storage._undo cimport PAST_WALKING, UNDO_DAMAGED, user_key
+from regatta.storage._values cimport FIRST_VALUE, RECORD_DAMAGED, record_restore
 
 
 cdef void etcd_range_begin(Scan *scan, const EtcdOperation *request, uint64_t table,
@@ -31,16 +32,16 @@ cdef int etcd_range_step(Scan *scan, Buffer *out, uint32_t number, bint counts_a
             scan_skip_values(scan)
         found = scan_next(scan)
         if found != 0 and found != KEY_ABSENT and found != PAST_WALKING:
-            return 0 if found == MDB_NOTFOUND else PAIRS_DAMAGED if found == UNDO_DAMAGED else found
+            return 0 if found == MDB_NOTFOUND else RECORD_DAMAGED if found == UNDO_DAMAGED else found
         is_wanted = found == 0 and not (query.count_only or scan.more)
-        code = work_count_pair(scan.work, scan.value.mv_size if is_wanted else 0)
+        code = work_count_pair(scan.work, plain_size(&scan.value) if is_wanted else 0)
         if code != 0:
             return code
         scan.count += found == 0
         if not is_wanted:
             continue
-        if record_open(&scan.key, &scan.value, &record) < 0:
-            return PAIRS_DAMAGED
+        if record_verify(&scan.key, &scan.value, &record) < 0:
+            return RECORD_DAMAGED
         if not passes(query, &record):
             continue
         if 0 < query.limit == scan.taken:
@@ -49,6 +50,10 @@ cdef int etcd_range_step(Scan *scan, Buffer *out, uint32_t number, bint counts_a
                 return 0
             continue
         scan.taken += 1
+        if record.frame.data != NULL and not query.keys_only:
+            code = record_restore(cursor_txn(scan.cursor), &scan.key, &record, FIRST_VALUE)
+            if code != 0:
+                return code
         if etcd_pair_write(out, number, user_key(&scan.key), &record, query.keys_only) < 0:
             return ENOMEM
         if out.size >= size_max:

@@ -13,9 +13,10 @@ from regatta.base.wire._etcd cimport EtcdOperation
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._deletions cimport Deletions
 from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
-from regatta.storage._pairs cimport CommandStatus, Table
+from regatta.storage._pairs cimport CommandStatus
 from regatta.storage._recorder cimport Recorder
 from regatta.storage._scan cimport Work
+from regatta.storage._table_sizes cimport Table
 
 cdef enum:
     PATH_BYTES_MAX = 1024       # fits into a mark

@@ -20,11 +20,12 @@ from regatta.storage._etcd_range cimport (
 from regatta.storage._lease_index cimport ATTACHED_KEY_COST, attached_size
 from regatta.storage._leases cimport lease_find
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
-from regatta.storage._pairs cimport PAIRS_DAMAGED, pair_put, pairs_delete, status_from_code
+from regatta.storage._pairs cimport pair_put, pairs_delete, status_from_code
 from regatta.storage._record cimport (
-    STORED_KEY_MAX, USER_KEY_MAX, Record, record_open, record_parse, stored_key, version_of,
+    STORED_KEY_MAX, USER_KEY_MAX, Record, plain_size, record_parse, record_verify, stored_key, version_of,
 )
 from regatta.storage._scan cimport Query, Scan, compare_bytes, scan_begin, scan_next, work_count_pair
+from regatta.storage._values cimport FIRST_VALUE, RECORD_DAMAGED, record_restore
 
 from regatta.base import limits
 from regatta.base.error_encoding import rejection
@@ -119,10 +120,12 @@ cdef int _compare(EtcdRun *run, const EtcdComparison *comparison, bint *holds) n
     scan_begin(&scan, &query, run.table.id, cursor)
     holds[0] = comparison.target != ETCD_VALUE and _holds(comparison, NULL)
     while code == 0:
-        code = scan_next(&scan) or work_count_pair(&run.work, scan.value.mv_size)
-        if code == 0 and record_open(&scan.key, &scan.value, &record) < 0:
-            code = PAIRS_DAMAGED
-        elif code == 0:
+        code = scan_next(&scan) or work_count_pair(&run.work, plain_size(&scan.value))
+        if code == 0 and record_verify(&scan.key, &scan.value, &record) < 0:
+            code = RECORD_DAMAGED
+        if code == 0 and comparison.target == ETCD_VALUE:
+            code = record_restore(run.txn, &scan.key, &record, FIRST_VALUE)
+        if code == 0:
             holds[0] = _holds(comparison, &record)
             if not holds[0]:
                 break

@@ -22,8 +22,7 @@ from regatta.storage._lmdb_h cimport (
 )
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
 from regatta.storage._record cimport (
-    DEADLINE_KEY_MAX, STORED_KEY_MAX, TABLE_ID_SIZE, USER_KEY_MAX, number_read, number_write,
-    stored_key,
+    DEADLINE_KEY_MAX, STORED_KEY_MAX, TABLE_ID_SIZE, USER_KEY_MAX, number_read, number_write, plain_size, stored_key,
 )
 from regatta.storage._restoring cimport Restoring, restoring_load
 
@@ -149,7 +148,7 @@ def shifted_batch(ReadSnapshot snapshot not None, uint64_t group, uint64_t shift
                 # A new expiry time rewrites the whole record, so values count towards the limit.
                 stored_key(pair_room, staged.table.id, key, &pair)
                 code = get(snapshot.txn, snapshot.environment.data, &pair, &value)
-                size += key.size + (value.mv_size if code == 0 else 0)
+                size += key.size + (plain_size(&value) if code == 0 else 0)
                 if code == 0 or code == MDB_NOTFOUND:
                     code = cursor_get(cursor, &entry, &value, MDB_PREV)
         if code == ENOMEM:

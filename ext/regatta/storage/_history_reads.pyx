@@ -12,12 +12,10 @@ from regatta.storage._eras cimport (
     EndedEra, ended_cost, ended_next_name, ended_seek, ended_seek_before, ended_step,
 )
 from regatta.storage._lmdb_h cimport (
-    MDB_LAST, MDB_NEXT, MDB_NOTFOUND, MDB_PREV, MDB_SET_RANGE, MDB_cursor, MDB_dbi, MDB_val,
+    MDB_LAST, MDB_NEXT, MDB_NOTFOUND, MDB_PREV, MDB_SET_RANGE, MDB_cursor, MDB_dbi, MDB_txn, MDB_val,
 )
 from regatta.storage._read_snapshot cimport ReadSnapshot, check, era_state
-from regatta.storage._record cimport (
-    STORED_KEY_MAX, USER_KEY_MAX, Record, number_read, record_open, stored_key,
-)
+from regatta.storage._record cimport STORED_KEY_MAX, USER_KEY_MAX, Record, number_read, record_verify, stored_key
 from regatta.storage._recorder cimport REORDERED_MS_MAX
 from regatta.storage._restoring cimport SLOT_SHIFT
 from regatta.storage._scan cimport compare_bytes, write_pair
@@ -26,6 +24,7 @@ from regatta.storage._undo cimport (
     PAST_WALKING, UNDO_DAMAGED, UNDO_EXPIRED, UNDO_KEY_MAX, Era, Past, Undo, change_up_to,
     past_find, past_step, undo_key, undo_key_parse, undo_load, undo_open,
 )
+from regatta.storage._values cimport FIRST_VALUE, record_restore
 
 from regatta.base import limits
 from regatta.base.errors import Reason, ResourceExhausted
@@ -184,13 +183,14 @@ def revision_at(ReadSnapshot snapshot not None, uint64_t table_id, era not None,
     return found
 
 
-cdef bytes encoded_pair(const MDB_val *key, const MDB_val *value, bint keys_only):
+cdef bytes encoded_pair(MDB_txn *txn, const MDB_val *key, const MDB_val *value, bint keys_only):
     """Return a stored record as an encoded KeyValue."""
     cdef Buffer out = [NULL, 0, 0]
     cdef Record record
     cdef Slice written
     cdef Field field
-    check(UNDO_DAMAGED if record_open(key, value, &record) < 0 else 0)
+    check(UNDO_DAMAGED if record_verify(key, value, &record) < 0 else 0)
+    check(0 if keys_only else record_restore(txn, key, &record, FIRST_VALUE))
     try:
         if write_pair(&out, 1, key, &record, keys_only) < 0:
             raise MemoryError
@@ -229,9 +229,9 @@ def version_at(ReadSnapshot snapshot not None, uint64_t table_id, bytes key not 
         raise ResourceExhausted("snapshot expired", reason=Reason.SNAPSHOT_EXPIRED)
     if code == MDB_NOTFOUND:
         return None, past.next
-    check(code or (UNDO_DAMAGED if record_open(&stored, &value, &record) < 0 else 0))
+    check(code or (UNDO_DAMAGED if record_verify(&stored, &value, &record) < 0 else 0))
     changed = max(record.mod_revision, past.next if record.deadline_ms else 0)
-    return encoded_pair(&stored, &value, keys_only), changed
+    return encoded_pair(snapshot.txn, &stored, &value, keys_only), changed
 
 
 def undo_record(ReadSnapshot snapshot not None, uint64_t table_id, uint64_t revision,
@@ -245,7 +245,7 @@ def undo_record(ReadSnapshot snapshot not None, uint64_t table_id, uint64_t revi
                               slice_of(key), &undo)
     check(UNDO_DAMAGED if code == MDB_NOTFOUND else code)
     return (undo.time_ms, undo.author.data[:undo.author.size], bool(undo.flags & UNDO_EXPIRED),
-            encoded_pair(&stored, &undo.old, keys_only) if undo.old.mv_size else None)
+            encoded_pair(snapshot.txn, &stored, &undo.old, keys_only) if undo.old.mv_size else None)
 
 
 @cython.final

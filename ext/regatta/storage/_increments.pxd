@@ -10,7 +10,7 @@ cdef enum:
     NOT_A_NUMBER = -16          # distinct from LMDB's codes
 
 # Read a key's number and expiry time. Both are 0 if the key is missing or expired at *now_ms*.
-# Returns 0, NOT_A_NUMBER, PAIRS_DAMAGED or an LMDB code.
+# Returns 0, NOT_A_NUMBER or an error of record_open.
 cdef int number_load(MDB_txn *txn, MDB_dbi dbi, uint64_t table, Slice key, uint64_t now_ms,
                      int64_t *number, uint64_t *deadline_ms) noexcept nogil
 # Format a number into *room* (NUMBER_SIZE_MAX bytes), and return the text.

@@ -1,7 +1,7 @@
 from regatta.storage._env cimport get
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_val
-from regatta.storage._pairs cimport PAIRS_DAMAGED
-from regatta.storage._record cimport STORED_KEY_MAX, Record, record_open, stored_key
+from regatta.storage._record cimport STORED_KEY_MAX, Record, stored_key
+from regatta.storage._values cimport record_open
 
 cdef uint64_t LARGEST = 0x7FFFFFFFFFFFFFFF
 
@@ -16,8 +16,9 @@ cdef int number_load(MDB_txn *txn, MDB_dbi dbi, uint64_t table, Slice key, uint6
     number[0] = deadline_ms[0] = 0
     if code != 0:
         return 0 if code == MDB_NOTFOUND else code
-    if record_open(&stored, &value, &record) < 0:
-        return PAIRS_DAMAGED
+    code = record_open(txn, &stored, &value, &record)
+    if code != 0:
+        return code
     if 0 < record.deadline_ms <= now_ms:
         return 0
     deadline_ms[0] = record.deadline_ms

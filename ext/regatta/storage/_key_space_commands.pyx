@@ -16,12 +16,13 @@ from regatta.storage._etcd_txn cimport EtcdRun, etcd_transact
 from regatta.storage._leases cimport lease_find, lease_of, lease_release
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
 from regatta.storage._outcomes cimport MARK_NOTHING, MARK_OTHERWISE, marks_set, marks_set_part
-from regatta.storage._pairs cimport Table, pair_put, pairs_delete
+from regatta.storage._pairs cimport pair_put, pairs_delete
 from regatta.storage._record cimport STORED_KEY_MAX, USER_KEY_MAX, Record, record_parse, stored_key
 from regatta.storage._recorder cimport (
     Recorder, RecorderMark, key_space_begin, recorder_mark, recorder_undo,
 )
 from regatta.storage._scan cimport Query
+from regatta.storage._table_sizes cimport Table
 from regatta.storage._txn cimport writing_begin
 from regatta.storage._writer_thread cimport ITEM_UNDONE
 

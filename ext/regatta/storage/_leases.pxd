@@ -9,11 +9,11 @@ from libc.string cimport memcpy
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._deletions cimport Deletions
 from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn
-from regatta.storage._pairs cimport Table
 from regatta.storage._record cimport (
     LEASE_KEY_SIZE, LEASE_PREFIX_SIZE, Record, is_lease_key, lease_prefix, number_read, number_write,
 )
 from regatta.storage._recorder cimport Recorder
+from regatta.storage._table_sizes cimport Table
 
 
 # Return the id of the lease whose record has that user key, or 0 for any other key.
@@ -30,7 +30,7 @@ cdef inline Slice lease_key(uint8_t *room, uint64_t lease) noexcept nogil:
 
 # Returns MDB_NOTFOUND unless the lease exists.
 cdef int lease_find(MDB_txn *txn, MDB_dbi data, uint64_t table, uint64_t lease) noexcept nogil
-# The same, and load its record.
+# The same, and load its record, without decompressing it.
 cdef int lease_load(MDB_txn *txn, MDB_dbi data, uint64_t table, uint64_t lease, Record *record) noexcept nogil
 # Delete the keys of a lease, and add their number to *count*. Unless *deletions* is NULL, each is
 # passed to deletions_take.

@@ -7,8 +7,9 @@ from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_val
 from regatta.storage._lock_keys cimport named_lease
 from regatta.storage._pairs cimport pair_release
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
-from regatta.storage._record cimport STORED_KEY_MAX, USER_KEY_MAX, record_open, stored_key
+from regatta.storage._record cimport STORED_KEY_MAX, USER_KEY_MAX, record_verify, stored_key
 from regatta.storage._undo cimport UNDO_DAMAGED
+from regatta.storage._values cimport FIRST_VALUE, record_decompress
 
 
 cdef int lease_load(MDB_txn *txn, MDB_dbi data, uint64_t table, uint64_t lease, Record *record) noexcept nogil:
@@ -21,7 +22,7 @@ cdef int _load(MDB_txn *txn, MDB_dbi data, uint64_t table, Slice key, Record *re
     cdef MDB_val stored, value
     stored_key(room, table, key, &stored)
     cdef int code = get(txn, data, &stored, &value)
-    return UNDO_DAMAGED if code == 0 and record != NULL and record_open(&stored, &value, record) < 0 else code
+    return UNDO_DAMAGED if code == 0 and record != NULL and record_verify(&stored, &value, record) < 0 else code
 
 
 cdef int lease_find(MDB_txn *txn, MDB_dbi data, uint64_t table, uint64_t lease) noexcept nogil:
@@ -51,6 +52,8 @@ def read_lease(ReadSnapshot snapshot not None, uint64_t table_id, long long leas
     if code == MDB_NOTFOUND:
         return None
     check(code)
+    if record.frame.data != NULL:
+        check(record_decompress(snapshot.txn, table_id, &record, FIRST_VALUE))
     return record.value.data[:record.value.size], record.deadline_ms, record.create_revision
 
 

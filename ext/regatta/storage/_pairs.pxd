@@ -4,77 +4,20 @@ Changes are passed to a *recorder*, which is NULL for a staged table.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
-from libc.string cimport memcpy
 
 from regatta.base.wire._buffer cimport Buffer
 from regatta.base.wire._command cimport Pair
 from regatta.base.wire._reader cimport Slice
-from regatta.base.wire._varint cimport varint_size
-from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn, MDB_val
-from regatta.storage._record cimport TABLE_ID_SIZE, USER_KEY_MAX, Record, record_parse
+from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn
+from regatta.storage._record cimport USER_KEY_MAX, Record
 from regatta.storage._recorder cimport Recorder
 from regatta.storage._scan cimport Query, Work
-
-cdef struct Table:              # stored in the same transaction as the records
-    uint64_t id                 # prefix of the table's keys; never reused
-    uint64_t key_count
-    uint64_t byte_count         # total size of keys and stored values
-    uint64_t logical_bytes      # total logical_size of the records
-    bint is_estimate            # logical_bytes is not exact; see `storage._logical_sizes`
-
-cdef struct StoredTable:        # the part of a Table that all formats store; little-endian
-    uint64_t id
-    uint64_t key_count
-    uint64_t byte_count
+from regatta.storage._table_sizes cimport Table
 
 cdef enum:
-    LOGICAL_OVERHEAD = 16       # a table id, a checksum and two revisions below 128
-    LOGICAL_FIELD_SIZE = 8
     STEP_PAGE_BYTES = 4096      # as in lmdb-leaves.patch
 
-# Return what a user key and its value count against a byte quota: the size of their smallest
-# possible record. Log entries depend on it, so it must not follow changes of the record format.
-cdef inline uint64_t logical_size(size_t key_size, size_t value_size) noexcept nogil:
-    return LOGICAL_OVERHEAD + key_size + (1 + varint_size(value_size) + value_size if value_size else 0)
-
-cdef inline Table empty_table(uint64_t id) noexcept nogil:
-    return Table(id, 0, 0, 0, False)
-
-# Add a stored record to a table's counters. *record* is the parsed *value*, or NULL if that is damaged.
-cdef inline void count_record(Table *table, const MDB_val *key, const MDB_val *value,
-                              const Record *record) noexcept nogil:
-    table.key_count += 1
-    table.byte_count += key.mv_size + value.mv_size
-    if record != NULL:
-        table.logical_bytes += logical_size(key.mv_size - TABLE_ID_SIZE, record.value.size)
-    else:
-        table.logical_bytes += key.mv_size + value.mv_size
-        table.is_estimate = True
-
-# Do the same for a record that is not parsed yet.
-cdef inline void count_added(Table *table, const MDB_val *key, const MDB_val *value) noexcept nogil:
-    cdef Record record
-    count_record(table, key, value, &record if record_parse(value, &record) == 0 else NULL)
-
-cdef inline StoredTable table_head(const Table *table) noexcept nogil:
-    return StoredTable(table.id, table.key_count, table.byte_count)
-
-# Write a table's logical size to *field*, unless it is 0 or an estimate. Returns the bytes written.
-cdef inline size_t logical_field_write(const Table *table, uint8_t *field) noexcept nogil:
-    if table.is_estimate or table.key_count == 0:
-        return 0
-    memcpy(field, &table.logical_bytes, LOGICAL_FIELD_SIZE)
-    return LOGICAL_FIELD_SIZE
-
-# Return the table in a record. *field* is its logical size, or NULL if it has none.
-cdef inline Table table_read(StoredTable head, const uint8_t *field) noexcept nogil:
-    cdef Table table = Table(head.id, head.key_count, head.byte_count, head.byte_count,
-                             field == NULL and head.key_count != 0)
-    if field != NULL:
-        memcpy(&table.logical_bytes, field, LOGICAL_FIELD_SIZE)
-    return table
-
-# Return how many keys of a step a record counts as: one more for each page that it fills.
+# Return how many keys of a step a record counts as: one more for each page that it fills uncompressed.
 cdef inline size_t step_weight(size_t record_bytes) noexcept nogil:
     return 1 + record_bytes // STEP_PAGE_BYTES
 
@@ -90,7 +33,6 @@ cdef struct Touched:            # key counts
 cdef enum:                      # distinct from 0 and LMDB's codes (errno values, or below -30000)
     PAIRS_TOO_LARGE = -1        # the previous values exceed the response limit; nothing was changed
     PAIRS_TOO_MANY = -5         # the range has more keys than one step deletes; nothing was changed
-    PAIRS_DAMAGED = -2          # a previous value to return is damaged; nothing was changed
 
 # Store a key. If *previous* is not NULL, the replaced KeyValue is appended to it as field *number*.
 # The key has 1 to USER_KEY_MAX bytes. *work* limits the bytes that are replaced; NULL for no limit.
@@ -136,6 +78,6 @@ cdef struct CommandStatus:      # the status of a command, in addition to its re
     bint failure_branch         # a comparison was false, or a table to create already existed
     const char *text            # outlives the batch; NULL if code is 0
 
-# Set *status* for one of the codes above or WORK_*, and return 0. Any other *code* is returned, and
-# ends the batch. *work* may be NULL if there was no limit.
+# Set *status* for one of the codes above, a damaged value or WORK_*, and return 0. Any other *code* is returned,
+# and ends the batch. *work* may be NULL if there was no limit.
 cdef int status_from_code(int code, const Work *work, CommandStatus *status) noexcept nogil

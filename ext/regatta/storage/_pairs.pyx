@@ -5,8 +5,9 @@ from libc.string cimport memcpy, memset
 from regatta.base._scheduling cimport share_processor
 from regatta.base.wire._buffer cimport buffer_append, buffer_free
 from regatta.base.wire._command cimport COMMAND_BATCH_FIELD, NEXT_VERSION, next_message, pair_decode, plain_pair
+from regatta.storage._dictionaries cimport DICTIONARY_DAMAGED
 from regatta.storage._env cimport (
-    cursor_close, cursor_delete, cursor_get, cursor_open, cursor_put, leaves_drop,
+    cursor_close, cursor_delete, cursor_get, cursor_open, cursor_put, cursor_txn, leaves_drop,
 )
 from regatta.storage._expiry_index cimport deadline_add, deadline_first, deadline_remove
 from regatta.storage._lease_index cimport attached_add, attached_any, attached_remove
@@ -17,8 +18,8 @@ from regatta.storage._lmdb_h cimport (
 from regatta.storage._put_notes cimport PutNote, put_notes_add
 from regatta.storage._read_ahead cimport read_heads_only
 from regatta.storage._record cimport (
-    STORED_KEY_MAX, TABLE_ID_SIZE, new_record, number_read, number_write, record_open, record_parse,
-    record_size, record_write, stored_key, version_of,
+    STORED_KEY_MAX, TABLE_ID_SIZE, new_record, number_read, number_write, plain_size, record_parse, record_size,
+    record_verify, record_write, stored_key, version_of,
 )
 from regatta.storage._recorder cimport is_recording, key_space_change, record_change, record_loss
 from regatta.storage._scan cimport (
@@ -27,7 +28,11 @@ from regatta.storage._scan cimport (
     work_count_pair, write_pair,
 )
 from regatta.storage._scouting cimport scout_deletes
+from regatta.storage._table_sizes cimport (
+    COMPRESSION_NONE, count_added, count_record, count_removed, empty_table, logical_size,
+)
 from regatta.storage._undo cimport UNDO_DELETED, UNDO_TTL_ADDED
+from regatta.storage._values cimport COMPRESSION_EFFORT, RECORD_DAMAGED, record_compress, record_open
 
 from regatta.base.error_encoding import rejection
 from regatta.base.errors import Code, Reason
@@ -54,18 +59,20 @@ cdef int pair_put_at(MDB_cursor *cursor, Table *table, Recorder *recorder, const
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_val stored, room
     cdef Record record = _record_of(pair, revision, NULL)
-    cdef int code
+    cdef int code = record_compress(cursor_txn(cursor), table, &record)
+    if code != 0:
+        return code
     stored_key(key_bytes, table.id, pair.key, &stored)
-    share_processor(pair.value.size)
+    share_processor(pair.value.size if record.frame.data == NULL else COMPRESSION_EFFORT * pair.value.size)
     # Try an insert first, so that a new key takes only one search.
     room.mv_data = NULL
     room.mv_size = record_size(&record)
     code = cursor_put(cursor, &stored, &room, MDB_NOOVERWRITE | MDB_RESERVE)
     if code == MDB_KEYEXIST:
-        code = work_count_freed(work, room.mv_size)
+        code = work_count_freed(work, plain_size(&room))
         if code != 0:
             return code
-        return _replace(cursor, table, recorder, &stored, &room, pair, revision, previous, number)
+        return _replace(cursor, table, recorder, &stored, &room, pair, record.frame, revision, previous, number)
     if code != 0:
         return code
     record_write(&stored, &room, &record)
@@ -103,16 +110,17 @@ cdef inline int _record_put(Recorder *recorder, const MDB_val *key, const MDB_va
 
 
 cdef int _replace(MDB_cursor *cursor, Table *table, Recorder *recorder, MDB_val *stored,
-                  const MDB_val *old, const Pair *pair, uint64_t revision, Buffer *previous,
+                  const MDB_val *old, const Pair *pair, Slice frame, uint64_t revision, Buffer *previous,
                   uint32_t number) noexcept nogil:
-    """Replace the record *old*, which is at the cursor."""
+    """Replace the record *old*, which is at the cursor. *frame* is that of the new value."""
     cdef MDB_val room
     cdef Record before, record
-    cdef size_t old_size = old.mv_size
+    cdef size_t old_size = old.mv_size, old_plain_size = plain_size(old)
     cdef int code
     if previous != NULL:
-        if record_open(stored, old, &before) < 0:
-            return PAIRS_DAMAGED
+        code = record_open(cursor_txn(cursor), stored, old, &before)
+        if code != 0:
+            return code
         if write_pair(previous, number, stored, &before, False) < 0:
             return ENOMEM
     # A damaged record may be overwritten, which repairs it.
@@ -120,6 +128,7 @@ cdef int _replace(MDB_cursor *cursor, Table *table, Recorder *recorder, MDB_val 
         before = new_record(revision, revision, Slice(NULL, old_size))
         table.is_estimate = True
     record = _record_of(pair, revision, &before)
+    record.frame = frame
     code = _record_put(recorder, stored, old, &record, pair.keeps_deadline)
     if code != 0:
         return code
@@ -129,8 +138,8 @@ cdef int _replace(MDB_cursor *cursor, Table *table, Recorder *recorder, MDB_val 
     if code != 0:
         return code
     record_write(stored, &room, &record)
-    table.byte_count += room.mv_size
-    table.byte_count -= old_size
+    table.byte_count += plain_size(&room) - old_plain_size
+    table.stored_bytes += room.mv_size - old_size
     table.logical_bytes += logical_size(pair.key.size, record.value.size)
     table.logical_bytes -= min(table.logical_bytes, logical_size(pair.key.size, before.value.size))
     return (_move_deadline(cursor, table, pair.key, before.deadline_ms, record.deadline_ms)
@@ -177,7 +186,7 @@ cdef int _touch(MDB_cursor *cursor, Table *table, Recorder *recorder, const Pair
     stored_key(key_bytes, table.id, renewal.key, &stored)
     code = cursor_get(cursor, &stored, &value, MDB_SET_KEY)
     # A damaged record is left alone: rewriting it would give it a valid checksum.
-    if not (code == 0 and record_open(&stored, &value, &record) == 0 and (adds_ttl or record.deadline_ms)
+    if not (code == 0 and record_verify(&stored, &value, &record) == 0 and (adds_ttl or record.deadline_ms)
             and renewal.create_revision in (0, record.create_revision)):
         return 0 if code == MDB_NOTFOUND else code
     before_ms = record.deadline_ms
@@ -186,24 +195,26 @@ cdef int _touch(MDB_cursor *cursor, Table *table, Recorder *recorder, const Pair
         return 0
     touched.added += before_ms == 0
     # Copy the value, since it lies on the page that is about to be written.
+    cdef Slice *content = &record.value if record.frame.data == NULL else &record.frame
     room.size = 0
-    if buffer_append(room, record.value.data, record.value.size) < 0:
+    if buffer_append(room, content.data, content.size) < 0:
         return ENOMEM
-    record.value.data = room.data
+    content.data = room.data
     stored_key(key_bytes, table.id, renewal.key, &stored)
     if before_ms == 0 and recorder != NULL:
         code = record_change(recorder, &stored, &value, UNDO_TTL_ADDED)
         if code != 0:
             return code
-    table.byte_count -= value.mv_size
-    value.mv_data = NULL
+    table.byte_count -= plain_size(&value)
+    table.stored_bytes -= value.mv_size
     record.deadline_ms = deadline_ms
-    value.mv_size = record_size(&record)
-    table.byte_count += value.mv_size
+    value = MDB_val(record_size(&record), NULL)
     code = cursor_put(cursor, &stored, &value, MDB_CURRENT | MDB_RESERVE)
     if code != 0:
         return code
     record_write(&stored, &value, &record)
+    table.byte_count += plain_size(&value)
+    table.stored_bytes += value.mv_size
     return _move_deadline(cursor, table, renewal.key, before_ms, deadline_ms)
 
 
@@ -307,17 +318,10 @@ cdef int _delete_indexed(MDB_cursor *cursor, Table *table, Recorder *recorder, S
     if code != 0:
         return code
     is_deleted[0] = True
-    _subtract(table, &removed)
+    count_removed(table, &removed)
     if lease:
         return _move_deadline(cursor, table, key, record.deadline_ms, 0)
     return _move_lease(cursor, table, key, record.lease, 0)
-
-
-cdef inline void _subtract(Table *table, const Table *removed) noexcept nogil:
-    table.key_count -= removed.key_count
-    table.byte_count -= removed.byte_count
-    table.logical_bytes -= min(table.logical_bytes, removed.logical_bytes)
-    table.is_estimate |= removed.is_estimate
 
 
 cdef void _count_dropped(void *removed, const MDB_val *key, const MDB_val *value) noexcept nogil:
@@ -404,7 +408,8 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
                 memcpy(step.rest, <uint8_t *>key.mv_data + TABLE_ID_SIZE, step.rest_size)
                 return 0
             dropped, code = 0, scout_deletes(cursor, &key, &end, step.left, &scouted)
-            if code == 0 and not (has_indexes or is_recording(recorder)):
+            # LMDB would weigh compressed records by their stored size.
+            if code == 0 and not (has_indexes or is_recording(recorder)) and table.compression == COMPRESSION_NONE:
                 code = leaves_drop(cursor, &end, &dropped, &step.left, _count_dropped, &removed)
             if code != 0:
                 return code
@@ -414,7 +419,7 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
                     key_space_change(recorder)
                 deleted[0] += dropped
                 scouted -= dropped
-                _subtract(table, &removed)
+                count_removed(table, &removed)
                 code = _account(work, dropped, removed.byte_count)
                 if code == 0:
                     stored_key(key_bytes, table.id, query.key, &key)
@@ -439,7 +444,7 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
             return code
         deleted[0] += 1
         scouted -= 1
-        _subtract(table, &removed)
+        count_removed(table, &removed)
         if not ranged:
             return 0
         step.left -= min(step.left, step_weight(removed.byte_count))
@@ -488,7 +493,7 @@ cdef int pairs_read(MDB_txn *txn, MDB_dbi dbi, const Table *table, const Query *
     more[0] = scan.more or state == SCAN_PAGE
     if state == SCAN_PAGE or state == SCAN_END:
         return 0
-    return PAIRS_DAMAGED if state == SCAN_DAMAGED else scan.error
+    return RECORD_DAMAGED if state == SCAN_DAMAGED else scan.error
 
 
 cdef int pairs_discard(MDB_txn *txn, MDB_dbi dbi, uint64_t table, size_t *pairs_left,
@@ -526,9 +531,13 @@ cdef int status_from_code(int code, const Work *work, CommandStatus *status) noe
         status.code = RESPONSE_TOO_LARGE
         status.text = b"there are more than 150,000 previous values; nothing was changed"
         return 0
-    if code == PAIRS_DAMAGED:
+    if code == RECORD_DAMAGED:
         status.code = DATA_LOSS
         status.text = b"a stored record is damaged; nothing was changed"
+        return 0
+    if code == DICTIONARY_DAMAGED:
+        status.code = DATA_LOSS
+        status.text = b"the table's compression dictionary is damaged; nothing was changed"
         return 0
     if code == WORK_EXHAUSTED:
         status.code, status.text = TXN_TOO_LARGE, work.text

@@ -6,7 +6,10 @@ cdef extern from "<pthread.h>" nogil:
         pass
     ctypedef struct pthread_cond_t:
         pass
+    ctypedef unsigned int pthread_key_t
 
+    int pthread_key_create(pthread_key_t *, void (*destructor)(void *) noexcept nogil)
+    int pthread_setspecific(pthread_key_t, const void *)
     int pthread_mutex_init(pthread_mutex_t *, void *)
     int pthread_mutex_lock(pthread_mutex_t *)
     int pthread_mutex_unlock(pthread_mutex_t *)

@@ -1,6 +1,7 @@
 """Checks a write against its table's quotas. Every replica reaches the same result."""
 from regatta.base.wire._table_meta cimport TableMeta
-from regatta.storage._pairs cimport CommandStatus, Table
+from regatta.storage._pairs cimport CommandStatus
+from regatta.storage._table_sizes cimport Table
 
 cdef enum:
     QUOTA_TEXT_SIZE = 256

@@ -2,7 +2,7 @@ from libc.stdint cimport uint64_t
 from libc.stdio cimport snprintf
 from libc.string cimport memset
 
-from regatta.storage._pairs cimport empty_table
+from regatta.storage._table_sizes cimport empty_table
 
 from regatta.base.error_encoding import rejection
 from regatta.base.errors import Code, Outcome, Reason, ResourceExhausted
@@ -25,7 +25,7 @@ cdef bint staged_exceeds_quota(const TableMeta *meta, const Table *table, const 
                                char *text, CommandStatus *status) noexcept nogil:
     cdef uint64_t parts = 2 if is_copy else 1
     cdef Table part = Table(0, (staged.key_count + parts - 1) // parts, (staged.byte_count + parts - 1) // parts,
-                            (staged.logical_bytes + parts - 1) // parts, staged.is_estimate)
+                            (staged.logical_bytes + parts - 1) // parts, 0, staged.compression, staged.is_estimate)
     return exceeds_quota(meta, table, &part, text, status)
 
 

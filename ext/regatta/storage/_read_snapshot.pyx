@@ -13,6 +13,7 @@ from regatta.storage._catalogue cimport (
     Group, counters_load, group_load, group_parse, members_key, role_key, table_load,
 )
 from regatta.storage._damage cimport damage_covers
+from regatta.storage._dictionaries cimport DICTIONARY_DAMAGED
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, error_text, get, txn_check
 from regatta.storage._last_backup cimport last_backup_key
 from regatta.storage._lmdb_h cimport (
@@ -30,8 +31,10 @@ from regatta.storage._scan cimport (
     scan_look_back, scan_next_page, scan_step,
 )
 from regatta.storage._staging cimport staging_encode
+from regatta.storage._table_sizes cimport COMPRESSION_NONE
 from regatta.storage._undo cimport UNDO_DAMAGED, Past, user_key
 from regatta.storage._undo_points cimport undo_points_key
+from regatta.storage._values cimport RECORD_DAMAGED
 
 from typing import NamedTuple
 
@@ -66,6 +69,12 @@ class TableState(NamedTuple):
     is_size_estimated: bool = False
     last_write: table_meta.LastWrite = table_meta.LastWrite()
     inherited_write: table_meta.LastWrite = table_meta.LastWrite()
+    stored_bytes: int = 0
+    has_dictionary: bool = False
+
+    @property
+    def has_estimated_bytes(self):
+        return self.is_size_estimated and self.has_dictionary
 
     @property
     def charged_bytes(self):
@@ -376,7 +385,8 @@ cdef object _table_state(const Group *group):
                       _table_meta(&group.meta), era_state(&group.local.era), group.local.hold,
                       bool(group.local.is_staging), group.table.logical_bytes, group.table.is_estimate,
                       table_meta.LastWrite(group.last_write.revision, group.last_write.written_ms),
-                      table_meta.LastWrite(group.inherited_write.revision, group.inherited_write.written_ms))
+                      table_meta.LastWrite(group.inherited_write.revision, group.inherited_write.written_ms),
+                      group.table.stored_bytes, group.table.compression != COMPRESSION_NONE)
 
 
 cdef bytes _record(ReadSnapshot snapshot, MDB_val *key):
@@ -534,8 +544,11 @@ cdef int check(int code) except -1:
         return 0
     if code == MDB_READERS_FULL:
         raise ResourceExhausted("too many concurrent reads: retry later", reason=Reason.OVERLOADED)
-    if code == CATALOGUE_DAMAGED or code == UNDO_DAMAGED:
+    if code in (CATALOGUE_DAMAGED, RECORD_DAMAGED, UNDO_DAMAGED):
         raise DataLoss("a stored record is damaged")
+    if code == DICTIONARY_DAMAGED:
+        raise DataLoss("the table's compression dictionary is damaged: delete all its keys, or restore the node "
+                       "from a backup")
     if tells_damage(code):
         raise DataLoss("a page of the database is damaged")
     if code == TABLE_DAMAGED:

@@ -20,18 +20,18 @@ from regatta.storage._catalogue cimport (
 from regatta.storage._damage cimport damage_covers
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_val
-from regatta.storage._pairs cimport PAIRS_DAMAGED, CommandStatus, Table, status_from_code
+from regatta.storage._pairs cimport CommandStatus, status_from_code
 from regatta.storage._prefetch cimport prefetch_txn
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
-from regatta.storage._record cimport (
-    TABLE_ID_SIZE, USER_KEY_MAX, Record, number_read, number_write, record_open,
-)
+from regatta.storage._record cimport TABLE_ID_SIZE, USER_KEY_MAX, Record, number_read, number_write
 from regatta.storage._scan cimport (
     SCAN_DAMAGED, SCAN_END, SCAN_PAGE, SCAN_PAUSED, Query, Scan, Work, scan_begin, scan_end,
     scan_look_back, scan_step,
 )
+from regatta.storage._table_sizes cimport Table
 from regatta.storage._txn cimport comparison_holds, reading_begin
 from regatta.storage._undo cimport Past
+from regatta.storage._values cimport RECORD_DAMAGED, record_open
 
 from regatta.base import limits
 from regatta.base.error_encoding import rejection
@@ -159,13 +159,14 @@ cdef class HashScan:
                 return code
             if number_read(<const uint8_t *>key.mv_data) != self.table_id:
                 return MDB_NOTFOUND
-            if record_open(&key, &value, &record) < 0:
-                return CATALOGUE_DAMAGED
+            code = record_open(self.snapshot.txn, &key, &value, &record)
+            if code != 0:
+                return code
             self.value = fnv1(self.value, self.name.data, self.name.size)
             self.value = fnv1(self.value, <const uint8_t *>key.mv_data + TABLE_ID_SIZE,
                               key.mv_size - TABLE_ID_SIZE)
             self.value = fnv1(self.value, record.value.data, record.value.size)
-            in_slice += 64 + key.mv_size + value.mv_size
+            in_slice += 64 + key.mv_size + record.tail.size
             if in_slice >= slice_bytes:
                 in_slice = 0
                 if self.snapshot.cancelled or now_ns() >= until_ns:
@@ -306,7 +307,7 @@ cdef class ReadTxn:
         if state == SCAN_PAUSED:
             return 0
         if state != SCAN_PAGE and state != SCAN_END:
-            return PAIRS_DAMAGED if state == SCAN_DAMAGED else self.scan.error
+            return RECORD_DAMAGED if state == SCAN_DAMAGED else self.scan.error
         scan_end(&self.scan)
         cursor_close(self.scan.cursor)
         self.scan.cursor = NULL

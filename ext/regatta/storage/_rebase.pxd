@@ -9,8 +9,9 @@ from regatta.base.wire._command cimport Pair
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._catalogue cimport Group
 from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn
-from regatta.storage._pairs cimport Step, Table
+from regatta.storage._pairs cimport Step
 from regatta.storage._record cimport Record
+from regatta.storage._table_sizes cimport Table
 
 cdef struct Rebase:
     MDB_txn *txn
@@ -34,7 +35,7 @@ cdef int rebase_put(Rebase *rebase, const Pair *pair) noexcept nogil
 # Stage a key with the revisions and the version in *pair*, whatever the table has.
 cdef int rebase_load(Rebase *rebase, const Pair *pair) noexcept nogil
 cdef int rebase_delete(Rebase *rebase, Slice key) noexcept nogil
-# Load a staged record. Returns MDB_NOTFOUND if it is missing or damaged.
+# Load a staged record, without decompressing it. Returns MDB_NOTFOUND if it is missing or damaged.
 cdef int rebase_find(Rebase *rebase, Slice key, Record *record) noexcept nogil
 # Stage a key or the keys of a range again, because the table's have changed. *step* limits their number.
 cdef int rebase_range(Rebase *rebase, Slice key, Slice range_end, Step *step) noexcept nogil

@@ -4,16 +4,20 @@ from libc.string cimport memcpy, memset
 
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
 from regatta.base.wire._command cimport plain_pair
+from regatta.storage._dictionaries cimport DICTIONARY_DAMAGED
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, cursor_put
 from regatta.storage._lmdb_h cimport (
     MDB_APPEND, MDB_KEYEXIST, MDB_NEXT, MDB_NOOVERWRITE, MDB_NOTFOUND, MDB_RESERVE, MDB_SET_KEY, MDB_SET_RANGE, MDB_val,
 )
-from regatta.storage._pairs cimport count_record, pair_index, pairs_delete, step_weight
+from regatta.storage._pairs cimport pair_index, pairs_delete, step_weight
 from regatta.storage._record cimport (
-    STORED_KEY_MAX, new_record, record_open, record_parse, record_size, record_write, stored_key, version_of,
+    STORED_KEY_MAX, new_record, plain_size, record_parse, record_size, record_verify, record_write, stored_key,
+    version_of,
 )
 from regatta.storage._scan cimport Query, compare_bytes, key_in_range, pass_leases
+from regatta.storage._table_sizes cimport count_record
 from regatta.storage._undo cimport user_key
+from regatta.storage._values cimport FIRST_VALUE, RECORD_DAMAGED, record_compress, record_decompress
 
 cdef enum:
     NEIGHBOURS_MAX = 6          # about as many comparisons as a search within a page
@@ -37,6 +41,7 @@ cdef int rebase_put(Rebase *rebase, const Pair *pair) noexcept nogil:
     cdef Record old, record = new_record(rebase.revision, rebase.revision, pair.value)
     cdef bint has_versions = rebase.group.meta.key_space.changed != 0
     cdef MDB_val key, value
+    cdef bint is_same
     cdef int code = MDB_NOTFOUND
     record.deadline_ms, record.lease, record.version = pair.deadline_ms, pair.lease, has_versions
     if rebase.group.table.key_count:
@@ -46,12 +51,21 @@ cdef int rebase_put(Rebase *rebase, const Pair *pair) noexcept nogil:
         return code
     if code == 0 and record_parse(&value, &old) == 0 and pair.create_revision in (0, old.create_revision):
         record.create_revision = old.create_revision
-        if (old.deadline_ms == pair.deadline_ms and old.lease == pair.lease
-                and compare_bytes(old.value.data, old.value.size, pair.value.data, pair.value.size) == 0):
+        is_same = old.deadline_ms == pair.deadline_ms and old.lease == pair.lease and old.value.size == pair.value.size
+        code = _decompress(rebase, rebase.group.table.id, &old) if is_same else 0
+        if code != 0 and code != MDB_NOTFOUND:
+            return code
+        if is_same and code == 0 and compare_bytes(old.value.data, old.value.size, pair.value.data, pair.value.size) == 0:
             record.mod_revision, record.version = old.mod_revision, old.version
         elif has_versions:
             record.version = version_of(&old) + 1
     return _store(rebase, pair.key, &record)
+
+
+cdef inline int _decompress(Rebase *rebase, uint64_t table, Record *record) noexcept nogil:
+    """Decompress a record if necessary. Returns MDB_NOTFOUND if it is damaged."""
+    cdef int code = 0 if record.frame.data == NULL else record_decompress(rebase.txn, table, record, FIRST_VALUE)
+    return MDB_NOTFOUND if code in (RECORD_DAMAGED, DICTIONARY_DAMAGED) else code
 
 
 cdef inline int _find_old(Rebase *rebase, MDB_val *key, MDB_val *value) noexcept nogil:
@@ -75,13 +89,16 @@ cdef int rebase_load(Rebase *rebase, const Pair *pair) noexcept nogil:
     return _store(rebase, pair.key, &record)
 
 
-cdef int _store(Rebase *rebase, Slice key, const Record *record) noexcept nogil:
+cdef int _store(Rebase *rebase, Slice key, Record *record) noexcept nogil:
     cdef uint8_t[STORED_KEY_MAX] key_bytes
+    cdef int code = record_compress(rebase.txn, rebase.staged, record)
+    if code != 0:
+        return code
     cdef size_t size = record_size(record)
     cdef MDB_val stored, room = MDB_val(size, NULL)
     stored_key(key_bytes, rebase.staged.id, key, &stored)
     # An append needs no search, and does not copy a full page to split it.
-    cdef int code = cursor_put(rebase.target, &stored, &room, MDB_APPEND | MDB_RESERVE) if rebase.appends else MDB_KEYEXIST
+    code = cursor_put(rebase.target, &stored, &room, MDB_APPEND | MDB_RESERVE) if rebase.appends else MDB_KEYEXIST
     if code == MDB_KEYEXIST:
         rebase.appends = False
         code = cursor_put(rebase.target, &stored, &room, MDB_NOOVERWRITE | MDB_RESERVE)
@@ -111,7 +128,7 @@ cdef int rebase_find(Rebase *rebase, Slice key, Record *record) noexcept nogil:
     cdef MDB_val stored, value
     stored_key(room, rebase.staged.id, key, &stored)
     cdef int code = cursor_get(rebase.target, &stored, &value, MDB_SET_KEY)
-    return MDB_NOTFOUND if code == 0 and record_open(&stored, &value, record) < 0 else code
+    return MDB_NOTFOUND if code == 0 and record_verify(&stored, &value, record) < 0 else code
 
 
 cdef int rebase_range(Rebase *rebase, Slice key, Slice range_end, Step *step) noexcept nogil:
@@ -133,7 +150,7 @@ cdef int rebase_range(Rebase *rebase, Slice key, Slice range_end, Step *step) no
             step.rest_size = key.size
             memcpy(step.rest, key.data, key.size)
             return 0
-        step.left -= min(step.left, step_weight(stored.mv_size + value.mv_size))
+        step.left -= min(step.left, step_weight(stored.mv_size + plain_size(&value)))
         # The cursor may move to an index.
         code = (_restage(rebase, key) or cursor_get(cursor, &stored, &value, MDB_SET_KEY)
                 or pass_leases(cursor, &query, cursor_get(cursor, &stored, &value, MDB_NEXT), &stored, &value))
@@ -143,7 +160,7 @@ cdef int rebase_range(Rebase *rebase, Slice key, Slice range_end, Step *step) no
 cdef int _restage(Rebase *rebase, Slice key) noexcept nogil:
     cdef Buffer value = [NULL, 0, 0]
     cdef Record record
-    cdef int code = rebase_find(rebase, key, &record)
+    cdef int code = rebase_find(rebase, key, &record) or _decompress(rebase, rebase.staged.id, &record)
     if code != 0:
         return 0 if code == MDB_NOTFOUND else code
     # Copy the value, since it lies on the page that is about to be written.

@@ -4,6 +4,9 @@ Key: table id (8 bytes, big-endian) + user key. Value: CRC-32C of key and tail (
 little-endian) + the tail of the encoded KeyValue message: both revisions, the expiry time,
 version and lease if it has them, then the value. A record is thus added to a response by copying
 the tail after the encoded key.
+
+A compressed record has its uncompressed size before the tail, and a frame in place of the value's
+bytes: their CRC-32C, and their compressed form. See `storage._values`.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
@@ -32,21 +35,25 @@ cdef enum:
     STORED_KEY_MAX = 1032
     DEADLINE_KEY_MAX = 1040     # longest key in `storage._expiry_index`
     CHECKSUM_SIZE = 4
+    TAG_PLAIN_SIZE = 0x08       # since format 23
     TAG_CREATE_REVISION = 0x10
     TAG_MOD_REVISION = 0x18
     TAG_VALUE = 0x22
     LEASE_PREFIX_SIZE = 16      # of the key of a lease's record; its id follows
     LEASE_KEY_SIZE = 24
+    COMPRESSED_BYTES_MAX = 8 << 20      # of a value
+    COMPRESSED_OVERHEAD = 7     # the uncompressed size with its tag, usually, and the value's checksum
 
 cdef struct Record:             # borrows the transaction's memory
-    Slice tail                  # the encoded KeyValue without its key
+    Slice tail                  # the encoded KeyValue without its key; with a frame, it lacks the value's bytes
     size_t revisions_size       # bytes at the front of tail before the value
     uint64_t create_revision
     uint64_t mod_revision
     uint64_t deadline_ms        # expiry time; 0 for none
     uint64_t version            # 0 unless it was written to a key space
     uint64_t lease              # 0 for none
-    Slice value
+    Slice value                 # a parsed record with a frame has only the size
+    Slice frame                 # NULL data unless the value is compressed
 
 
 cdef inline void number_write(uint8_t *at, uint64_t number) noexcept nogil:
@@ -108,8 +115,8 @@ cdef inline bint checksum_matches(const MDB_val *key, const MDB_val *value) noex
     return stored == stored_checksum(key, value)
 
 
-cdef inline int record_open(const MDB_val *key, const MDB_val *value, Record *record) noexcept nogil:
-    """Verify and parse a stored record. Returns -1 if it is damaged."""
+cdef inline int record_verify(const MDB_val *key, const MDB_val *value, Record *record) noexcept nogil:
+    """Verify and parse a stored record, without decompressing it. Returns -1 if it is damaged."""
     if not checksum_matches(key, value):
         return -1
     return record_parse(value, record)
@@ -119,11 +126,16 @@ cdef inline int record_parse(const MDB_val *value, Record *record) noexcept nogi
     """Parse a stored record without verifying its checksum. Returns -1 if it is malformed."""
     cdef const uint8_t *at = <const uint8_t *>value.mv_data + CHECKSUM_SIZE
     cdef const uint8_t *end = <const uint8_t *>value.mv_data + value.mv_size
-    cdef uint64_t size
+    cdef uint64_t size, plain = 0
     if value.mv_size < CHECKSUM_SIZE + 4:
         return -1
+    if at[0] == TAG_PLAIN_SIZE:
+        at = varint_read(at + 1, end, &plain)
+        if at == NULL or at == end or plain == 0:
+            return -1
     record.tail.data = at
     record.tail.size = <size_t>(end - at)
+    record.frame = Slice(NULL, 0)
     if at[0] != TAG_CREATE_REVISION:
         return -1
     at = varint_read(at + 1, end, &record.create_revision)
@@ -143,15 +155,32 @@ cdef inline int record_parse(const MDB_val *value, Record *record) noexcept nogi
     record.value.data = at
     record.value.size = 0
     if at == end:
-        return 0
+        return -1 if plain else 0
     if at[0] != TAG_VALUE:
         return -1
     at = varint_read(at + 1, end, &size)
-    if at == NULL or size != <uint64_t>(end - at):
+    if at == NULL:
         return -1
-    record.value.data = at
-    record.value.size = <size_t>size
-    return 0
+    record.value = Slice(at, <size_t>size)
+    if plain == 0:
+        return 0 if size == <uint64_t>(end - at) else -1
+    record.tail.size, record.value.data = <size_t>(at - record.tail.data), NULL
+    record.frame = Slice(at, <size_t>(end - at))
+    if not 1 <= size <= COMPRESSED_BYTES_MAX or record.frame.size <= CHECKSUM_SIZE:
+        return -1
+    return 0 if plain == CHECKSUM_SIZE + record.tail.size + size else -1
+
+
+cdef inline bint is_compressed(const MDB_val *value) noexcept nogil:
+    return value.mv_size > CHECKSUM_SIZE and (<const uint8_t *>value.mv_data)[CHECKSUM_SIZE] == TAG_PLAIN_SIZE
+
+
+cdef inline size_t plain_size(const MDB_val *value) noexcept nogil:
+    """Return the size of a stored record without compression. That of a malformed one is its stored size."""
+    cdef Record record
+    if not is_compressed(value) or record_parse(value, &record) < 0:
+        return value.mv_size
+    return CHECKSUM_SIZE + record.tail.size + record.value.size
 
 
 cdef inline const uint8_t *_far_parse(const uint8_t *at, const uint8_t *end, int number,
@@ -164,10 +193,17 @@ cdef inline const uint8_t *_far_parse(const uint8_t *at, const uint8_t *end, int
 
 cdef inline Record new_record(uint64_t create_revision, uint64_t mod_revision, Slice value) noexcept nogil:
     """Return the fields of a record without a TTL, a version or a lease, for record_write."""
-    return Record(Slice(NULL, 0), 0, create_revision, mod_revision, 0, 0, 0, value)
+    return Record(Slice(NULL, 0), 0, create_revision, mod_revision, 0, 0, 0, value, Slice(NULL, 0))
 
 
 cdef inline size_t record_size(const Record *record) noexcept nogil:
+    cdef size_t size = _plain_record_size(record)
+    if record.frame.data == NULL:
+        return size
+    return 1 + varint_size(size) + size - record.value.size + record.frame.size
+
+
+cdef inline size_t _plain_record_size(const Record *record) noexcept nogil:
     cdef size_t size = (CHECKSUM_SIZE + 2 + varint_size(record.create_revision) + varint_size(record.mod_revision)
                         + far_number_size(record.deadline_ms) + far_number_size(record.version)
                         + far_number_size(record.lease))
@@ -179,7 +215,11 @@ cdef inline size_t record_size(const Record *record) noexcept nogil:
 cdef inline void record_write(const MDB_val *key, MDB_val *room, const Record *record) noexcept nogil:
     """Fill *room*, which is record_size(record) bytes long. The record's tail is not used."""
     cdef uint8_t *at = <uint8_t *>room.mv_data + CHECKSUM_SIZE
+    cdef Slice content = record.value
     cdef uint32_t crc
+    if record.frame.data != NULL:
+        at[0], content = TAG_PLAIN_SIZE, record.frame
+        at = varint_write(at + 1, _plain_record_size(record))
     at[0] = TAG_CREATE_REVISION
     at = varint_write(at + 1, record.create_revision)
     at[0] = TAG_MOD_REVISION
@@ -189,6 +229,6 @@ cdef inline void record_write(const MDB_val *key, MDB_val *room, const Record *r
     if record.value.size:
         at[0] = TAG_VALUE
         at = varint_write(at + 1, record.value.size)
-        memcpy(at, record.value.data, record.value.size)
+        memcpy(at, content.data, content.size)
     crc = stored_checksum(key, room)
     memcpy(room.mv_data, &crc, CHECKSUM_SIZE)

@@ -8,9 +8,9 @@ from libc.stdint cimport uint32_t, uint64_t
 from regatta.base.wire._command cimport Command, Pair
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
-from regatta.storage._pairs cimport Table
 from regatta.storage._recorder cimport Recorder
 from regatta.storage._scan cimport compare_bytes
+from regatta.storage._table_sizes cimport Table
 
 cdef enum:
     MARKS_DAMAGED = -12         # distinct from LMDB's codes: malformed marks, notes or KeyValues

@@ -22,12 +22,14 @@ from regatta.storage._lmdb_h cimport MDB_RESERVE, MDB_cursor, MDB_val
 from regatta.storage._outcomes cimport (
     MARK_KEY_SPACE, MARK_NOTHING, MARK_OTHERWISE, MARK_PART, MARK_REFUSED, mark_next,
 )
-from regatta.storage._pairs cimport Touched, count_record, pair_index, pair_put, pairs_delete, pairs_touch
+from regatta.storage._pairs cimport Touched, pair_index, pair_put, pairs_delete, pairs_touch
 from regatta.storage._record cimport (
     STORED_KEY_MAX, USER_KEY_MAX, Record, new_record, number_read, record_size, record_write, stored_key,
 )
 from regatta.storage._recorder cimport key_space_begin, recorder_stamp
 from regatta.storage._scan cimport Query
+from regatta.storage._table_sizes cimport count_record
+from regatta.storage._values cimport record_compress
 
 cdef enum:
     DEPTH_MAX = 8               # command nesting; deeper than the state machine allows
@@ -435,7 +437,7 @@ cdef int _load_pair(MDB_txn *txn, MDB_dbi data, Table *table, const Pair *pair) 
     cdef Record record = new_record(pair.create_revision, pair.mod_revision, pair.value)
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val key, stored
-    cdef int code = cursor_open(txn, data, &cursor)
+    cdef int code = record_compress(txn, table, &record) or cursor_open(txn, data, &cursor)
     if code != 0:
         return code
     record.deadline_ms, record.version, record.lease = pair.deadline_ms, <uint64_t>pair.version, pair.lease

@@ -7,7 +7,7 @@ replica has them. Functions return 0 or an LMDB code.
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
 
 from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
-from regatta.storage._pairs cimport Table
+from regatta.storage._table_sizes cimport Table
 
 cdef enum:
     RESTORE_ID_SIZE = 16

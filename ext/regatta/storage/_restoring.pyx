@@ -4,8 +4,10 @@ from libc.string cimport memcpy
 from regatta.storage._catalogue cimport CATALOGUE_DAMAGED, garbage_add
 from regatta.storage._env cimport delete, get, put
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_val
-from regatta.storage._pairs cimport LOGICAL_FIELD_SIZE, StoredTable, logical_field_write, table_head, table_read
 from regatta.storage._record cimport number_write, stored_checksum, checksum_matches
+from regatta.storage._table_sizes cimport (
+    STORED_SIZES_MAX, StoredTable, is_sizes_length, sizes_write, table_head, table_read,
+)
 
 cdef enum:
     KEY_SIZE = 9
@@ -15,9 +17,9 @@ cdef struct RestoreRecord:
     uint8_t[RESTORING_HEAD_SIZE] head
     StoredTable table
     uint64_t revision_floor     # since format 8
-    uint8_t[LOGICAL_FIELD_SIZE] logical     # optional
+    uint8_t[STORED_SIZES_MAX] sizes     # as far as they are needed
 
-cdef size_t usual_size = sizeof(RestoreRecord) - LOGICAL_FIELD_SIZE
+cdef size_t usual_size = sizeof(RestoreRecord) - STORED_SIZES_MAX
 
 
 cdef void _key(uint8_t *room, uint64_t group, MDB_val *key) noexcept nogil:
@@ -35,13 +37,13 @@ cdef int restoring_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, Restoring *f
     code = get(txn, meta, &key, &value)
     if code != 0:
         return code
-    if (value.mv_size not in (sizeof(stored), usual_size, usual_size - FLOOR_SIZE)
+    if (not (value.mv_size == usual_size - FLOOR_SIZE or is_sizes_length(value.mv_size - usual_size))
             or not checksum_matches(&key, &value)):
         return CATALOGUE_DAMAGED
     stored.revision_floor = 0
     memcpy(&stored, value.mv_data, value.mv_size)
     memcpy(found, stored.head, RESTORING_HEAD_SIZE)
-    found.table = table_read(stored.table, &stored.logical[0] if value.mv_size > usual_size else NULL)
+    found.table = table_read(stored.table, stored.sizes, max(value.mv_size, usual_size) - usual_size)
     found.revision_floor = stored.revision_floor
     return 0
 
@@ -53,7 +55,7 @@ cdef int restoring_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Resto
     memcpy(stored.head, restoring, RESTORING_HEAD_SIZE)
     stored.table, stored.revision_floor = table_head(&restoring.table), restoring.revision_floor
     _key(room, group, &key)
-    value.mv_data, value.mv_size = &stored, usual_size + logical_field_write(&restoring.table, stored.logical)
+    value.mv_data, value.mv_size = &stored, usual_size + sizes_write(&restoring.table, stored.sizes)
     cdef uint32_t checksum = stored_checksum(&key, &value)
     memcpy(stored.head, &checksum, sizeof(checksum))
     return put(txn, meta, &key, &value, 0)

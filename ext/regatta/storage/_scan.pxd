@@ -116,4 +116,5 @@ cdef bint key_in_range(const MDB_val *key, uint64_t table, const Query *query) n
 # Unless the query selects leases, move a cursor that is at the record of one past all of them.
 # *code* is the result of the cursor's last move, and is returned if the cursor stays.
 cdef int pass_leases(MDB_cursor *cursor, const Query *query, int code, MDB_val *key, MDB_val *value) noexcept nogil
+# Append a KeyValue as field *number*. Unless *keys_only*, the record must be decompressed.
 cdef int write_pair(Buffer *out, uint32_t number, const MDB_val *key, const Record *record, bint keys_only) noexcept nogil

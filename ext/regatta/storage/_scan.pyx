@@ -3,16 +3,17 @@ from libc.string cimport memcmp, memcpy, memset
 
 from regatta.base.wire._buffer cimport buffer_reserve
 from regatta.base.wire._varint cimport varint_size, varint_write
-from regatta.storage._env cimport cursor_close, cursor_get, cursor_open
+from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, cursor_txn
 from regatta.storage._lmdb_h cimport (
     MDB_CORRUPTED, MDB_NEXT, MDB_NOTFOUND, MDB_SET_KEY, MDB_SET_RANGE,
 )
 from regatta.storage._page cimport CACHE_LINE_BYTES, NODE_HEAD, prefetch
 from regatta.storage._record cimport (
-    LEASE_PREFIX_SIZE, STORED_KEY_MAX, TABLE_ID_SIZE, is_lease_record, number_read, record_open,
+    LEASE_PREFIX_SIZE, STORED_KEY_MAX, TABLE_ID_SIZE, is_lease_record, number_read, plain_size, record_verify,
     stored_key,
 )
 from regatta.storage._undo cimport PAST_WALKING, UNDO_DAMAGED, past_begin, past_step, tombstone_open
+from regatta.storage._values cimport FIRST_VALUE, RECORD_DAMAGED, record_restore
 
 from regatta.base import limits
 
@@ -251,7 +252,7 @@ cdef int scan_step(Scan *scan, Buffer *out, uint32_t number, size_t pairs_max, s
         if found == MDB_NOTFOUND:
             return SCAN_END
         if found == 0 or found == KEY_ABSENT or found == PAST_WALKING:
-            code = work_count_pair(scan.work, scan.value.mv_size if open_records else 0)
+            code = work_count_pair(scan.work, plain_size(&scan.value) if open_records else 0)
         if code != 0:
             scan.error = code
             return SCAN_DAMAGED if code == UNDO_DAMAGED else SCAN_FAILED
@@ -264,7 +265,7 @@ cdef int scan_step(Scan *scan, Buffer *out, uint32_t number, size_t pairs_max, s
         if found == KEY_ABSENT:
             continue
         if open_records:
-            if record_open(key, &scan.value, &record) < 0:
+            if record_verify(key, &scan.value, &record) < 0:
                 return SCAN_DAMAGED
             if not passes(query, &record):
                 continue
@@ -277,9 +278,11 @@ cdef int scan_step(Scan *scan, Buffer *out, uint32_t number, size_t pairs_max, s
                 scan.pending = True
                 return SCAN_PAGE
             pair_size = out.size
-            if write_pair(out, number, key, &record, query.keys_only) < 0:
-                scan.error = ENOMEM
-                return SCAN_FAILED
+            if record.frame.data != NULL and not query.keys_only:
+                code = record_restore(cursor_txn(scan.cursor), key, &record, FIRST_VALUE)
+            if code != 0 or write_pair(out, number, key, &record, query.keys_only) < 0:
+                scan.error = code or ENOMEM
+                return SCAN_DAMAGED if code == RECORD_DAMAGED else SCAN_FAILED
             scan.page_size += out.size - pair_size
         scan.taken += 1
         scan.count += 1

@@ -15,6 +15,7 @@ from regatta.base.wire._buffer cimport Buffer, buffer_free, buffer_recycle, buff
 from regatta.storage._catalogue cimport (
     CATALOGUE_DAMAGED, Counters, Group, counters_load, group_load, table_next, table_seek,
 )
+from regatta.storage._dictionaries cimport dictionary_owner
 from regatta.storage._env cimport (
     Environment, cursor_close, cursor_open, error_text, stat, txn_id, txn_renew, txn_reset,
 )
@@ -29,10 +30,10 @@ from regatta.storage._page_faults cimport (
     page_node, page_nodes,
 )
 from regatta.storage._read_snapshot cimport tells_damage
-from regatta.storage._pairs cimport Table, count_added, empty_table
 from regatta.storage._record cimport (
     DEADLINE_KEY_MAX, TABLE_ID_SIZE, number_read, number_write, checksum_matches, key_size_is_right,
 )
+from regatta.storage._table_sizes cimport Table, count_added, empty_table, has_estimated_bytes
 
 from typing import NamedTuple
 
@@ -56,6 +57,7 @@ cdef const char *OTHER_ENTRIES = "is the root of a tree with a wrong entry count
 cdef const char *NO_CATALOGUE = "belongs to a state whose catalogue cannot be read"
 cdef const char *OUTSIDE = "is referenced but lies outside the file"
 cdef const char *NO_PAIRS = "has a key with an invalid size"
+cdef const char *OTHER_DICTIONARY = "has a compression dictionary with a checksum mismatch"
 cdef const char *OTHER_PAIR = "has a record with a checksum mismatch"
 
 cdef struct Fault:
@@ -325,6 +327,8 @@ cdef class Scrub:
             code = self._enter_table(first_table) if first_table != self.table else 0
             if code != 0:
                 return code
+        elif self.stage == STAGE_CATALOGUE and dictionary_owner(key.data, key.size):
+            first_table = last_table = dictionary_owner(key.data, key.size)
         self.entry_count += 1
         if node.flags & NODE_LARGE:
             page = large_page_of(key)
@@ -373,7 +377,10 @@ cdef class Scrub:
             return free_list_fault(value, size, self.meta.last_page)
         stored_key.mv_data, stored_key.mv_size = <void *>key.data, key.size
         stored.mv_data, stored.mv_size = value, size
-        if self.stage != STAGE_CATALOGUE and not checksum_matches(&stored_key, &stored):
+        if self.stage == STAGE_CATALOGUE:
+            return OTHER_DICTIONARY if dictionary_owner(key.data, key.size) and not checksum_matches(
+                &stored_key, &stored) else NULL
+        if not checksum_matches(&stored_key, &stored):
             return OTHER_PAIR
         if self.stage == STAGE_PAIRS:
             count_added(&self.counted, &stored_key, &stored)
@@ -421,9 +428,7 @@ cdef class Scrub:
             # A table that was deleted meanwhile cannot be compared.
             if (code == 0 and now.table.id == table
                     and now.applied_index == self.begun_group.applied_index
-                    and (now.table.key_count != self.counted.key_count
-                         or now.table.byte_count != self.counted.byte_count
-                         or now.table.logical_bytes != self.counted.logical_bytes and not now.table.is_estimate)):
+                    and counts_differ(&self.begun_group.table, &now.table, &self.counted)):
                 return self._suspect_table(table)
         self.table, self.passed = 0, max(self.passed, table)
         return 0
@@ -519,3 +524,11 @@ cdef class Scrub:
     cdef void _set_position(self, const Key *key) noexcept nogil:
         self.position_size = min(key.size, <size_t>DEADLINE_KEY_MAX)
         memcpy(self.position, key.data, self.position_size)
+
+
+cdef bint counts_differ(const Table *begun, const Table *now, const Table *counted) noexcept nogil:
+    """Return whether a table without new writes differs from its records. A conversion changes its stored size."""
+    return (now.key_count != counted.key_count
+            or begun.stored_bytes == now.stored_bytes != counted.stored_bytes
+            or now.byte_count != counted.byte_count and not has_estimated_bytes(now)
+            or now.logical_bytes != counted.logical_bytes and not now.is_estimate)

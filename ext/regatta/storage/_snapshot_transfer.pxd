@@ -11,9 +11,9 @@ from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._catalogue cimport INCARNATION_SIZE
 from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
-from regatta.storage._pairs cimport Table
 from regatta.storage._record cimport USER_KEY_MAX
 from regatta.storage._replay cimport Part
+from regatta.storage._table_sizes cimport Table
 
 cdef enum:
     COPY_BEGUN = 0
@@ -27,6 +27,7 @@ cdef enum:
 
     PAIR_FIELD = 1              # field of a chunk: a KeyValue
     PIECE_LAST = 1              # a flag: no keys follow
+    PIECE_ESTIMATED = 2         # a flag: the byte count may be wrong
 
     MEMBERS_RECORD = 1          # in place of a group id: the members record follows
     ROLE_RECORD = 2             # likewise: the record of the cluster's role follows

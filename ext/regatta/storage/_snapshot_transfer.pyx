@@ -12,9 +12,11 @@ from regatta.storage._env cimport (
 from regatta.storage._lmdb_h cimport (
     MDB_NEXT, MDB_NOTFOUND, MDB_RDONLY, MDB_SET_RANGE, MDB_cursor, MDB_val,
 )
-from regatta.storage._pairs cimport LOGICAL_FIELD_SIZE, StoredTable, logical_field_write, table_head, table_read
 from regatta.storage._record cimport number_read, number_write, stored_checksum, checksum_matches
 from regatta.storage._replay cimport COMMAND_UNKNOWN, MARKS_DAMAGED, Part, load_pairs, replay
+from regatta.storage._table_sizes cimport (
+    StoredTable, has_estimated_bytes, is_sizes_length, sizes_write, table_head, table_read,
+)
 
 from typing import NamedTuple
 
@@ -24,10 +26,10 @@ cdef enum:
     KEY_SIZE = 9
     RECORD_SIZE_MAX = 2048      # with the longest key
 
-cdef struct CopyRecord:         # little-endian; the logical size and the last key follow
+cdef struct CopyRecord:         # little-endian; the StoredSizes and the last key follow
     uint32_t checksum           # covers the key and everything after this field
     uint16_t state
-    uint16_t has_logical_size   # since format 16
+    uint16_t size_words         # of the StoredSizes, in units of 8 bytes; since format 16
     uint64_t index
     uint64_t term
     uint64_t closed_index
@@ -67,11 +69,11 @@ cdef int _parse(const MDB_val *key, const MDB_val *value, Copy *copy) noexcept n
     if value.mv_size < sizeof(record) or not checksum_matches(key, value):
         return CATALOGUE_DAMAGED
     memcpy(&record, content, sizeof(record))
-    cdef size_t last_at = sizeof(record) + (LOGICAL_FIELD_SIZE if record.has_logical_size else 0)
-    if not last_at <= value.mv_size <= last_at + USER_KEY_MAX:
+    cdef size_t last_at = sizeof(record) + 8 * <size_t>record.size_words
+    if not (is_sizes_length(last_at - sizeof(record)) and last_at <= value.mv_size <= last_at + USER_KEY_MAX):
         return CATALOGUE_DAMAGED
     copy.index, copy.term, copy.closed_index = record.index, record.term, record.closed_index
-    copy.table = table_read(record.table, content + sizeof(record) if record.has_logical_size else NULL)
+    copy.table = table_read(record.table, content + sizeof(record), last_at - sizeof(record))
     copy.state = record.state
     memcpy(copy.incarnation, record.incarnation, INCARNATION_SIZE)
     copy.last_size = <uint32_t>(value.mv_size - last_at)
@@ -85,8 +87,9 @@ cdef int copy_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Copy *copy
     cdef CopyRecord record
     cdef MDB_val key, value
     _key(room, group, &key)
-    cdef size_t last_at = sizeof(record) + logical_field_write(&copy.table, content + sizeof(record))
-    record.checksum, record.state, record.has_logical_size = 0, <uint16_t>copy.state, last_at > sizeof(record)
+    cdef size_t last_at = sizeof(record) + sizes_write(&copy.table, content + sizeof(record))
+    record.checksum, record.state = 0, <uint16_t>copy.state
+    record.size_words = <uint16_t>((last_at - sizeof(record)) // 8)
     record.index, record.term, record.closed_index = copy.index, copy.term, copy.closed_index
     record.table = table_head(&copy.table)
     memcpy(record.incarnation, copy.incarnation, INCARNATION_SIZE)
@@ -137,7 +140,8 @@ cdef int copy_add(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Copy *copy, Slice pi
     copy.state = COPY_BEGUN
     if head.flags & PIECE_LAST:
         copy.state = COPY_COMPLETE
-        if copy.table.key_count != head.key_count or copy.table.byte_count != head.byte_count:
+        if copy.table.key_count != head.key_count or copy.table.byte_count != head.byte_count and not (
+                head.flags & PIECE_ESTIMATED or has_estimated_bytes(&copy.table)):
             return PIECE_SHORT
     return 0
 

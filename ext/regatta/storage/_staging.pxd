@@ -17,8 +17,8 @@ from regatta.base.wire._command cimport Command
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._catalogue cimport Group
 from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
-from regatta.storage._pairs cimport Table
 from regatta.storage._restoring cimport Restoring
+from regatta.storage._table_sizes cimport Table
 
 # Prepare for a new restore with a purpose. A copy begins with its first STAGE_KEYS command.
 cdef int staging_begin(MDB_txn *txn, MDB_dbi meta, Group *group, const Restoring *restoring) noexcept nogil

@@ -9,25 +9,26 @@ from regatta.base.wire._command cimport (
     TXN_SUCCESS_FIELD, Operation, Pair, next_message, operation_decode, pair_decode, pair_of,
 )
 from regatta.storage._catalogue cimport CATALOGUE_DAMAGED
-from regatta.storage._env cimport cursor_get, cursor_put, delete, get, put
+from regatta.storage._env cimport cursor_get, cursor_put, cursor_txn, delete, get, put
 from regatta.storage._leases cimport lease_find, lease_of, lease_release
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_val
 from regatta.storage._lock_keys cimport is_lock, is_stored_lock, named_lease
-from regatta.storage._pairs cimport Step, count_added, pair_index, pair_put_at, step_weight
+from regatta.storage._pairs cimport Step, pair_index, pair_put_at, step_weight
 from regatta.storage._rebase cimport (
     Rebase, rebase_close, rebase_delete, rebase_find, rebase_load, rebase_open, rebase_put, rebase_range,
 )
 from regatta.storage._record cimport (
-    CHECKSUM_SIZE, LEASE_PREFIX_SIZE, STORED_KEY_MAX, TABLE_ID_SIZE, USER_KEY_MAX, Record, checksum_matches,
-    is_lease_key, is_lease_record, lease_prefix, number_read, number_write, record_parse, stored_checksum,
-    stored_key,
+    LEASE_PREFIX_SIZE, STORED_KEY_MAX, TABLE_ID_SIZE, USER_KEY_MAX, Record, checksum_matches, is_lease_key,
+    is_lease_record, lease_prefix, number_read, number_write, plain_size, record_parse, stored_checksum, stored_key,
 )
 from regatta.storage._replay cimport MARKS_DAMAGED, Part, is_end, is_less, replay
 from regatta.storage._restoring cimport (
     RESTORE_ID_SIZE, RESTORING_HEAD_SIZE, restoring_drop, restoring_load, restoring_store,
 )
 from regatta.storage._scouting cimport get_scattered
+from regatta.storage._table_sizes cimport count_added
 from regatta.storage._undo cimport user_key
+from regatta.storage._values cimport record_convert
 
 cdef enum:
     KEY_SIZE = 9
@@ -317,7 +318,7 @@ cdef int _copy(MDB_cursor *source, MDB_cursor *target, uint64_t table, Table *st
         if left == 0:
             _set_rest(staging, user_key(&key))
             break
-        left -= min(left, step_weight(key.mv_size + value.mv_size))
+        left -= min(left, step_weight(key.mv_size + plain_size(&value)))
         code = _copy_record(target, staged, &key, &value, &record)
         if code == 0:
             code = cursor_get(source, &key, &value, MDB_NEXT)
@@ -331,17 +332,14 @@ cdef int _copy_record(MDB_cursor *target, Table *staged, const MDB_val *key, con
     cdef uint8_t[STORED_KEY_MAX] room
     cdef MDB_val stored, copy
     cdef Record record
-    cdef uint32_t checksum
     scratch.size = 0
-    if buffer_append(scratch, value.mv_data, value.mv_size) < 0:
-        return ENOMEM
-    copy = MDB_val(scratch.size, scratch.data)
     stored_key(room, staged.id, user_key(key), &stored)
+    cdef int code = record_convert(cursor_txn(target), staged, key, value, &stored, scratch)
+    if code != 0:
+        return code
+    copy = MDB_val(scratch.size, scratch.data)
     if record_parse(&copy, &record) < 0:
         record.deadline_ms = record.lease = 0
-    else:
-        checksum = stored_checksum(&stored, &copy) ^ (not checksum_matches(key, value))
-        memcpy(copy.mv_data, &checksum, CHECKSUM_SIZE)
     count_added(staged, &stored, &copy)
     return cursor_put(target, &stored, &copy, 0) or pair_index(target, staged.id, user_key(&stored), &record)
 

@@ -19,12 +19,14 @@ from regatta.base.wire._status cimport status_code
 from regatta.base.wire._writer cimport write_varint
 from regatta.raft._message cimport Entry
 from regatta.storage._catalogue cimport (
-    INCARNATION_SIZE, MEMBERSHIP_SIZE_MAX, META_GROUP, Group, counters_store, garbage_add,
+    CATALOGUE_DAMAGED, INCARNATION_SIZE, MEMBERSHIP_SIZE_MAX, META_GROUP, Group, counters_store, garbage_add,
     garbage_first, garbage_remove, group_revision, table_add,
 )
 from regatta.storage._catalogue_commands cimport OUTCOMES_OF, catalogue_replace, counters_need, pairs_detach
 from regatta.storage._commands cimport Execution, command_run
 from regatta.storage._comparisons cimport Comparisons, comparison_asks
+from regatta.storage._compression_state cimport PlainWrites, compression_drop
+from regatta.storage._conversion cimport CONVERSION_STEP, SWITCH_OFF, SWITCH_ON, conversion_run
 from regatta.storage._damage cimport damage_covers
 from regatta.storage._deletions cimport deletions_free, deletions_reset
 from regatta.storage._durable cimport DurableCount
@@ -83,8 +85,9 @@ cdef enum:
     ITEM_TRIM = 7
     ITEM_HOLD = 8
     ITEM_ABANDON = 9
+    ITEM_CONVERT = 10
     NOTES_BYTES_MAX = 1500      # put notes are stored once they fill a good part of a page
-    TOUCHED_BYTES_MAX = 16 << 20    # further names are dropped until someone takes them
+    TOUCHED_BYTES_MAX = 16 << 20    # further names and plain writes are dropped until someone takes them
     DISCARD_PAIRS_MAX = 10_000  # records of replaced tables deleted per batch
     DISCARD_TABLE_PAIRS = 10    # each table counts as this many more records
     LIGHT_BYTES_MAX = 16 << 10  # a command up to this size without a range is always quick
@@ -97,6 +100,7 @@ staged_of = STAGED_OF
 cdef uint64_t STOPPED = <uint64_t>1 << 63       # OR with a group id: results after unknown commands
 stopped = STOPPED
 cdef uint64_t TRIMS_OF = <uint64_t>1 << 61      # OR with a group id: the lane that trims its history
+cdef uint64_t CONVERSIONS = <uint64_t>1 << 60   # the lane that converts records
 
 cdef int ABORTED = Code.ABORTED
 cdef int INTERNAL = Code.INTERNAL
@@ -142,12 +146,14 @@ cdef class StateMachine(BatchWriter):
     cdef uint64_t compared_group, compared_index
     cdef Buffer results         # results of committed batches, until Python takes them
     cdef Buffer touched         # as in Tables, for committed batches
-    cdef pthread_mutex_t results_lock   # guards results and touched
+    cdef Buffer plain_writes    # as in the environment's Context, for committed batches
+    cdef pthread_mutex_t results_lock   # guards these three
     cdef uint64_t notes_group, notes_index      # the last entry that the unstored put notes cover
     cdef uint64_t history_bytes_max     # for the recorder; set by another thread
     cdef bint has_abandoned     # the current transaction has given up the damaged history
-    cdef readonly uint64_t abandoned_count, trim_count
-    cdef uint64_t batch_trim_count
+    cdef readonly uint64_t abandoned_count, trim_count, conversion_count
+    cdef uint64_t batch_trim_count, batch_conversion_count
+    cdef readonly uint64_t unconvertible_table      # the last table id whose conversion has met damage
 
     def __cinit__(self, Environment environment not None, int wake_descriptor):
         cdef MDB_txn *txn = NULL
@@ -160,6 +166,7 @@ cdef class StateMachine(BatchWriter):
         self.execution.env, self.execution.data = environment.env, environment.data
         self.execution.tables = &self.tables
         self.comparisons = Comparisons(environment)
+        self.allow_compression(True)
         if txn_begin(environment.env, NULL, MDB_RDONLY, &txn) == 0:
             self.tables.has_garbage = garbage_first(txn, environment.meta, &table) == 0
             txn_abort(txn)
@@ -174,6 +181,7 @@ cdef class StateMachine(BatchWriter):
         recorder_free(&self.tables.recorder)
         buffer_free(&self.tables.touched)
         buffer_free(&self.touched)
+        buffer_free(&self.plain_writes)
         pthread_mutex_destroy(&self.results_lock)
 
     def follow(self, DurableCount log not None):
@@ -262,15 +270,36 @@ cdef class StateMachine(BatchWriter):
         """Queue giving up the history of all tables, because it is damaged. No result."""
         self.enqueue(ITEM_ABANDON, 0, TRIMS_OF, 0, 0, NULL, 0)
 
+    def allow_compression(self, bint is_allowed):
+        self.environment.context.forces_compression = is_allowed and limits.forces_compression
+
+    def switch_compression(self, uint64_t table_id, bint is_on, bytes dictionary not None):
+        self.enqueue(ITEM_CONVERT, SWITCH_ON if is_on else SWITCH_OFF, CONVERSIONS, table_id, 0,
+                     <const uint8_t *><char *>dictionary, <size_t>len(dictionary))
+
+    def convert(self, uint64_t table_id):
+        self.enqueue(ITEM_CONVERT, CONVERSION_STEP, CONVERSIONS, table_id, 0, NULL, 0)
+
+    def take_plain_writes(self):
+        cdef Buffer taken = self._take_buffer(&self.plain_writes)
+        cdef const PlainWrites *writes = <const PlainWrites *>taken.data
+        try:
+            return [(writes[i].table, writes[i].byte_count) for i in range(taken.size // sizeof(PlainWrites))]
+        finally:
+            buffer_free(&taken)
+
+    cdef Buffer _take_buffer(self, Buffer *shared) noexcept nogil:
+        pthread_mutex_lock(&self.results_lock)
+        cdef Buffer taken = shared[0]
+        memset(shared, 0, sizeof(Buffer))
+        pthread_mutex_unlock(&self.results_lock)
+        return taken
+
     def take_touched(self):
         """Return the names of the tables whose history may have changed since the last call."""
-        cdef Buffer taken
+        cdef Buffer taken = self._take_buffer(&self.touched)
         cdef size_t offset = 0
         cdef set names = set()
-        pthread_mutex_lock(&self.results_lock)
-        taken = self.touched
-        memset(&self.touched, 0, sizeof(Buffer))
-        pthread_mutex_unlock(&self.results_lock)
         try:
             while offset < taken.size:
                 names.add(taken.data[offset + 1:offset + 1 + taken.data[offset]])
@@ -286,16 +315,12 @@ cdef class StateMachine(BatchWriter):
 
     def take_group_results(self):
         """Return (group, its results) for each run of results of one group, with packed statuses."""
-        cdef Buffer taken
+        cdef Buffer taken = self._take_buffer(&self.results)
         cdef ResultHead head
         cdef size_t offset = 0
         cdef uint64_t group = 0
         cdef list found = []
         cdef list results = None
-        pthread_mutex_lock(&self.results_lock)
-        taken = self.results
-        memset(&self.results, 0, sizeof(Buffer))
-        pthread_mutex_unlock(&self.results_lock)
         try:
             while offset < taken.size:
                 memcpy(&head, taken.data + offset, sizeof(head))
@@ -323,6 +348,8 @@ cdef class StateMachine(BatchWriter):
         code = self._abandon_damaged_history(txn)
         if code == 0 and item.kind < ITEM_TRIM:
             code = self._write_item(txn, item)
+        elif code == 0 and item.kind == ITEM_CONVERT:
+            code = self._convert(txn, item)
         elif code == 0 and item.kind != ITEM_ABANDON:
             code = self._tend_history(txn, item)
         return ITEM_UNDONE if self._must_abandon() else code
@@ -533,7 +560,7 @@ cdef class StateMachine(BatchWriter):
     cdef bint is_heavy(self, const Item *item) noexcept nogil:
         cdef Command command
         cdef Slice message
-        if item.kind == ITEM_PIECE or item.kind == ITEM_TRIM:
+        if item.kind in (ITEM_PIECE, ITEM_TRIM, ITEM_CONVERT):
             return True
         if item.kind != ITEM_APPLY or item.entry_kind != 0 or item.size == 0:
             return False
@@ -576,6 +603,7 @@ cdef class StateMachine(BatchWriter):
         return code
 
     cdef int after_commit(self) noexcept nogil:
+        cdef const Buffer *plain_writes = &self.environment.context.plain_writes
         if self.comparison.data != NULL:
             self.comparisons.add(self.compared_group, self.compared_index, self.comparison)
             self.comparison.data = NULL
@@ -588,7 +616,10 @@ cdef class StateMachine(BatchWriter):
         pthread_mutex_lock(&self.results_lock)
         if self.touched.size < TOUCHED_BYTES_MAX:
             buffer_append(&self.touched, self.tables.touched.data, self.tables.touched.size)
+        if self.plain_writes.size < TOUCHED_BYTES_MAX:
+            buffer_append(&self.plain_writes, plain_writes.data, plain_writes.size)
         self.trim_count += self.batch_trim_count
+        self.conversion_count += self.batch_conversion_count
         if self.results.size > 0:
             buffer_append(&self.results, self.execution.results.data, self.execution.results.size)
         else:       # all earlier results were taken
@@ -624,6 +655,7 @@ cdef class StateMachine(BatchWriter):
         self.tables.recorder.era, self.tables.recorder.expires = NULL, False
         self.tables.touched.size = self.tables.touched_group = self.tables.gapless_group = 0
         self.has_abandoned, self.batch_trim_count = False, 0
+        self.environment.context.plain_writes.size = self.batch_conversion_count = 0
 
     cdef inline bint _must_abandon(self) noexcept nogil:
         return self.tables.recorder.met_damage and not self.has_abandoned
@@ -650,6 +682,18 @@ cdef class StateMachine(BatchWriter):
         slot.group.local.hold = item.index
         group_changed(&self.tables.groups, slot)
         return history_select(&self.tables, txn, &slot.group)
+
+    cdef int _convert(self, MDB_txn *txn, const Item *item) noexcept nogil:
+        """Switch a table's compression, or convert some of its records, unless that would delay writes."""
+        self.batch_conversion_count += 1
+        if self.stalled_code != 0 or item.index == self.unconvertible_table:
+            return 0
+        cdef int code = conversion_run(&self.tables, txn, self.environment.data, item.index, item.entry_kind,
+                                       Slice(item_data(item), <size_t>item.size))
+        if code in (CATALOGUE_DAMAGED, MDB_CORRUPTED, MDB_CURSOR_FULL, MDB_PAGE_NOTFOUND):
+            self.unconvertible_table = item.index
+            return ITEM_UNDONE
+        return code
 
     # Snapshot transfers.
 
@@ -796,7 +840,7 @@ cdef class StateMachine(BatchWriter):
                 if self._must_abandon():
                     return ITEM_UNDONE
             if code == 0 and pairs_left > 0 and bytes_left > 0:
-                code = garbage_remove(txn, self.environment.meta, table)
+                code = compression_drop(txn, table) or garbage_remove(txn, self.environment.meta, table)
                 pairs_left -= min(pairs_left, <size_t>DISCARD_TABLE_PAIRS)
         if code == MDB_CORRUPTED or code == MDB_PAGE_NOTFOUND:
             # These records are no longer used, so leave them in place.

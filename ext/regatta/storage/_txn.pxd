@@ -5,9 +5,10 @@ from regatta.base.wire._buffer cimport Buffer
 from regatta.base.wire._command cimport Command, Comparison
 from regatta.storage._deletions cimport Deletions
 from regatta.storage._lmdb_h cimport MDB_dbi, MDB_env, MDB_txn
-from regatta.storage._pairs cimport CommandStatus, Table
+from regatta.storage._pairs cimport CommandStatus
 from regatta.storage._recorder cimport Recorder
 from regatta.storage._scan cimport Work
+from regatta.storage._table_sizes cimport Table
 from regatta.storage._undo cimport Past
 
 # Run the transaction of a command inside *txn*. Appends one ResponseOp for each operation to
@@ -18,7 +19,7 @@ from regatta.storage._undo cimport Past
 cdef int transact(MDB_env *env, MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder,
                   const Command *command, uint64_t revision, bint nested, Buffer *result,
                   Deletions *deletions, CommandStatus *status) noexcept nogil
-# Evaluate one comparison, as of *past* unless that is NULL. Returns 0, PAIRS_DAMAGED, WORK_* or an
+# Evaluate one comparison, as of *past* unless that is NULL. Returns 0, RECORD_DAMAGED, WORK_* or an
 # LMDB code.
 cdef int comparison_holds(MDB_txn *txn, MDB_dbi dbi, const Table *table, const Past *past,
                           const Comparison *comparison, Work *work, bint *holds) noexcept nogil

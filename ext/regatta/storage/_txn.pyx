@@ -13,16 +13,15 @@ from regatta.base.wire._writer cimport message_begin, message_end, write_varint
 from regatta.storage._deletions cimport deletions_add, deletions_look
 from regatta.storage._env cimport cursor_close, cursor_open, txn_abort, txn_begin, txn_commit
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
-from regatta.storage._pairs cimport (
-    PAIRS_DAMAGED, pair_put_at, pairs_delete, pairs_read, status_from_code,
-)
-from regatta.storage._record cimport USER_KEY_MAX, Record, record_open
+from regatta.storage._pairs cimport pair_put_at, pairs_delete, pairs_read, status_from_code
+from regatta.storage._record cimport USER_KEY_MAX, Record, plain_size, record_verify
 from regatta.storage._recorder cimport RecorderMark, recorder_mark, recorder_undo
 from regatta.storage._scan cimport (
     KEY_ABSENT, Query, Scan, Work, compare_bytes, scan_begin, scan_end, scan_look_back, scan_next,
     work_count_pair, work_count_pairs,
 )
 from regatta.storage._undo cimport PAST_WALKING, UNDO_DAMAGED
+from regatta.storage._values cimport FIRST_VALUE, RECORD_DAMAGED, record_restore
 from regatta.storage._writer_thread cimport ITEM_UNDONE
 
 from regatta.base import limits
@@ -242,32 +241,34 @@ cdef int comparison_holds(MDB_txn *txn, MDB_dbi dbi, const Table *table, const P
         if code == KEY_ABSENT or code == PAST_WALKING:
             code = work_count_pair(work, 0)
         elif code == 0:
-            code = (work_count_pair(work, scan.value.mv_size if comparison.has_value else 0)
-                    or _pair_compares(&scan.key, &scan.value, comparison, holds))
+            code = (work_count_pair(work, plain_size(&scan.value) if comparison.has_value else 0)
+                    or _pair_compares(txn, &scan.key, &scan.value, comparison, holds))
             if not (holds[0] and ranged and is_exact):
                 break
     scan_end(&scan)
     cursor_close(cursor)
-    return 0 if code == MDB_NOTFOUND else PAIRS_DAMAGED if code == UNDO_DAMAGED else code
+    return 0 if code == MDB_NOTFOUND else RECORD_DAMAGED if code == UNDO_DAMAGED else code
 
 
-cdef int _pair_compares(const MDB_val *key, const MDB_val *value, const Comparison *comparison,
+cdef int _pair_compares(MDB_txn *txn, const MDB_val *key, const MDB_val *value, const Comparison *comparison,
                         bint *holds) noexcept nogil:
     cdef Record record
+    cdef int code = 0
     if comparison.target == TARGET_VALUE and not comparison.has_value:
         holds[0] = True
         return 0
-    if record_open(key, value, &record) < 0:
-        return PAIRS_DAMAGED
+    if record_verify(key, value, &record) < 0:
+        return RECORD_DAMAGED
     if comparison.target == TARGET_CREATE_REVISION:
         holds[0] = _revision_holds(record.create_revision, comparison)
     elif comparison.target == TARGET_MOD_REVISION:
         holds[0] = _revision_holds(record.mod_revision, comparison)
     else:
-        holds[0] = _order_holds(compare_bytes(record.value.data, record.value.size,
-                                              comparison.value.data, comparison.value.size),
-                                comparison)
-    return 0
+        code = record_restore(txn, key, &record, FIRST_VALUE)
+        holds[0] = code == 0 and _order_holds(
+            compare_bytes(record.value.data, record.value.size, comparison.value.data, comparison.value.size),
+            comparison)
+    return code
 
 
 cdef bint _revision_holds(uint64_t revision, const Comparison *comparison) noexcept nogil:

@@ -5,7 +5,7 @@ from regatta.storage._env cimport cursor_close, cursor_get, cursor_open
 from regatta.storage._lmdb_h cimport MDB_LAST, MDB_NOTFOUND, MDB_PREV, MDB_SET_RANGE, MDB_cursor
 from regatta.storage._recent_changes cimport recent_after, recent_hash
 from regatta.storage._record cimport (
-    CHECKSUM_SIZE, Record, checksum_matches, is_lease_record, record_open, record_parse, stored_checksum,
+    CHECKSUM_SIZE, Record, checksum_matches, is_lease_record, record_parse, record_verify, stored_checksum,
 )
 from regatta.storage._scouting cimport get_scattered
 
@@ -145,7 +145,7 @@ cdef int past_begin(Past *past, const MDB_val *key, MDB_val *value,
             if record.deadline_ms == 0:
                 return 0
             unchanged = 0
-        elif record_open(key, value, &record) < 0:
+        elif record_verify(key, value, &record) < 0:
             return UNDO_DAMAGED
         elif record.create_revision <= past.revision:
             past.next = record.mod_revision
@@ -180,7 +180,7 @@ cdef int past_step(Past *past, const MDB_val *key, MDB_val *value) noexcept nogi
     cdef int code = undo_load(past.txn, past.history, past.table, revision, user_key(key), &undo)
     if code != 0:
         return UNDO_DAMAGED if code == MDB_NOTFOUND else code
-    if undo.old.mv_size and record_open(key, &undo.old, &record) < 0:
+    if undo.old.mv_size and record_verify(key, &undo.old, &record) < 0:
         return UNDO_DAMAGED     # it was damaged before it was replaced
     if undo.old.mv_size == 0 or record.create_revision > past.revision:
         past.next = undo.link

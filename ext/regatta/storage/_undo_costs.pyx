@@ -1,4 +1,4 @@
-"""Predicts how much history a change adds. See the .pyi stub for documentation."""
+"""Predicts how much history a change adds on a node without compression. See the .pyi stub for documentation."""
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint64_t
 from libc.string cimport memset
@@ -9,7 +9,7 @@ from regatta.storage._env cimport cursor_close, cursor_get, cursor_open
 from regatta.storage._eras cimport ENDED_ERA_COST
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_KEY, MDB_SET_RANGE, MDB_cursor, MDB_val
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
-from regatta.storage._record cimport STORED_KEY_MAX, TABLE_ID_SIZE, USER_KEY_MAX, stored_key
+from regatta.storage._record cimport STORED_KEY_MAX, TABLE_ID_SIZE, USER_KEY_MAX, plain_size, stored_key
 from regatta.storage._scan cimport Query, key_in_range
 from regatta.storage._undo cimport TOMBSTONE_SIZE, UNDO_KEY_HEAD, record_cost
 
@@ -40,7 +40,7 @@ def batch_cost(ReadSnapshot snapshot not None, uint64_t table_id, bytes batch no
             if pair_decode(message, &pair) == 0 and 1 <= pair.key.size <= USER_KEY_MAX:
                 stored_key(room, table_id, pair.key, &key)
                 code = cursor_get(cursor, &key, &value, MDB_SET_KEY)
-                total += _cost(TABLE_ID_SIZE + pair.key.size, value.mv_size if code == 0 else 0, author_size)
+                total += _cost(TABLE_ID_SIZE + pair.key.size, plain_size(&value) if code == 0 else 0, author_size)
         cursor_close(cursor)
     check(0 if code == MDB_NOTFOUND else code)
     return total
@@ -65,7 +65,7 @@ def range_cost(ReadSnapshot snapshot not None, uint64_t table_id, bytes first no
     with nogil:
         code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
         while code == 0 and keys_max and key_in_range(&key, table_id, &query):
-            total += _cost(key.mv_size, value.mv_size, author_size)
+            total += _cost(key.mv_size, plain_size(&value), author_size)
             keys_max -= 1
             code = cursor_get(cursor, &key, &value, MDB_NEXT)
         cursor_close(cursor)

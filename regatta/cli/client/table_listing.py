@@ -1,4 +1,4 @@
-"""Lists tables with their history, and the deleted tables that can be undeleted."""
+"""Lists tables with their sizes and history, and the deleted tables that can be undeleted."""
 
 import re
 from typing import TYPE_CHECKING
@@ -12,7 +12,7 @@ from regatta.cli.output.status import size
 from regatta.cli.output.text import duration_text, is_terminal, print_notice, time_text, write
 
 if TYPE_CHECKING:
-    from regatta_client import Client, TableHistory
+    from regatta_client import Client, TableHistory, TableSize
 
 ESCAPED = re.compile(rb"\\x([89a-f][0-9a-f])")
 JSON = ("json", "jsonl")
@@ -28,16 +28,18 @@ def show(client: "Client", form: str | None) -> None:
         write(stored_name(client, table.name) + b"\n" for table in tables)
         return
     histories = [] if form == "text" else histories_of(client)
+    sizes = {} if form == "text" else client.tables.sizes()
     existing = {one.name: one for one in histories if not one.deleted_time_ms}
     rows: list[Row] = [table._asdict() for table in tables]
     for row, table in zip(rows, tables, strict=True):
-        history = existing.get(table.name)
+        history, measured = existing.get(table.name), sizes.get(table.name)
         if form in JSON:
             name = field("name", stored_name(client, table.name))
             row |= ({} if "name" in name else name) | (json_fields(history) if history else {})
-        elif existing:
-            row |= cells(history)
-    print_facts(rows, form or ("table" if existing else None))
+            row |= measured._asdict() if measured else {}
+        else:
+            row |= (size_cells(measured) if sizes else {}) | (cells(history) if existing else {})
+    print_facts(rows, form or ("table" if existing or sizes else None))
     deleted = [printable(one.name) for one in histories if one.deleted_time_ms]
     if deleted and form is None:
         names = ", ".join(deleted[:named_max]) + (", …" if deleted[named_max:] else "")
@@ -89,6 +91,14 @@ def json_fields(history: "TableHistory") -> Row:
         "revision": history.revision,
         "history_bytes": history.used_bytes,
     }
+
+
+def size_cells(measured: "TableSize | None") -> Row:
+    """Return the columns that describe a table's size; they are empty if it is not known."""
+    texts = "", "", ""
+    if measured is not None:
+        texts = f"{measured.key_count:,}", size(measured.logical_bytes), size(measured.stored_bytes)
+    return dict(zip(("keys", "size", "stored"), texts, strict=True))
 
 
 def cells(history: "TableHistory | None") -> Row:

@@ -455,6 +455,9 @@ def table_metrics(engine: Engine) -> list[Metric]:
     applied = GaugeMetricFamily("regatta_applied_index", "Last applied log index.", labels=of_table)
     keys = GaugeMetricFamily("regatta_table_keys", "Keys in the table.", labels=of_table)
     size = GaugeMetricFamily("regatta_table_bytes", "Size of all keys and values.", labels=of_table)
+    stored = GaugeMetricFamily(
+        "regatta_table_stored_bytes", "Size of all keys and compressed values.", labels=of_table
+    )
     quotas = QuotaGauges(of_table)
     counters = GroupCounters(engine, of_group)
     with engine.snapshot() as snapshot:
@@ -471,5 +474,7 @@ def table_metrics(engine: Engine) -> list[Metric]:
         applied.add_metric(table, group.applied_index)
         keys.add_metric(table, group.key_count)
         size.add_metric(table, group.byte_count)
+        stored.add_metric(table, group.stored_bytes)
         quotas.add(group, table)
-    return [count, has_leader, term, applied, keys, size, *quotas.families, *counters.families]
+    sizes = keys, size, stored, *quotas.families
+    return [count, has_leader, term, applied, *sizes, *counters.families]

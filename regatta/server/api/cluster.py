@@ -95,7 +95,7 @@ def visible_tables(tables: list[TableFigures], context: Context) -> list[TableFi
     return [
         one
         if context.may_measure(one.name)
-        else one._replace(log_bytes=0, data_bytes=0, key_count=0)
+        else one._replace(log_bytes=0, data_bytes=0, key_count=0, logical_bytes=0, stored_bytes=0)
         for one in tables
         if context.may_see(one.name)
     ]

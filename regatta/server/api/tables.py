@@ -43,6 +43,7 @@ from regatta.pb.regatta_pb2 import (
     SetRetentionResponse,
     TableInfo,
     TableQuota,
+    TableSize,
     UndeleteTableRequest,
     UndeleteTableResponse,
 )
@@ -321,9 +322,19 @@ class TablesService:
         ]
         hidden = self._engine.tables.hidden if request.with_hidden else {}
         seen = [(name, replica.id) for name, replica in hidden.items() if context.may_see(name)]
+        measured = {id for name, id in tables if request.with_sizes and context.may_measure(name)}
         return await asyncio.to_thread(
-            lambda: ListTablesResponse(tables=infos_of(tables), hidden=infos_of(seen))
+            lambda: ListTablesResponse(
+                tables=infos_of(tables, self._sizes_of(measured)), hidden=infos_of(seen, {})
+            )
         )
+
+    def _sizes_of(self, groups: set[int]) -> dict[int, TableSize]:
+        """Return the sizes of tables, by group. Runs in a thread."""
+        if not groups:
+            return {}
+        with self._engine.snapshot() as snapshot:
+            return {one.group: size_of(one) for one in snapshot.groups() if one.group in groups}
 
 
 def name_in(request: TableRequest) -> bytes:
@@ -344,13 +355,20 @@ def quota_of(table: TableState) -> TableQuota:
     )
 
 
-def infos_of(tables: list[tuple[bytes, int]]) -> list[TableInfo]:
+def size_of(table: TableState) -> TableSize:
+    """Return the size of a table on this node."""
+    return TableSize(
+        keys=table.key_count, logical_bytes=table.logical_bytes, stored_bytes=table.stored_bytes
+    )
+
+
+def infos_of(tables: list[tuple[bytes, int]], sizes: dict[int, TableSize]) -> list[TableInfo]:
     """Return the sorted messages for *tables*, given as name and group.
 
     Runs in a thread, since it is slow with many tables. Names are text in the response: bytes that
     are not UTF-8 are shown as ``\\\\xff``.
     """
     return [
-        TableInfo(name=name.decode(errors="backslashreplace"), id=str(group))
+        TableInfo(name=name.decode(errors="backslashreplace"), id=str(group), size=sizes.get(group))
         for name, group in sorted(tables)
     ]

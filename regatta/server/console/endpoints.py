@@ -279,6 +279,8 @@ class Endpoints:
             "name": encoded(table.name),
             "key_count": table.key_count,
             "data_bytes": table.data_bytes,
+            "logical_bytes": table.logical_bytes,
+            "stored_bytes": table.stored_bytes,
             "log_bytes": table.log_bytes,
             "leader": table.leader,
             "term": table.term,

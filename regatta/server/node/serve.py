@@ -322,6 +322,7 @@ async def open_engine(
             replace(cluster, joins=True) if joins else cluster,
             stop.retire,
             HistoryBounds(settings.history.retention_s, settings.history.max_bytes),
+            compresses=settings.storage.compression,
         )
 
 

@@ -40,6 +40,7 @@ from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.regatta_pb2 import WatchRequest
 from regatta.storage import BatchReader, PageLoader, Position, ReadSnapshot
 from regatta.storage._scrub import ScrubFinding
+from regatta.storage.compressor import Compressor
 from regatta.storage.opening import Stores
 from regatta.storage.scrubber import Scrubber
 from regatta.tables.engine.leftovers import sweep_leftovers
@@ -90,6 +91,8 @@ class Engine:
         cluster: ClusterConfig | None = None,
         on_removed: Callable[[str], None] | None = None,
         history_bounds: HistoryBounds | None = None,
+        *,
+        compresses: bool = True,
     ) -> None:
         """Open the tables and apply their logs, blocking until done.
 
@@ -106,6 +109,7 @@ class Engine:
             *(stores.data, self._driver.storage.machine, self._driver.admission.room.data),
             *(self._driver.clock.stamp_ms, history_bounds or HistoryBounds()),
         )
+        self._driver.storage.machine.allow_compression(compresses)
         self._driver.storage.start()
         self.leaders = self._driver.leaders  # the leader of each group, as known to this node
         self.tables = Tables(stores, self._driver, table_limit or TableLimit(), self.encode)
@@ -117,6 +121,11 @@ class Engine:
         self._sweeping: asyncio.Task[None] | None = None
         self.status = EngineStatus(stores, self._driver, self.tables, self.peers)
         self.snapshots = Snapshots(stores.data)
+        self.compressor = Compressor(
+            *(stores.data, self._driver.storage.machine),
+            lambda: self.snapshots.figures.kept_bytes,
+            is_enabled=compresses,
+        )
         self.loader = PageLoader(stores.data)
         self._hash = SharedHash(self.snapshots)
         self.watches = Watches(stores.data, self.leaders, self._driver.wait_until_latest)
@@ -143,11 +152,13 @@ class Engine:
         self.tables.on_undo_points = self.history.load_points
         self.history.start(loop, list(self.tables.groups()), self.tables.refresh)
         self._sweeping = loop.create_task(sweep_leftovers(self.tables, self.snapshot))
+        self.compressor.start(loop)
         self.scrubber.start()
 
     def _on_applied(self) -> None:
         self.expirer.look_soon()
         self.history.look_soon()
+        self.compressor.look_soon()
 
     async def hand_over(self) -> None:
         """Transfer the leadership of all groups to other nodes, before this one stops."""
@@ -159,6 +170,7 @@ class Engine:
             self._sweeping.cancel()
         await self.expirer.close()
         await self.history.close()
+        await self.compressor.close()
         await self.peers.close()
         await asyncio.to_thread(self.scrubber.close)
         await self.snapshots.close()

@@ -23,6 +23,8 @@ class TableFigures(NamedTuple):
     log_bytes: int  # an estimate
     data_bytes: int
     key_count: int
+    logical_bytes: int
+    stored_bytes: int
     leader: int  # 0 if none is known
     term: int
     committed: int
@@ -155,13 +157,16 @@ class EngineStatus:
         used_bytes = (log_state.page_count - log_state.free_page_count) * log_state.page_bytes
         entry_bytes = used_bytes / max(log_state.entry_count, 1)
         with ReadSnapshot(self._stores.data) as snapshot:
-            sizes = {one.group: (one.byte_count, one.key_count) for one in snapshot.groups()}
+            sizes = {
+                one.group: (one.byte_count, one.key_count, one.logical_bytes, one.stored_bytes)
+                for one in snapshot.groups()
+            }
         damaged, differences = self._tables.damaged.copy(), self._peers.comparer.differences
         return [
             TableFigures(
                 name,
                 int((one.core.last_index - one.log.compacted_index) * entry_bytes),
-                *sizes.get(one.id, (0, 0)),
+                *sizes.get(one.id, (0, 0, 0, 0)),
                 *(one.core.leader, one.core.term, one.core.committed, one.applied),
                 one.failure
                 or ("a part of its data is damaged" if name in damaged else "")

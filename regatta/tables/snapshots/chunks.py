@@ -26,7 +26,7 @@ from regatta.tables.history.continuation import IndexPosition, open_log
 from regatta.tables.history.log_reader import LogReader
 
 PAIR_FIELD = 1  # the field number of each KeyValue in a chunk
-IS_LAST = 1
+IS_LAST, IS_ESTIMATED = 1, 2
 # Index of the previous chunk; index, term, closed index; key count and bytes of the table;
 # incarnation; flags; size of the entries. The entries follow, then the key-value pairs.
 HEAD = struct.Struct("<6Q16s2I")
@@ -182,6 +182,7 @@ def is_catalogue(content: bytes) -> bool:
 
 def encode_head(previous: int, table: TableState, flags: int, entries: bytes) -> bytes:
     """Return the header of a chunk that brings the receiver from index *previous* to *table*."""
+    flags |= IS_ESTIMATED * table.has_estimated_bytes
     return HEAD.pack(
         *(previous, table.applied_index, table.applied_term, table.closed_index),
         *(table.key_count, table.byte_count, table.incarnation, flags, len(entries)),

@@ -98,6 +98,7 @@ def test_flag_types_and_defaults_are_stable() -> None:
         "etcd.local-reads": ("bool", "false"),
         "etcd.progress-interval": ("duration", "5s"),
         "memory.max-bytes": ("uint", "0"),
+        "storage.compression": ("bool", "true"),
         "scrub.max-bytes-per-second": ("uint", "16777216"),
         "kafka.brokers": ("strings", "localhost:9092"),
         "kafka.timeout": ("duration", "10s"),

@@ -42,6 +42,7 @@ from regatta.storage import (
     checkpoint,
     journal,
 )
+from regatta.storage._compression_reads import compression_of
 from regatta.storage.opening import format_version
 from regatta.storage.table_meta import Upstream
 from regatta.tables.backups import snappy_frames
@@ -62,6 +63,7 @@ from tests.unit.storage.storage import GROUP, dump, running, settle
 
 PATH = Path(__file__).parent / "formats" / f"{format_version}.txt"
 NOW_MS, ID = 1_700_000_000_000, bytes(range(16))
+LONG_VALUE = 20 * b"dictionary"
 FLOOR = 9  # the revisions of the last two tables start above this
 HIDDEN = Command(meta={"is_hidden": True}).SerializeToString()
 Log = dict[str, Command | bytes]  # commands by their descriptions
@@ -443,7 +445,22 @@ def data_lines(path: Path) -> list[str]:
         apply(machine, META_GROUP, role_log(len(catalogue_log()) + 1), lines)
         machine.add_piece(GROUP, encode_head(0, table, 0, b""))
         settle(machine)
+        compress(machine, lines)
     return lines + record_lines("data", path, ("data", "meta", "history"))
+
+
+def compress(machine: StateMachine, lines: list[str]) -> None:
+    """Begin to compress a table, a staged table and a snapshot transfer; write a value."""
+    with ReadSnapshot(machine.environment) as snapshot:
+        table, staged = snapshot.find(b"undeleted"), snapshot.restoring(GROUP + 1)
+        transferred = max(one.table_id for one in snapshot.groups()) + 1
+        while compression_of(snapshot, transferred) is None:
+            transferred += 1
+    for table_id in table.table_id, staged.table_id, transferred:
+        machine.switch_compression(table_id, True, b"a dictionary")
+    long_value = Command(kv=KeyValue(key=b"long", value=LONG_VALUE))
+    settle(machine)
+    apply(machine, table.group, {"put a long value": long_value}, lines)
 
 
 def log_lines(path: Path) -> list[str]:

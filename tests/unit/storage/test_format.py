@@ -50,7 +50,7 @@ def test_golden_file_has_every_command_type() -> None:
 def test_golden_file_has_every_kind_of_record() -> None:
     # The x records only exist until their table's keys are deleted.
     letters = {bytes.fromhex(line.split()[2][:2]) for line in lines("record data/meta")}
-    assert letters == {letter.encode() for letter in "bcdeghilmnoprtuv"}
+    assert letters == {letter.encode() for letter in "bcdeghilmnoprtuvyz"}
     assert lines(f"record data/meta {b'm'.hex()}00"), "the progress of a staged rollback"
     assert lines("record data/history 00"), "tombstones"
     flags = {bytes.fromhex(line.split()[3])[4] for line in lines("record data/history 80")}

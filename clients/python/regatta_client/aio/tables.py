@@ -7,7 +7,7 @@ import math
 
 from regatta_client import features, pb
 from regatta_client.aio.nodes import AsyncNodes
-from regatta_client.cluster import Quota, Refilled, TableInfo, to_quota
+from regatta_client.cluster import Quota, Refilled, TableInfo, TableSize, to_quota
 
 
 class AsyncTables:
@@ -80,6 +80,21 @@ class AsyncTables:
             timeout_s=timeout_s,
         )
         return Refilled(answer.previous_key_count, answer.key_count, answer.skipped_count)
+
+    async def sizes(self) -> dict[str, TableSize]:
+        """Return the sizes of the tables that the caller may read completely, by name.
+
+        The result is empty if the node is older than version 0.9.
+        """
+        request = pb.ListTablesRequest(with_sizes=True)
+        answer = await self._nodes.call(
+            "/regatta.v1.Tables/List", request, pb.ListTablesResponse, is_read=True
+        )
+        return {
+            one.name: TableSize(one.size.keys, one.size.logical_bytes, one.size.stored_bytes)
+            for one in answer.tables
+            if one.HasField("size")
+        }
 
     async def list(self, *, hidden: bool = False) -> list[TableInfo]:
         """Return all tables that the caller may see, sorted by name.

@@ -48,6 +48,7 @@ cdef int details_of_put(Details *details, const Pair *pair, uint64_t revision, b
                         PutNote *note) noexcept nogil
 # Return the oldest revision that the table's history has; 0 if it cannot be read.
 cdef uint64_t oldest_revision(Details *details) noexcept nogil
+# The value is valid until the thread opens another record.
 cdef int previous_load(Details *details, Slice key, uint64_t revision, Previous *previous) noexcept nogil
 # Begin at *key*, in a range that *revision* has deleted. Always call deleted_keys_end afterwards.
 cdef int deleted_keys_begin(DeletedKeys *keys, Details *details, uint64_t revision, Slice key,

@@ -3,14 +3,12 @@ from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, get
 from regatta.storage._eras cimport EndedEra, ended_from
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE
 from regatta.storage._put_notes cimport put_notes_begin, put_notes_end, put_notes_next
-from regatta.storage._record cimport (
-    TABLE_ID_SIZE, is_lease_key, number_read, record_open, record_parse, stored_key,
-)
+from regatta.storage._record cimport TABLE_ID_SIZE, is_lease_key, number_read, record_parse, stored_key
 from regatta.storage._scan cimport compare_bytes
 from regatta.storage._undo cimport (
-    UNDO_DAMAGED, UNDO_DELETED, UNDO_KEY_MAX, Undo, undo_key, undo_key_parse, undo_load, undo_open,
-    user_key,
+    UNDO_DELETED, UNDO_KEY_MAX, Undo, undo_key, undo_key_parse, undo_load, undo_open, user_key,
 )
+from regatta.storage._values cimport record_open
 
 
 cdef int details_begin(Details *details, Environment environment, MDB_txn *txn, uint64_t group,
@@ -100,7 +98,7 @@ cdef int previous_load(Details *details, Slice key, uint64_t revision, Previous 
     if code != 0 or undo.old.mv_size == 0:
         return 0 if code == MDB_NOTFOUND else code
     previous.exists = True
-    return UNDO_DAMAGED if record_open(&previous.key, &undo.old, &previous.record) < 0 else 0
+    return record_open(details.txn, &previous.key, &undo.old, &previous.record)
 
 
 cdef int deleted_keys_begin(DeletedKeys *keys, Details *details, uint64_t revision, Slice key,

@@ -29,11 +29,12 @@ from regatta.storage._lookup cimport (
     LOOKUP_STEPS, Lookup, lookup_advance, lookup_begin, lookup_finish,
 )
 from regatta.storage._names cimport Named, is_in_era
-from regatta.storage._record cimport STORED_KEY_MAX, TABLE_ID_SIZE, Record, record_open, stored_key
+from regatta.storage._record cimport STORED_KEY_MAX, TABLE_ID_SIZE, Record, plain_size, record_verify, stored_key
 from regatta.storage._scan cimport (
     SCAN_END, Query, Scan, Work, passes, scan_begin, scan_end, scan_look_back, scan_step,
 )
 from regatta.storage._undo cimport Past, past_find
+from regatta.storage._values cimport FIRST_VALUE, record_restore
 from regatta.tables.kv._header cimport HEADER_SIZE_MAX, header_write
 from regatta.tables.kv._permissions cimport READ, Access
 from regatta.tables.kv._read_cost cimport read_cost
@@ -362,11 +363,9 @@ cdef class ReadHandler(NativeHandler):
             code = get(self.view.txn, self.view.environment.data, &key, &value)
             if read_has_missed(self.view):
                 continue        # to find the missing pages of all keys at once
-            if code != MDB_NOTFOUND and (code != 0 or not self.charge(value.mv_size, reply)
-                                         or record_open(&key, &value, &record) < 0):
+            if code != MDB_NOTFOUND and (code != 0 or not self.charge(plain_size(&value), reply)
+                                         or not self.open_record(&query, &key, &value, &record)):
                 return -1
-            if code == 0 and query.keys_only:
-                record.tail.size = record.revisions_size
             size = 0 if code != 0 else found_size(&query, &record)
             if reply_reserve(reply, reply.size + FIXED_SIZE + size) < 0:
                 return -1
@@ -377,6 +376,16 @@ cdef class ReadHandler(NativeHandler):
             reply.size = at - reply.data
         reply.size = far_number_write(reply.data + reply.size, REVISION, table.revision) - reply.data
         return 0
+
+    cdef inline bint open_record(self, const Query *query, const MDB_val *key, const MDB_val *value,
+                                 Record *record) noexcept nogil:
+        """Load as much of a record's tail as a response needs. Returns False if that fails."""
+        if record_verify(key, value, record) < 0:
+            return False
+        if query.keys_only or query.count_only:
+            record.tail.size = record.revisions_size
+            return True
+        return record_restore(self.view.txn, key, record, FIRST_VALUE) == 0
 
     cdef bint charge(self, size_t size, const Reply *reply) noexcept nogil:
         """Charge a record to the batch's budget. Returns False if it would exceed a limit."""
@@ -539,12 +548,10 @@ cdef class ReadHandler(NativeHandler):
             return FALLBACK
         cdef bint found = value.mv_data != NULL
         record.tail.data, record.tail.size = NULL, 0
-        if found and record_open(key, &value, &record) < 0:
+        if found and not self.open_record(query, key, &value, &record):
             return FALLBACK     # the router also detects the damage, and logs it
         if found and not passes(query, &record):
             found, record.tail.size = False, 0
-        if query.keys_only and found:
-            record.tail.size = record.revisions_size
         self.reserve(reply, iterates,
                      HEADER_SIZE_MAX + FIXED_SIZE + query.key.size + record.tail.size)
         at = reply.data + self.write_header(reply.data, table.id)

@@ -158,7 +158,8 @@ function listTables(found) {
   const rows = found.tables.map((one) => [
     [h("a", { href: address(fromBase64(one.name)) }, name(fromBase64(one.name))), tableMarks(one.following)],
     one.has_sizes ? count(one.key_count) : "",
-    one.has_sizes ? size(one.data_bytes) : "",
+    one.has_sizes ? size(one.logical_bytes) : "",
+    one.has_sizes ? size(one.stored_bytes) : "",
   ]);
   return table(
     "Largest tables",
@@ -166,6 +167,7 @@ function listTables(found) {
       ["Table", "code"],
       ["Keys", "number"],
       ["Size", "number"],
+      ["Stored", "number"],
     ],
     rows,
   );

@@ -46,6 +46,8 @@ def test_every_kind_of_table_state_has_a_fate():
         "key_count",
         "byte_count",
         "logical_bytes",
+        "stored_bytes",
+        "has_dictionary",
         "is_size_estimated",
         "last_write",
         "inherited_write",
