@@ -1,8 +1,9 @@
 """Builds the load clients' requests and checks the responses.
 
 Key *n* of a family is "<family><n in 12 digits>", and its value repeats the key's last eight
-digits. A response can therefore be checked by itself, and a Put never changes a value. etcd's
-messages are the same, except that they have no table and some field numbers differ.
+digits, unless the family lists its values. A response can therefore be checked by itself, and a
+Put never changes a value. etcd's messages are the same, except that they have no table and some
+field numbers differ.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
@@ -25,7 +26,9 @@ cdef struct Spec:
     uint8_t[TABLE_BYTES_MAX] table
     size_t table_size
     uint8_t[FAMILY_BYTES] family
-    size_t value_size
+    size_t value_size           # with *values*: the largest
+    const Slice *values         # key n has value n % value_count; NULL for repeated digits
+    size_t value_count
     uint64_t ttl_ms             # of written keys; 0: no TTL
     uint64_t revision           # to read at; 0: the newest
     uint64_t written_after      # with a revision: keys that are read must be newer than this one
@@ -33,6 +36,22 @@ cdef struct Spec:
     bint linearizable
     bint snappy
     bint etcd
+
+
+cdef inline object spec_list_values(Spec *spec, tuple values):
+    """Give a family listed values, if there are any. Returns an object that must outlive *spec*."""
+    cdef bytearray room = bytearray(len(values) * sizeof(Slice))
+    cdef Slice *slices = <Slice *><char *>room
+    cdef Py_ssize_t i
+    for i in range(len(values)):
+        slices[i] = Slice(<const uint8_t *><char *>values[i], len(values[i]))
+    if values:
+        spec.values, spec.value_count, spec.value_size = slices, len(values), max(map(len, values))
+    return room, values
+
+
+cdef inline size_t value_size_of(const Spec *spec, uint64_t number) noexcept nogil:
+    return spec.value_size if spec.values == NULL else spec.values[number % spec.value_count].size
 
 
 cdef inline uint32_t read_u32(const uint8_t *at) noexcept nogil:
@@ -122,8 +141,11 @@ cdef inline size_t write_put(uint8_t *to, const Spec *spec, uint32_t number) noe
     cdef uint8_t *at = begin_request(to, spec, number)
     cdef const uint8_t *pattern = at - PATTERN_BYTES
     cdef size_t done = 0, part
-    at = begin_second(at, spec, spec.value_size)
-    while done < spec.value_size:
+    at = begin_second(at, spec, value_size_of(spec, number))
+    if spec.values != NULL:
+        done = value_size_of(spec, number)
+        memcpy(at, spec.values[number % spec.value_count].data, done)
+    while spec.values == NULL and done < spec.value_size:
         part = min(spec.value_size - done, <size_t>PATTERN_BYTES)
         memcpy(at + done, pattern, part)
         done += part
@@ -136,6 +158,11 @@ cdef inline bint is_value(const Slice *value, const Spec *spec, const uint8_t *p
         return False
     return value.size <= PATTERN_BYTES or not memcmp(
         value.data, value.data + PATTERN_BYTES, value.size - PATTERN_BYTES)
+
+
+cdef inline bint is_listed_value(const Slice *value, const Spec *spec, uint64_t number) noexcept nogil:
+    cdef const Slice *listed = &spec.values[number % spec.value_count]
+    return value.size == listed.size and not memcmp(value.data, listed.data, listed.size)
 
 
 cdef inline const char *check_pair(Slice pair, const Spec *spec, uint64_t number) noexcept nogil:
@@ -151,7 +178,8 @@ cdef inline const char *check_pair(Slice pair, const Spec *spec, uint64_t number
                 return b"wrong key"
             key_seen = True
         elif field.kind == KIND_BYTES and field.number == (5 if spec.etcd else 4):
-            if not is_value(&field.bytes, spec, expected + KEY_BYTES - PATTERN_BYTES):
+            if not (is_value(&field.bytes, spec, expected + KEY_BYTES - PATTERN_BYTES) if spec.values == NULL
+                    else is_listed_value(&field.bytes, spec, number)):
                 return b"wrong value"
             value_seen = True
         elif field.kind == KIND_VARINT and field.number == 3:

@@ -14,7 +14,7 @@ from _loop cimport (
 )
 from _messages cimport (
     FAMILY_BYTES, KEY_BYTES, PREFIX_BYTES, REQUEST_BYTES_MAX, Spec, begin_request, check_pair,
-    field_begin, key_write, message_size, write_prefix, write_put,
+    field_begin, key_write, message_size, spec_list_values, value_size_of, write_prefix, write_put,
 )
 from regatta.base.http2._nghttp2_h cimport *
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffer_reserve
@@ -155,6 +155,7 @@ cdef class Updates:
     """
 
     cdef Spec spec
+    cdef object values                  # keeps spec.values alive
     cdef uint64_t end_ns
     cdef object idle                    # numbers of the keys that are not being updated
     cdef readonly list revisions        # of each key
@@ -164,6 +165,7 @@ cdef class Updates:
     def __init__(self, family, list revisions not None, order):
         """Update the new keys of *family* in this *order*, cyclically."""
         self.spec, self.idle, self.acknowledged = spec_of(family), deque(order), []
+        self.values = spec_list_values(&self.spec, family.values)
         self.revisions, self.versions = revisions, [1] * len(revisions)
 
     def run(self, Client client not None, int streams, double seconds):
@@ -210,7 +212,8 @@ cdef size_t write_update(uint8_t *to, const Spec *spec, uint32_t number, uint64_
                          uint32_t version) noexcept:
     """Write a TxnRequest that replaces this revision and version of a key; return its size."""
     cdef size_t key_size = 2 + KEY_BYTES
-    cdef size_t put_size = key_size + 1 + varint_size(spec.value_size) + spec.value_size
+    cdef size_t value_size = value_size_of(spec, number + version)
+    cdef size_t put_size = key_size + 1 + varint_size(value_size) + value_size
     cdef uint8_t *at = field_begin(to, 0x0A, 2 + key_size + 1 + varint_size(revision))  # compare
     at[0], at[1] = 0x10, 2                                          # target: MOD
     at = field_begin(at + 2, 0x1A, KEY_BYTES)

@@ -1,6 +1,8 @@
 """Measures requests for single keys: Range, Put, and the update that Kubernetes sends."""
 
+import random
 from functools import partial
+from itertools import islice
 from typing import Any
 
 from bench.etcd.options import Options
@@ -11,6 +13,8 @@ from bench.load.drive import ANSWER_TIMEOUT_S
 from bench.load.pairs import Family
 from regatta.etcd.pb import rpc_pb2 as pb
 from testing.program import ProgramError
+
+DISTINCT_VALUES = 10_007  # far more than a dictionary holds
 
 
 def send(client: Any, seconds: float) -> int:
@@ -89,8 +93,25 @@ def check_updates(store: Store, family: Family, updates: Any) -> None:
 
 
 def update(given: Options) -> None:
-    """Compare synced updates of Kubernetes' objects."""
-    family = Family(b"key-", given.keys, given.object_bytes)
+    """Compare synced updates of Kubernetes' objects, with values that shrink more or less."""
+    size, chance = given.object_bytes, random.Random(1)
+    kinds = {
+        "repeated digits": (),
+        "half random": tuple(half_random(chance, size) for _ in range(DISTINCT_VALUES)),
+        "random": tuple(chance.randbytes(size) for _ in range(DISTINCT_VALUES)),
+    }
+    for kind, values in kinds.items():
+        measure_updates(given, kind, Family(b"key-", given.keys, size, values))
+
+
+def half_random(chance: random.Random, size: int) -> bytes:
+    """Return a value that shrinks to about half: fixed field names alternate with random bytes."""
+    fields = (b"\n\x0efield-%04d\x12\x10\x1a\x0e%b" % (n, chance.randbytes(16)) for n in range(size))
+    return b"".join(islice(fields, size // 32 + 1))[:size]
+
+
+def measure_updates(given: Options, kind: str, family: Family) -> None:
+    """Compare the updates of one family."""
     with started(given) as stores:
         connections, streams = given.shape
         states, loads = [], []
@@ -105,6 +126,6 @@ def update(given: Options) -> None:
         measured = measure(stores, loads, given.rounds)
         for store, updates in zip(stores, states, strict=True):
             check_updates(store, family, updates)
-    title = f"update of {given.object_bytes:,} bytes"
+    title = f"update of {given.object_bytes:,} bytes, {kind}"
     report(title, "requests/s", measured, rate, at_least(4))
     report(title, "CPU µs", measured, cpu_us)

@@ -137,10 +137,10 @@ def shuffled(count: int, seed: int = pairs.SEED) -> list[int]:
 
 
 def transactions(
-    items: Iterable[tuple[bytes, bytes]], table: bytes = pairs.TABLE
+    items: Iterable[tuple[bytes, bytes]], table: bytes = pairs.TABLE, batch_keys: int = BATCH_KEYS
 ) -> Iterator[pb.TxnRequest]:
-    """Return requests that put *items*, BATCH_KEYS at a time."""
+    """Return requests that put *items*, *batch_keys* at a time."""
     remaining = iter(items)
-    while batch := list(islice(remaining, BATCH_KEYS)):
+    while batch := list(islice(remaining, batch_keys)):
         puts = [RequestOp(request_put=RequestOp.Put(key=key, value=value)) for key, value in batch]
         yield pb.TxnRequest(table=table, success=puts)

@@ -10,8 +10,9 @@ from regatta.base.wire._command cimport Pair, plain_pair
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._env cimport Environment, get, put, txn_abort, txn_begin
 from regatta.storage._lmdb_h cimport MDB_RDONLY, MDB_txn, MDB_val
-from regatta.storage._pairs cimport Table, pair_put
-from regatta.storage._record cimport STORED_KEY_MAX, Record, number_write, record_open, stored_key
+from regatta.storage._pairs cimport pair_put
+from regatta.storage._record cimport STORED_KEY_MAX, Record, number_write, record_verify, stored_key
+from regatta.storage._table_sizes cimport Table
 
 from confluent_kafka import Message
 
@@ -101,7 +102,7 @@ cdef class Floor:
         check(txn_begin(self.data.env, NULL, MDB_RDONLY, &txn))
         stored_key(key_bytes, TABLE_ID, slice_of(key), &stored)
         if get(txn, self.data.data, &stored, &value) == 0:
-            if record_open(&stored, &value, &record) == 0:
+            if record_verify(&stored, &value, &record) == 0:
                 found = (<const char *>record.value.data)[:record.value.size]
         txn_abort(txn)
         return found

@@ -15,7 +15,7 @@ from _loop cimport (
 )
 from _messages cimport (
     FAMILY_BYTES, PREFIX_BYTES, REQUEST_BYTES_MAX, TABLE_BYTES_MAX, Spec, check_put, check_range,
-    message_size, parse_status, write_prefix, write_put, write_range,
+    message_size, parse_status, spec_list_values, write_prefix, write_put, write_range,
 )
 from _nghttp2_client_h cimport (
     NGHTTP2_SETTINGS_ENABLE_PUSH, nghttp2_session_client_new, nghttp2_submit_request2,
@@ -379,11 +379,13 @@ cdef class Client:
     to a counter, and Txn does so by compare-and-swap on the last revision. *certificate* is the
     PEM file to trust, or None for plain text. *rate* is in requests per second; 0: closed loop.
     With a *revision*, reads ask for it, and must return versions newer than *written_after*.
+    *values* are those of the family, if it lists them.
     """
 
     cdef Load *load
     cdef SSL_CTX *context
     cdef object numbers         # keeps load.numbers alive
+    cdef object values          # keeps load.spec.values alive
     cdef list files             # the poller and the sockets
     cdef list texts             # keeps the headers alive
 
@@ -399,7 +401,7 @@ cdef class Client:
                  uint32_t streams=32, uint32_t pairs_a_range=0, bint linearizable=False,
                  bint snappy=False, bint etcd=False, double rate=0.0,
                  str method="Put", uint64_t ttl_ms=0, uint64_t revision=0,
-                 uint64_t written_after=0):
+                 uint64_t written_after=0, tuple values=()):
         cdef const uint32_t[::1] view = numbers
         cdef Spec *spec = &self.load.spec
         if not 0 < len(table) <= TABLE_BYTES_MAX or len(family) != FAMILY_BYTES or view.shape[0] == 0:
@@ -412,7 +414,7 @@ cdef class Client:
         spec.linearizable, spec.snappy, spec.etcd = linearizable, snappy, etcd
         spec.ttl_ms, self.load.kind = ttl_ms, KINDS[method]
         spec.revision, spec.written_after = revision, written_after
-        self.numbers = view
+        self.numbers, self.values = view, spec_list_values(spec, values)
         self.load.numbers, self.load.number_count = &view[0], view.shape[0]
         self.load.interval_ns = <uint64_t>(1e9 / rate) if rate > 0 else 0
         self.load.stream_count = streams

@@ -16,8 +16,9 @@ from regatta.base.wire._command cimport Pair, plain_pair
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._env cimport Environment, put, txn_begin
 from regatta.storage._lmdb_h cimport MDB_txn, MDB_val
-from regatta.storage._pairs cimport Table, pair_put
+from regatta.storage._pairs cimport pair_put
 from regatta.storage._record cimport number_write
+from regatta.storage._table_sizes cimport Table
 
 cdef enum:
     TABLE_ID = 1

@@ -35,23 +35,25 @@ class DifferenceError(Exception):
     """The daemon's response differs from the stored data."""
 
 
-def read_source() -> Pairs:
-    """Return the paragraphs by package name, in key order; the last of several versions wins."""
+def read_paragraphs() -> Pairs:
+    """Return the paragraphs by package name, in apt's order; the last of several versions wins."""
     dump = subprocess.run(["apt-cache", "dumpavail"], stdout=subprocess.PIPE, check=True).stdout
     pairs: Pairs = {}
-    paragraphs = [part for part in dump.split(b"\n\n") if part.strip()]
-    for paragraph in paragraphs:
+    for paragraph in filter(bytes.strip, dump.split(b"\n\n")):
         name = next(
             line.removeprefix(b"Package:").strip()
             for line in paragraph.splitlines()
             if line.startswith(b"Package:")
         )
         pairs[name] = paragraph
-    total_bytes = sum(map(len, pairs.values()))
-    print(
-        f"source: {len(paragraphs):,} paragraphs of {len(pairs):,} packages, "
-        f"{total_bytes / 1e6:.1f} MB, longest {max(map(len, pairs.values())):,} bytes"
-    )
+    return pairs
+
+
+def read_source() -> Pairs:
+    """Return the paragraphs in key order, and print their size."""
+    pairs = read_paragraphs()
+    sizes = [*map(len, pairs.values())]
+    print(f"source: {len(pairs):,} packages, {sum(sizes) / 1e6:.1f} MB, longest {max(sizes):,} bytes")
     return dict(sorted(pairs.items()))
 
 

@@ -1,7 +1,7 @@
 """The keys and values that the load tools store and expect, and the order of their requests.
 
 Key n of a family is "<family><n in 12 digits>" (16 bytes). Its value repeats the key's last eight
-digits, so that every response can be checked by itself.
+digits unless the family lists its values, so that every response can be checked by itself.
 """
 
 import itertools
@@ -18,11 +18,12 @@ DISTRIBUTIONS = ("one", "zipfian", "uniform", "ascending")
 
 @dataclass(frozen=True)
 class Family:
-    """A set of keys with a common prefix, and values of equal size."""
+    """A set of keys with a common prefix, and their values."""
 
     name: bytes  # four bytes
     pair_count: int
-    value_bytes: int
+    value_bytes: int  # with listed values: of the largest
+    values: tuple[bytes, ...] = ()  # used cyclically
 
     def key(self, number: int) -> bytes:
         """Return key *number*."""
@@ -30,6 +31,8 @@ class Family:
 
     def value(self, number: int) -> bytes:
         """Return the value of key *number*."""
+        if self.values:
+            return self.values[number % len(self.values)]
         pattern = (b"%012d" % number)[-8:]
         return (pattern * (self.value_bytes // 8 + 1))[: self.value_bytes]
 

@@ -20,6 +20,10 @@ bench-etcd: $(DEV) ## compare the etcd API with etcd
 bench-isolation: $(DEV) ## measure reads of uncached data, and reads while the node is busy
 	.venv/bin/python -m bench.isolation $(ARGS)
 
+# Needs two cores, the OpenSSL headers and apt-cache. ARGS="--before=DIRECTORY" adds comparisons.
+bench-sizes: $(DEV) ## measure the disk space of tables, and the cost of their compression
+	.venv/bin/python -m bench.sizes $(ARGS)
+
 bench-kafka: $(DEV) ## measure how fast tables catch up with raw and decoded topics; needs Java and Maven, 25 minutes
 	.venv/bin/python -m bench.kafka.compare $(ARGS)
 	.venv/bin/python -m bench.kafka.decoded $(ARGS)
