@@ -8,12 +8,13 @@ from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
 from regatta.base.wire._bytes cimport bytes_of
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open
-from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_val
+from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_cursor_op, MDB_val
 from regatta.storage._lookup cimport Pages, pages_load
 from regatta.storage._page cimport PAGE_BRANCH, Node, Nodes, child_of, open_node, open_nodes
 from regatta.storage._read_ahead cimport read_heads_only
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
 from regatta.storage._record cimport COMPRESSED_OVERHEAD, TABLE_ID_SIZE, Record, number_read, number_write, record_parse
+from regatta.storage._scan cimport compare_bytes
 from regatta.storage._values cimport frame_size_max
 from regatta.storage._zstd cimport Codec, Dictionary, codec_free, compress, dictionary_close, dictionary_open, train
 
@@ -27,8 +28,13 @@ cdef enum:
 cdef struct Samples:
     Buffer values
     Buffer sizes                # a size_t for each of the values
-    Buffer full_sizes           # likewise, before they were truncated
     size_t record_bytes         # of all visited records, including those with small values
+
+cdef struct Walk:               # only moves forward, so the test never sees what the training has seen
+    MDB_cursor *cursor
+    uint64_t table
+    MDB_val key
+    Slice rest                  # the part of the key's value that is not sampled yet
 
 cdef size_t value_bytes_min = limits.compressed_value_bytes_min
 
@@ -63,11 +69,11 @@ def train_dictionary(ReadSnapshot snapshot not None, uint64_t table_id):
 cdef void _free(Samples *samples) noexcept nogil:
     buffer_free(&samples.values)
     buffer_free(&samples.sizes)
-    buffer_free(&samples.full_sizes)
 
 
 cdef int _sample(const Pages *pages, MDB_cursor *cursor, uint64_t table, Samples *samples) noexcept nogil:
     cdef uint8_t[TABLE_ID_SIZE] prefix
+    cdef Walk walk = Walk(cursor, table, MDB_val(0, &prefix[0]), Slice(NULL, 0))
     cdef MDB_val key
     cdef int place, code = 0
     number_write(prefix, table)
@@ -75,9 +81,9 @@ cdef int _sample(const Pages *pages, MDB_cursor *cursor, uint64_t table, Samples
     for place in range(PLACES):
         key = MDB_val(TABLE_ID_SIZE, &prefix[0])
         _find_place(pages, table, (place + 0.5) / <double>PLACES, &key)
-        code = code or _sample_place(cursor, table, key, place, &samples[place % TESTED_EVERY == 0])
+        code = code or _sample_place(&walk, key, &samples[place % TESTED_EVERY == 0])
     read_heads_only(False)
-    return code
+    return 0 if code == MDB_NOTFOUND else code
 
 
 cdef void _find_place(const Pages *pages, uint64_t table, double share, MDB_val *key) noexcept nogil:
@@ -108,30 +114,34 @@ cdef void _find_place(const Pages *pages, uint64_t table, double share, MDB_val 
         number = child_of(&node)
 
 
-cdef int _sample_place(MDB_cursor *cursor, uint64_t table, MDB_val key, int place, Samples *samples) noexcept nogil:
-    """Add the values from *key* on. Their checksums do not matter, since any dictionary is correct."""
-    cdef size_t end = samples.record_bytes + PLACE_BYTES
+cdef int _sample_place(Walk *walk, MDB_val key, Samples *samples) noexcept nogil:
+    """Add the values from *key* on, or continue if the walk is past it. Each part of a large value is a sample."""
+    cdef size_t size, end = samples.record_bytes + PLACE_BYTES
+    cdef int code = 0
+    if compare_bytes(<uint8_t *>key.mv_data, key.mv_size, <uint8_t *>walk.key.mv_data, walk.key.mv_size) > 0:
+        walk.key = key
+        code = _move(walk, MDB_SET_RANGE, samples)
+    while code == 0 and samples.record_bytes < end:
+        size = min(walk.rest.size, <size_t>PLACE_BYTES)
+        if size >= value_bytes_min and (buffer_append(&samples.values, walk.rest.data, size) < 0
+                                        or buffer_append(&samples.sizes, &size, sizeof(size)) < 0):
+            return ENOMEM
+        samples.record_bytes += size
+        walk.rest = Slice(walk.rest.data + size, walk.rest.size - size)
+        if walk.rest.size == 0:
+            code = _move(walk, MDB_NEXT, samples)
+    return code
+
+
+cdef int _move(Walk *walk, MDB_cursor_op operation, Samples *samples) noexcept nogil:
+    """Go to another record of the table. Its checksum does not matter, since any dictionary is correct."""
     cdef MDB_val value
     cdef Record record
-    cdef int code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
-    while code == 0 and key.mv_size > TABLE_ID_SIZE and number_read(<uint8_t *>key.mv_data) == table:
-        if record_parse(&value, &record) == 0 and record.frame.data == NULL and record.value.size >= value_bytes_min:
-            code = _add(samples, record.value, place)
-        samples.record_bytes += key.mv_size + value.mv_size
-        if samples.record_bytes >= end:
-            break
-        code = code or cursor_get(cursor, &key, &value, MDB_NEXT)
-    return 0 if code == MDB_NOTFOUND else code
-
-
-cdef int _add(Samples *samples, Slice value, int place) noexcept nogil:
-    """Add a value, or a part of a large one. Several places may lead to the same value, so their parts differ."""
-    cdef size_t size = min(value.size, <size_t>PLACE_BYTES)
-    cdef size_t offset = place % (value.size // size) * size
-    if (buffer_append(&samples.values, value.data + offset, size) < 0
-            or buffer_append(&samples.sizes, &size, sizeof(size)) < 0
-            or buffer_append(&samples.full_sizes, &value.size, sizeof(size)) < 0):
-        return ENOMEM
+    cdef int code = cursor_get(walk.cursor, &walk.key, &value, operation)
+    if code != 0 or walk.key.mv_size <= TABLE_ID_SIZE or number_read(<uint8_t *>walk.key.mv_data) != walk.table:
+        return code or MDB_NOTFOUND
+    walk.rest = record.value if record_parse(&value, &record) == 0 and record.frame.data == NULL else Slice(NULL, 0)
+    samples.record_bytes += walk.key.mv_size + value.mv_size - walk.rest.size
     return 0
 
 
@@ -147,7 +157,7 @@ cdef int _test(const Samples *samples, Slice content, double *saved) noexcept no
         value = Slice(value.data + value.size, (<size_t *>samples.sizes.data)[i])
         size = compress(&codec, &dictionary, value, frame, frame_size_max(value.size))
         if size:
-            saved[0] += (<size_t *>samples.full_sizes.data)[i] * (1 - <double>size / value.size) - COMPRESSED_OVERHEAD
+            saved[0] += <double>value.size - size - COMPRESSED_OVERHEAD
     dictionary_close(&dictionary)
     codec_free(&codec)
     return code

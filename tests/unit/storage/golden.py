@@ -452,10 +452,8 @@ def data_lines(path: Path) -> list[str]:
 def compress(machine: StateMachine, lines: list[str]) -> None:
     """Begin to compress a table, a staged table and a snapshot transfer; write a value."""
     with ReadSnapshot(machine.environment) as snapshot:
-        table, staged = snapshot.find(b"undeleted"), snapshot.restoring(GROUP + 1)
-        transferred = max(one.table_id for one in snapshot.groups()) + 1
-        while compression_of(snapshot, transferred) is None:
-            transferred += 1
+        table, staged = snapshot.find(b"etcd"), snapshot.restoring(GROUP + 1)
+        transferred = max(table_id for table_id in range(100) if compression_of(snapshot, table_id))
     for table_id in table.table_id, staged.table_id, transferred:
         machine.switch_compression(table_id, True, b"a dictionary")
     long_value = Command(kv=KeyValue(key=b"long", value=LONG_VALUE))
