@@ -5,6 +5,8 @@ A deleted file can be written and synced without an error.
 from libc.errno cimport ENOENT, ENOTDIR, errno
 from libc.stdint cimport uint64_t
 
+from regatta.base._statx_h cimport STATUS_INODE, WORKING_DIRECTORY, FileStatus, file_status
+
 # Many modules cimport this file, and Cython's posix.stat would add a tenth of a second to the
 # compilation of each.
 cdef extern from "<sys/stat.h>" nogil:
@@ -13,6 +15,9 @@ cdef extern from "<sys/stat.h>" nogil:
         uint64_t st_ino
     int fstat(int descriptor, struct_stat *found)
     int stat_path "stat"(const char *path, struct_stat *found)
+
+cdef extern from "<sys/sysmacros.h>" nogil:
+    uint64_t makedev(unsigned major, unsigned minor)
 
 cdef struct NamedFile:
     const char *path            # borrowed
@@ -30,7 +35,12 @@ cdef inline int named_file_note(NamedFile *file, int descriptor) noexcept nogil:
 
 
 cdef inline bint named_file_is_in_place(const NamedFile *file) noexcept nogil:
-    cdef struct_stat found
+    # After a query of the file's times, Linux 6.13 gives the next write an exact time. That changes
+    # the inode, which costs the next sync another write to the disk. So ask only for the number.
+    cdef FileStatus status
+    if file_status(WORKING_DIRECTORY, file.path, 0, STATUS_INODE, &status) == 0:
+        return makedev(status.device_major, status.device_minor) == file.device and status.inode == file.number
+    cdef struct_stat found      # a sandbox may forbid statx
     if stat_path(file.path, &found) != 0:
         return errno != ENOENT and errno != ENOTDIR
     return found.st_dev == file.device and found.st_ino == file.number
