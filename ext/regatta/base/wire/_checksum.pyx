@@ -5,10 +5,29 @@ cdef extern from *:
     """
     #if defined(__x86_64__)
     #include <nmmintrin.h>
-    static int crc32c_by_hardware(void) { return __builtin_cpu_supports("sse4.2"); }
-    __attribute__((target("sse4.2"))) static uint32_t
+    #include <wmmintrin.h>
+    static int crc32c_by_hardware(void) {
+        return __builtin_cpu_supports("sse4.2") && __builtin_cpu_supports("pclmul");
+    }
+    __attribute__((target("sse4.2,pclmul"))) static uint32_t
     crc32c_hardware(uint32_t crc, const uint8_t *data, size_t size) {
+        /* The instruction takes three cycles, so three lanes are computed at once. A multiplication by
+           x^(8n - 33) then moves a lane's result n bytes on. Three lanes fit into a journal block. */
+        enum { LANE = 168 };
+        const __m128i factors = _mm_set_epi64x(0x1B3D8F29, 0xA60CE07B);     /* for one lane, and for two */
         uint64_t state = crc, word;
+        for (; size >= 3 * LANE; size -= 3 * LANE, data += 3 * LANE) {
+            uint64_t lanes[3] = {state, 0, 0};
+            for (size_t at = 0; at < LANE; at += 8) {
+                _Pragma("GCC unroll 3") for (int i = 0; i < 3; i++) {
+                    __builtin_memcpy(&word, data + i * LANE + at, 8);
+                    lanes[i] = _mm_crc32_u64(lanes[i], word);
+                }
+            }
+            __m128i early = _mm_set_epi64x(lanes[1], lanes[0]);
+            early = _mm_xor_si128(_mm_clmulepi64_si128(early, factors, 0), _mm_clmulepi64_si128(early, factors, 0x11));
+            state = lanes[2] ^ _mm_crc32_u64(0, _mm_cvtsi128_si64(early));
+        }
         for (; size >= 8; size -= 8, data += 8) {
             __builtin_memcpy(&word, data, 8);
             state = _mm_crc32_u64(state, word);

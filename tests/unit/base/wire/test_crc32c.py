@@ -1,5 +1,7 @@
 """Tests CRC-32C against published vectors and a bitwise reference implementation."""
 
+import random
+
 import pytest
 from hypothesis import given, strategies as st
 
@@ -39,6 +41,12 @@ def test_hardware_and_software_match_reference(data: bytes, offset: int, start: 
     part = memoryview(data)[offset:]  # at every alignment
     assert checksum(part, start) == bitwise(bytes(part), start)
     assert checksum(part, start, hardware=False) == bitwise(bytes(part), start)
+
+
+def test_hardware_matches_software_at_every_length() -> None:
+    data = random.Random(1).randbytes(1600)  # long inputs are computed in parallel lanes
+    for size in range(len(data)):
+        assert checksum(data[-size:], size) == checksum(data[-size:], size, hardware=False)
 
 
 @given(st.binary(max_size=100), st.binary(max_size=100), st.booleans())
