@@ -12,8 +12,11 @@ def wait_patiently() -> None:
     GIL almost at once, while this thread leaves it to others for longer.
     """
 
-def run_in_short_slices() -> None:
-    """Shorten the calling thread's time slice, which the event loop may have to wait for."""
+def run_in_short_slices(*, is_urgent: bool = False) -> None:
+    """Shorten the calling thread's time slice, which the event loop may have to wait for.
+
+    An urgent thread runs before the others that wake up at the same time.
+    """
 
 def run_in_background() -> None:
     """Do both of the above, and keep the calling thread from preempting others when it wakes up.

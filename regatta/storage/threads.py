@@ -83,5 +83,6 @@ class StorageThreads:
 
 def run(part: BatchWriter | Checkpointer) -> None:
     """Run a part in the calling thread."""
-    run_in_short_slices()
+    # On a shared core, entries are then applied while the journal waits for the disk.
+    run_in_short_slices(is_urgent=isinstance(part, RaftLog))
     part.run()

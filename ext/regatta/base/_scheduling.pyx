@@ -34,6 +34,7 @@ cdef extern from * nogil:
 cdef enum:
     RESET_ON_FORK = 1
     PROMPT_SLICE_NS = 100_000   # the shortest that the kernel accepts
+    URGENT_SLICE_NS = 150_000
     WORKER_SLICE_NS = 200_000
     PROMPT_SLACK_NS = 1_000
     PATIENT_SLACK_NS = 1_000_000
@@ -53,18 +54,18 @@ def wait_patiently():
     prctl(PR_SET_TIMERSLACK, PATIENT_SLACK_NS)
 
 
-def run_in_short_slices():
-    set_policy(SCHED_OTHER)
+def run_in_short_slices(*, bint is_urgent=False):
+    set_policy(SCHED_OTHER, URGENT_SLICE_NS if is_urgent else WORKER_SLICE_NS)
 
 
 def run_in_background():
     wait_patiently()
-    set_policy(SCHED_BATCH)
+    set_policy(SCHED_BATCH, WORKER_SLICE_NS)
 
 
-cdef void set_policy(uint32_t policy) noexcept:
+cdef void set_policy(uint32_t policy, uint64_t slice_ns) noexcept:
     cdef Attributes attributes
     memset(&attributes, 0, sizeof(attributes))
     if get_attributes(&attributes) == 0 and attributes.policy == SCHED_OTHER:
-        attributes.policy, attributes.runtime = policy, WORKER_SLICE_NS
+        attributes.policy, attributes.runtime = policy, slice_ns
         set_attributes(&attributes)
