@@ -122,8 +122,7 @@ READ_THE_SYSTEM_CLOCK = {
     "clients/python/regatta_client/clock.py",
     "regatta/tables/history/timeline.py",  # compares a time in a request with the present
     # These set the kernel's timers, or wait for sockets in C.
-    "regatta/server/net/loop.py",
-    "regatta/server/net/_alarm.pyi",
+    "regatta/server/net/_timers.pyi",
     "ext/regatta_client/_link.pyx",
     "ext/regatta/base/_scheduling.pxd",  # reads the CPU time, so that the kernel updates it
     # These measure how long work takes.

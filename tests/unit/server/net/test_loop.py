@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable
 import pytest
 import uvloop
 
-from regatta.server.net import Loop, loop as loops
+from regatta.server.net import Loop, _timers
 from testing.waiting import TIMEOUT_S, wait_until_async
 
 
@@ -46,9 +46,9 @@ def test_timers_run_in_due_order_and_never_early() -> None:
 
 def test_cancelled_timers_do_not_run_and_are_purged() -> None:
     async def scenario(loop: Loop) -> None:
-        for _ in range(100 * loops.cancelled_kept_max):
+        for _ in range(100 * _timers.cancelled_kept_max):
             loop.call_later(3600, pytest.fail).cancel()
-        assert len(loop._timers) <= loops.cancelled_kept_max + 2  # plus the scenario's timeout
+        assert len(loop._timers) <= _timers.cancelled_kept_max + 2  # plus the scenario's timeout
         soon = loop.call_later(0.01, pytest.fail)
         later = asyncio.Event()
         loop.call_later(0.02, later.set)
@@ -68,12 +68,12 @@ def test_many_timers_do_not_block_the_event_loop() -> None:
             ran += 1
 
         at_s = time.monotonic() + 0.01
-        for _ in range(10 * loops.run_together_max):
+        for _ in range(10 * _timers.run_together_max):
             loop.call_at(at_s, count)
         while ran == 0:
             await asyncio.sleep(0)
-        assert ran == loops.run_together_max
-        await wait_until_async(lambda: ran >= 10 * loops.run_together_max)
+        assert ran == _timers.run_together_max
+        await wait_until_async(lambda: ran >= 10 * _timers.run_together_max)
 
     run(scenario)
 
