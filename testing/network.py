@@ -6,7 +6,7 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any
 
-from regatta.cluster.peer.frames import HEAD
+from regatta.cluster.peer._frames import HEAD
 from regatta.pb.peer_pb2 import Handshake
 from testing.waiting import TIMEOUT_S
 

@@ -239,6 +239,8 @@ journal_bytes = 64 * MIB  # less on a small disk
 # in one transaction, which costs little more than one batch. The journal waits meanwhile.
 log_late_s_max = 0.05
 log_late_bytes_max = 128 * KIB
+# Committed entries that Raft followers collect for a moment, to apply them in one transaction.
+delayed_apply_bytes_max = 64 * KIB
 log_batch_fill_s_max = 0.001
 # An environment is checkpointed after this time, or after this many bytes of new pages. A start
 # replays what came after the checkpoint, and the file and the page cache grow by as much.

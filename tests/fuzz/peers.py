@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from random import Random
 
-from regatta.cluster.peer.frames import BadFrameError, Frames, frame, join, split
+from regatta.cluster.peer._frames import BadFrameError, Frames, frame, join, split
 from regatta.cluster.peer.identity import Identity, RefusedError, read_handshake
 from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.raft import MalformedMessage, Message, decode_message

@@ -7,7 +7,7 @@ import ssl
 from collections.abc import Awaitable, Callable
 
 from regatta.base import limits
-from regatta.cluster.peer.frames import BadFrameError, Frames, frame
+from regatta.cluster.peer._frames import BadFrameError, Frames, frame
 from regatta.cluster.peer.identity import Identity, LostStateError, RefusedError, read_handshake
 from regatta.pb.peer_pb2 import Handshake
 

@@ -11,8 +11,8 @@ from contextlib import suppress
 from enum import Enum
 
 from regatta.base import clock
+from regatta.cluster.peer._frames import BadFrameError
 from regatta.cluster.peer.dial import call
-from regatta.cluster.peer.frames import BadFrameError
 from regatta.cluster.peer.identity import (
     Identity,
     LostStateError,

@@ -10,8 +10,8 @@ from collections.abc import Awaitable, Callable
 from typing import Protocol, TypeAlias
 
 from regatta.base import limits
+from regatta.cluster.peer._frames import BadFrameError, frame, join
 from regatta.cluster.peer.dial import OutboundConnection, call
-from regatta.cluster.peer.frames import BadFrameError, frame, join
 from regatta.cluster.peer.identity import Identity, LostStateError, OwnRemovalError, RefusedError
 from regatta.pb.peer_pb2 import Handshake
 from regatta.raft import Message, MessageType, encode_message
@@ -92,7 +92,6 @@ class Link:
         self._urgent: list[tuple[int, bytes]] = []
         self._waiting: deque[tuple[int, bytes]] = deque()
         self._waiting_bytes = 0
-        self._is_due = False
         self._epoch = 0
         self._writer: asyncio.Transport | None = None
         self._logged: set[str] = set()  # errors logged since the last connection
@@ -135,7 +134,7 @@ class Link:
         await asyncio.gather(self._task, return_exceptions=True)
 
     def send(self, group: int, message: Message) -> None:
-        """Send a message at the end of this iteration of the event loop, or drop it."""
+        """Queue a message for `pump`, or drop it."""
         is_urgent = message.type in URGENT
         if is_urgent:
             has_room = len(self._urgent) < limits.peer_urgent_max
@@ -152,13 +151,9 @@ class Link:
             self._waiting.append((group, encoded))
             self._waiting_bytes += len(encoded)
         self.sent_count += 1
-        if not self._is_due:
-            self._is_due = True
-            self._loop.call_soon(self.pump)
 
     def pump(self) -> None:
         """Write queued messages as frames while the socket accepts them."""
-        self._is_due = False
         while (self._urgent or self._waiting) and self._writer is not None:
             if self._writer.is_closing():
                 return  # `_stay_connected` is about to handle the close

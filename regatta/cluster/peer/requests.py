@@ -2,8 +2,8 @@
 
 import asyncio
 
+from regatta.cluster.peer._frames import BadFrameError
 from regatta.cluster.peer.dial import OutboundConnection
-from regatta.cluster.peer.frames import BadFrameError
 from regatta.cluster.peer.identity import RefusedError
 from regatta.cluster.peer.link import Link
 

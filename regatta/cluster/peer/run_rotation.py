@@ -9,7 +9,7 @@ import logging
 import secrets
 from contextlib import suppress
 
-from regatta.cluster.peer.frames import BadFrameError
+from regatta.cluster.peer._frames import BadFrameError
 from regatta.cluster.peer.identity import Identity, RefusedError
 from regatta.cluster.peer.runs import OwnRuns
 from regatta.cluster.peer.state_file import id_bytes

@@ -14,8 +14,8 @@ from typing import TypeAlias, cast
 from regatta.base import limits
 from regatta.base.paced_log import PacedLog
 from regatta.base.printable import printable
+from regatta.cluster.peer._frames import BadFrameError, Frames, frame, split
 from regatta.cluster.peer.dial import set_silence_timeout
-from regatta.cluster.peer.frames import BadFrameError, Frames, frame, split
 from regatta.cluster.peer.identity import Identity, RefusedError, read_handshake
 from regatta.cluster.peer.known import KnownPeers
 from regatta.cluster.peer.link import Link, MessageReceiver
@@ -25,6 +25,7 @@ from regatta.raft import MalformedMessage, Message, MessageType, decode_message
 
 logger = logging.getLogger("regatta.peer")
 
+TRANSFER_LEADER, READ_INDEX = int(MessageType.TRANSFER_LEADER), int(MessageType.READ_INDEX)
 refusals_logged = 10, 60.0  # rate limit (lines, seconds), since anyone can trigger a rejection
 # Maps each member id to one or more (host, port) addresses, which are tried in turn.
 Addresses: TypeAlias = Mapping[int, Sequence[tuple[str, int]]]
@@ -66,6 +67,8 @@ class Transport:
         self._known = known
         self._servers: list[asyncio.Server] = []
         self._is_closed = False
+        self._is_corked = False
+        self._has_output = False  # messages that are queued in the links
         self._inbound: dict[int, InboundConnection] = {}  # the newest connection of each peer
         self.refusals = PacedLog(logger, *refusals_logged)
         self._queue_bytes_max = queue_bytes_max
@@ -98,6 +101,7 @@ class Transport:
     def _remove_link(self, node: int) -> None:
         """Close a former member's connections. It learns the reason when it reconnects."""
         link = self.links[node]
+        link.pump()
         self.closed_links.append(link)
         self.links = {other: one for other, one in self.links.items() if other != node}
         self._requests.pop(node).close()
@@ -139,10 +143,24 @@ class Transport:
         await asyncio.gather(*[link.close() for link in self.links.values()], *self._closing)
 
     def send(self, group: int, message: Message) -> None:
-        """Send a message of *group* to its recipient. Delivery is not guaranteed."""
+        """Send a message of *group* at the end of this loop iteration. It may be lost."""
         link = self.links.get(message.to)
         if link is not None:
             link.send(group, message)
+            if not (self._has_output or self._is_corked):
+                asyncio.get_running_loop().call_soon(self._pump)
+            self._has_output = True
+
+    def cork(self, is_corked: bool) -> None:
+        """Begin to collect messages, or send them now, which saves an iteration of the loop."""
+        self._is_corked = is_corked
+        if self._has_output and not is_corked:
+            self._pump()
+
+    def _pump(self) -> None:
+        self._has_output = False
+        for link in self.links.values():
+            link.pump()
 
     async def ask(self, node: int, request: bytes) -> bytes:
         """Send a request to another member and return the response.
@@ -273,11 +291,11 @@ class Transport:
                 self.dropped_count += 1
                 continue
             # Any member may forward a leadership transfer request.
-            is_theirs = message.sender == node or message.type == MessageType.TRANSFER_LEADER
+            is_theirs = message.sender == node or message.type == TRANSFER_LEADER
             if not is_theirs or message.to != self.own.node_id:
                 # A former leader may forward other nodes' read requests. That is not an error:
                 # those nodes soon ask the new leader.
-                self.dropped_count += message.type != MessageType.READ_INDEX
+                self.dropped_count += message.type != READ_INDEX
                 continue
             self.received_count += 1
             self._replicas.on_message(group, message)

@@ -42,12 +42,15 @@ logger = logging.getLogger("regatta.engine")
 
 deadline_interval_s = 0.1  # between checks of the deadlines of pending writes
 check_interval_s = 0.01  # between storage checks while storage is active
-commit_notice_delay_s = 0.005  # until a commit index is sent, if no more entries follow
+delay_s = 0.005  # of work that nobody waits for; see ReadyHandler.release_delayed
+delay_slack_s = 0.0005  # not worth another timer
 stuck = "its disk is not responding"
 room_check_s = 1.0  # between disk space checks in a cluster
 recovery_poll_ms = 200  # a stuck storage thread sends no wake-up
-# Message types that keep followers from electing another leader.
-LEADING = frozenset((int(MessageType.HEARTBEAT), int(MessageType.APP)))
+APP, SNAP = int(MessageType.APP), int(MessageType.SNAP)
+HEARTBEAT, HEARTBEAT_RESP = int(MessageType.HEARTBEAT), int(MessageType.HEARTBEAT_RESP)
+TRANSFER_LEADER = int(MessageType.TRANSFER_LEADER)
+LEADING = frozenset((HEARTBEAT, APP))  # they keep followers from electing another leader
 
 
 class FutureRead(PendingRead):
@@ -117,10 +120,12 @@ class Driver:
         self.on_applied: Callable[[], object] | None = None  # called after batches of entries
         self.admission = WriteAdmission(self.backlog, DiskReserve(stores.log, stores.data))
         self.renewals = RenewalBatcher(self.schedule_with_deadlines)
+        self._wake = self.storage.wake
         self._log = stores.log
         self._node = node
         self._cluster = cluster or ClusterConfig((node,))
         self._send_to_peer: Callable[[int, Message], None] | None = None
+        self._cork: Callable[[bool], None] | None = None
         self._ticker: Ticker | None = None  # only in a cluster
         self._ticked_s = 0.0
         self._ticking: asyncio.TimerHandle | None = None  # while the node has peers
@@ -141,7 +146,8 @@ class Driver:
         self._with_deadlines: dict[Replica, None] = {}  # replicas whose writes have deadlines
         self._deadline_timer: asyncio.TimerHandle | None = None  # while there are any
         self._look: asyncio.TimerHandle | None = None  # the next check of the storage
-        self._commit_timer: asyncio.TimerHandle | None = None  # while commit indexes are held back
+        self._delay_timer: asyncio.TimerHandle | None = None  # while work is delayed
+        self._delayed_s = 0.0  # since when; 0 if there is none
         self._unswept: list[Replica] = []  # replicas whose logs await compaction to free space
         self._swept_s = -limits.log_sweep_interval_s
         self._batches_seen = 0  # of the data thread
@@ -204,7 +210,7 @@ class Driver:
         Raises StartError if storage fails or makes no progress for too long.
         """
         poll = select.poll()
-        poll.register(self.storage.wake, select.POLLIN)
+        poll.register(self._wake, select.POLLIN)
         idle_ms = 0
         self._note_logs()
         self._run()
@@ -214,10 +220,10 @@ class Driver:
                 self._recovering.pop()
             if not self._recovering:
                 return
-            if poll.poll(0 if self.handler.is_scheduled else recovery_poll_ms):
-                os.eventfd_read(self.storage.wake)
+            if poll.poll(0 if self.handler.has_work() else recovery_poll_ms):
+                os.eventfd_read(self._wake)
                 idle_ms = 0
-            elif not self.handler.is_scheduled:
+            elif not self.handler.has_work():
                 idle_ms += recovery_poll_ms
             self.handler.take_finished()
             self._check_storage()
@@ -254,20 +260,22 @@ class Driver:
         self._loop = loop
         self.handler.slice_max = limits.slice_groups_max
         self.backlog.is_open = True
-        loop.add_reader(self.storage.wake, self._on_wake)
+        loop.add_reader(self._wake, self._on_wake)
         self._run_soon()
 
     def join(
         self,
         send: Callable[[int, Message], None],
+        cork: Callable[[bool], None],
         on_behind: Callable[[Replica], object],
         copied_bytes: Callable[[], tuple[int, int]],
     ) -> None:
         """Join the cluster. *send* sends a group's message to a peer.
 
-        *on_behind* is called with a replica that needs a snapshot. See Ticker for *copied_bytes*.
+        *cork* is called with True before a series of messages, and with False after it. *on_behind*
+        is called with a replica that needs a snapshot. See Ticker for *copied_bytes*.
         """
-        self._send_to_peer, self._on_behind = send, on_behind
+        self._send_to_peer, self._cork, self._on_behind = send, cork, on_behind
         self._ticked_s = self._log_seen_s = clock.monotonic()
         self._ticker = Ticker(
             self.handler, self._node, self._cluster, copied_bytes, self.cluster_time
@@ -424,7 +432,7 @@ class Driver:
 
     def on_message(self, group: int, message: Message) -> None:
         """Handle a peer's message. Messages for unknown groups are dropped."""
-        if self._ticker is not None and message.type != MessageType.TRANSFER_LEADER:
+        if self._ticker is not None and message.type != TRANSFER_LEADER:
             self._ticker.note_alive(message.sender)
         replica = self.handler.by_group.get(group)
         if replica is None:
@@ -436,23 +444,19 @@ class Driver:
             if heartbeat is None:
                 return
             message = heartbeat
-        if (
-            replica.is_asleep
-            and message.type == MessageType.HEARTBEAT_RESP
-            and message.context != sleep_notice
-        ):
+        if replica.is_asleep and message.type == HEARTBEAT_RESP and message.context != sleep_notice:
             return  # a late response, from before the group slept
-        if message.type == MessageType.TRANSFER_LEADER and replica.leads:
+        if message.type == TRANSFER_LEADER and replica.leads:
             self.transfer(replica, message.sender)
             return
         if (
-            message.context == sleep_notice
-            and message.type == MessageType.HEARTBEAT
+            message.type == HEARTBEAT
+            and message.context == sleep_notice
             and self._ticker is not None
             and self._ticker.on_sleep_notice(replica, message)
         ):
             return
-        if message.type == MessageType.SNAP and self._on_behind is not None:
+        if message.type == SNAP and self._on_behind is not None:
             if message.term == replica.core.term:  # a snapshot offer
                 self._on_behind(replica)
             return
@@ -464,13 +468,11 @@ class Driver:
 
         The replica cannot follow the log, because the membership at its first entry is unknown.
         """
-        if message.type == MessageType.APP and self._on_behind is not None:
+        if message.type == APP and self._on_behind is not None:
             self._on_behind(replica)
             if replica.core.leader and message.term == replica.core.term:
                 return None  # a response would make the leader send the entries again at once
-        return Message(
-            MessageType.HEARTBEAT, to=message.to, sender=message.sender, term=message.term
-        )
+        return Message(HEARTBEAT, to=message.to, sender=message.sender, term=message.term)
 
     def on_connected(self, node: int) -> None:
         """Handle a new connection to a peer."""
@@ -518,11 +520,11 @@ class Driver:
             await asyncio.sleep(0.005)
         self.backlog.is_open = False
         self.handler.abandon(Unavailable("the node is stopping", reason=Reason.NODE_STOPPING))
-        for timer in (self._deadline_timer, self._look, self._commit_timer, self._ticking):
+        for timer in (self._deadline_timer, self._look, self._delay_timer, self._ticking):
             if timer is not None:
                 timer.cancel()
         if self._loop is not None:
-            self._loop.remove_reader(self.storage.wake)
+            self._loop.remove_reader(self._wake)
         return await self.storage.close()
 
     # Proposals.
@@ -649,7 +651,7 @@ class Driver:
         for replica in list(self._with_deadlines):
             if not self.handler.check_deadlines(replica, time_ns):
                 del self._with_deadlines[replica]
-        if self.handler.is_scheduled:
+        if self.handler.has_work():
             self._run_soon()
         if self._with_deadlines:
             self._check_deadlines_later()
@@ -663,6 +665,37 @@ class Driver:
 
     def _run(self) -> None:
         self._is_due = False
+        self._run_corked(False)
+
+    def _on_wake(self) -> None:
+        os.eventfd_read(self._wake)
+        self._run_corked(True)
+        if self._look is None and self._loop is not None:
+            self._look = self._loop.call_later(check_interval_s, self._check_storage)
+
+    def _run_corked(self, has_results: bool) -> None:
+        """Run the replicas, after the results of the storage threads; then send their messages."""
+        if self._cork is not None:
+            self._cork(True)
+        try:
+            if not has_results or self._take_results():
+                self._run_replicas()
+        finally:
+            if self._cork is not None:
+                self._cork(False)
+
+    def _take_results(self) -> bool:
+        """Handle the results of the storage threads. Returns whether replicas should run now."""
+        count = self.backlog.count
+        if self.handler.take_finished():
+            os.eventfd_write(self._wake, 1)  # continue after the loop's other work
+        if not self.handler.has_work():
+            return False
+        if self.backlog.count != count:  # there are responses to send first
+            self._run_soon()
+        return self.backlog.count == count
+
+    def _run_replicas(self) -> None:
         if self._asking:
             self._ask()
         if self.handler.run():
@@ -673,31 +706,24 @@ class Driver:
             self._check_deadlines_later()
         if self._is_idle:
             self._wake_up()
-        if (
-            self._commit_timer is None
-            and self.handler.commit_notifier.held
-            and self._loop is not None
-        ):
-            self._commit_timer = self._loop.call_later(
-                commit_notice_delay_s, self._send_commit_notices
-            )
+        if not self.handler.has_delayed():
+            self._delayed_s = 0.0
+        elif not self._delayed_s:
+            self._delayed_s = clock.monotonic()
+            if self._delay_timer is None:
+                self._release_delayed()
 
-    def _send_commit_notices(self) -> None:
-        self._commit_timer = None
-        self.handler.commit_notifier.release()
-
-    def _on_wake(self) -> None:
-        """Handle the results of the storage threads."""
-        os.eventfd_read(self.storage.wake)
-        answers = self.backlog.count
-        if self.handler.take_finished():
-            os.eventfd_write(self.storage.wake, 1)  # continue after the loop's other work
-        if self.handler.is_scheduled and self.backlog.count == answers:
-            self._run()  # at once, because there are no responses to send first
-        elif self.handler.is_scheduled:
-            self._run_soon()
-        if self._look is None and self._loop is not None:
-            self._look = self._loop.call_later(check_interval_s, self._check_storage)
+    def _release_delayed(self) -> None:
+        """Do the delayed work if it has waited long enough, or look again later."""
+        self._delay_timer = None
+        if not self._delayed_s or self._loop is None:
+            return
+        left_s = self._delayed_s + delay_s - clock.monotonic()
+        if left_s > delay_slack_s:
+            self._delay_timer = self._loop.call_later(left_s, self._release_delayed)
+        else:
+            self._delayed_s = 0.0
+            self.handler.release_delayed()
 
     def _check_storage(self) -> None:
         """Check the storage for free space, checkpoints and failures."""
@@ -752,7 +778,7 @@ class Driver:
         """Send a message to a peer. It may be lost, and always is before `join`."""
         if self._log_is_slow and message.type in LEADING:
             return  # let the followers elect another leader
-        if message.type == MessageType.SNAP:
+        if message.type == SNAP:
             self._offers[group, message.to] = clock.monotonic()
         if self._send_to_peer is not None:
             self._send_to_peer(group, message)

@@ -87,7 +87,10 @@ class ApplyTask:
 
 def has_changes(entries: list[Entry]) -> bool:
     """Return whether one of *entries* changes the membership."""
-    return any(entry.kind for entry in entries)
+    for entry in entries:  # noqa: SIM110 - a generator is not compiled to a loop
+        if entry.kind:
+            return True
+    return False
 
 
 class ReadyHandler:
@@ -116,8 +119,8 @@ class ReadyHandler:
         """*run_id* is a random 64-bit id that changes with every process start.
 
         *send* is called with a group id and a message for a peer. *bounds* limit log retention. If
-        *reserve* is given, writes are forwarded to their group's leader, and commit indexes are
-        sent to followers with a short delay.
+        *reserve* is given, writes are forwarded to their group's leader, and work that nobody waits
+        for may be delayed until `release_delayed`.
         """
         self.slice_max = sys.maxsize
         self.replicas: list[Replica] = []
@@ -137,6 +140,8 @@ class ReadyHandler:
         # The work in the queues, oldest first.
         self._appending: deque[Append] = deque()
         self._applying: dict[int, deque[ApplyTask]] = {}  # by group
+        self._delayed: dict[Replica, list[Entry]] = {}  # committed, and not yet in the queue
+        self._delayed_bytes = 0
         # Group, its results, and how many of these were handled.
         self._results: deque[tuple[int, list[Result], int]] = deque()
         self.woken: list[Replica] = []  # to be ticked again
@@ -151,7 +156,7 @@ class ReadyHandler:
     @property
     def is_busy(self) -> bool:
         """Whether the queues have work."""
-        return bool(self._appending or self._applying)
+        return bool(self._appending or self._applying or self._delayed)
 
     # Input.
 
@@ -263,10 +268,20 @@ class ReadyHandler:
 
     # Work.
 
-    @property
-    def is_scheduled(self) -> bool:
-        """Whether `run` has work."""
+    def has_work(self) -> bool:
+        """Return whether `run` has work."""
         return bool(self._scheduled)
+
+    def has_delayed(self) -> bool:
+        """Return whether `release_delayed` has work."""
+        return bool(self._delayed or self.commit_notifier.held)
+
+    def release_delayed(self) -> None:
+        """Send the delayed commit indexes, and apply the delayed entries."""
+        self.commit_notifier.release()
+        for replica in list(self._delayed):
+            self._queue_delayed(replica)
+        self._machines.flush()
 
     def take_finished(self) -> bool:
         """Handle the work that the queues have finished. Call `run` afterwards."""
@@ -280,7 +295,10 @@ class ReadyHandler:
 
     def run(self) -> bool:
         """Run the scheduled replicas, and start the queued work."""
-        for replica in list(islice(self._scheduled, self.slice_max)):
+        is_short = len(self._scheduled) <= self.slice_max
+        for replica in list(
+            self._scheduled if is_short else islice(self._scheduled, self.slice_max)
+        ):
             del self._scheduled[replica]
             try:
                 if self._forwarder is not None and not (replica.leads or replica.failure):
@@ -293,6 +311,8 @@ class ReadyHandler:
                 if replica.reads is not None:
                     replica.reads.ask(replica.core)
                 self._carry_out(replica)
+                if self._delayed and not self._may_delay(replica):
+                    self._queue_delayed(replica)
                 if not replica.has_more:  # its messages to itself were handled
                     self._scheduled.pop(replica, None)
             except Exception as error:
@@ -375,13 +395,16 @@ class ReadyHandler:
 
     def _take_appended(self) -> bool:
         """Send the messages whose log writes are synced now. Returns whether there are more."""
-        committed = self._log.committed
+        committed = self._log.committed if self._appending else 0
         left = self.slice_max
-        while self._appending and self._appending[0].ticket <= committed:
+        while self._appending:
+            done = self._appending[0]
+            if done.ticket > committed:
+                break
             if not left:
                 return True
             left -= 1
-            done = self._appending.popleft()
+            self._appending.popleft()
             if not done.replica.failure:
                 try:
                     self._send_after_sync(done)
@@ -405,8 +428,40 @@ class ReadyHandler:
     def _apply(self, replica: Replica, message: Message) -> None:
         """Apply committed entries, except for those that were applied ahead."""
         replica.committed.append(message)
-        if not replica.is_held:
-            self._queue_new(replica, message.entries)
+        if replica.is_held:
+            return
+        entries = message.entries
+        if self._forwarder is None or has_changes(entries) or not self._may_delay(replica):
+            self._queue_delayed(replica)
+            self._queue_new(replica, entries)
+            return
+        self._delayed.setdefault(replica, []).extend(entries)
+        self._delayed_bytes += encoded_size(entries)
+        is_last = entries[-1].index == replica.core.last_index
+        if is_last or self._delayed_bytes > limits.delayed_apply_bytes_max:
+            self._queue_delayed(replica)
+
+    def _may_delay(self, replica: Replica) -> bool:
+        """Return whether nobody waits for the entries of *replica*.
+
+        While more entries follow, a follower then applies several in one transaction, which costs
+        little more than a single entry.
+        """
+        return not (
+            replica.core.leads
+            or replica.listeners
+            or replica.reads
+            or replica.forwarded
+            or replica.pending
+            or replica.in_doubt
+        )
+
+    def _queue_delayed(self, replica: Replica) -> None:
+        entries = self._delayed.pop(replica, None)
+        if entries is not None:
+            self._delayed_bytes -= encoded_size(entries)
+            if not (replica.is_held or replica.failure):  # `release` queues them after a hold
+                self._queue_new(replica, entries)
 
     def _queue_new(self, replica: Replica, entries: list[Entry]) -> None:
         """Queue the *entries* that are not yet queued in the state machine."""
@@ -438,6 +493,7 @@ class ReadyHandler:
         """Replace the applied state with a snapshot. The log continues after the snapshot."""
         if self._copies is None or message.snapshot is None:
             raise RuntimeError("received a snapshot, but this node cannot install snapshots")
+        self._queue_delayed(replica)
         replica.is_installing = True
         self._copies.install(replica.id, message.snapshot)
         self._add_task(ApplyTask(replica, 1, None, message.snapshot))
@@ -455,6 +511,7 @@ class ReadyHandler:
 
     def release(self, replica: Replica) -> None:
         """Queue the entries that were held back."""
+        self._queue_delayed(replica)
         replica.is_held = False
         for message in replica.committed:
             self._queue_new(replica, message.entries)
@@ -474,10 +531,9 @@ class ReadyHandler:
     def _queue_entries(self, replica: Replica, entries: list[Entry]) -> None:
         """Queue committed entries in the state machine; each has one result."""
         begin = 0
-        for position in [i for i, entry in enumerate(entries) if entry.kind]:
-            membership = self._change_membership(replica, entries[position])
+        for position, entry in enumerate(entries):
+            membership = self._change_membership(replica, entry) if entry.kind else b""
             if membership:
-                entry = entries[position]
                 self._machines.apply(replica.id, entries[begin:position])
                 self._machines.set_membership(replica.id, membership, entry.index, entry.term)
                 begin = position + 1
@@ -615,8 +671,9 @@ class ReadyHandler:
         if replica.listeners:
             self._notify_listeners(replica, entries, results)
         count, command_bytes, work_us = complete(replica.pending, entries, results)
-        for backlog in (self.backlog, replica.backlog):
-            backlog.add(-count, -command_bytes, -work_us)
+        if count:
+            self.backlog.add(-count, -command_bytes, -work_us)
+            replica.backlog.add(-count, -command_bytes, -work_us)
         if replica.in_doubt:
             done, lost = resolve(replica.in_doubt, entries, results)
             self._release_backlog(replica, done)

@@ -9,8 +9,8 @@ from google.protobuf.message import DecodeError
 
 from regatta.base import limits
 from regatta.base.printable import printable
+from regatta.cluster.peer._frames import BadFrameError, frame
 from regatta.cluster.peer.dial import OutboundConnection, connect_timeout_s
-from regatta.cluster.peer.frames import BadFrameError, frame
 from regatta.config.settings import ReplicaSet
 from regatta.pb.peer_pb2 import Handshake, ReplicaSetRequest, ReplicaSetResponse
 

@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager, suppress
 
 from regatta.base import limits
 from regatta.cluster.members.members_record import Record
-from regatta.cluster.peer.frames import BadFrameError, Frames, frame
+from regatta.cluster.peer._frames import BadFrameError, Frames, frame
 from regatta.cluster.peer.identity import RefusedError, read_handshake
 from regatta.cluster.replica_set.calls import ReplicaSetClient, Responses, in_state, newest
 from regatta.cluster.replica_set.responder import ReplicaSetResponder, scaled_down

@@ -131,7 +131,9 @@ async def join_cluster(
         peers.set_addresses(member_addresses(joining))
         return [member.id for member in joining.known.members.members]
 
-    engine.peers.join(*(peers.send, peers.ask, connect, own_member(settings, stores), MEMBERS))
+    engine.peers.join(
+        peers.send, peers.cork, peers.ask, connect, own_member(settings, stores), MEMBERS
+    )
     engine.peers.comparer.begin(settings.raft.compare_interval_s)
     if joining.replica is not None:
         joining.replica.responder.reconciler = engine.peers.reconciler

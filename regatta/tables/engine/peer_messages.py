@@ -81,6 +81,7 @@ class Peers:
     def join(
         self,
         send: Callable[[int, Message], None],
+        cork: Callable[[bool], None],
         ask: Callable[[int, bytes], Awaitable[bytes]],
         connect: Callable[[Record], Sequence[int]],
         own: Member,
@@ -88,12 +89,12 @@ class Peers:
     ) -> None:
         """Join the cluster.
 
-        *send* sends a Raft message, and *ask* sends a request to another node. For *connect*, *own*
-        and *feature*, see Reconciler.
+        *ask* sends a request to another node. For *send* and *cork*, see Driver.join; for the
+        others, see Reconciler.
         """
         self._ask = ask
         fetcher = self.fetcher = Fetcher(self._driver, self._data, ask, self._tables.name_of)
-        self._driver.join(send, fetcher.start_copy, lambda: fetcher.copied_bytes)
+        self._driver.join(send, cork, fetcher.start_copy, lambda: fetcher.copied_bytes)
         reconciler = self.reconciler = Reconciler(
             *(self._driver, self._data, self._tables.catalogue, own, feature, connect),
             *(self._on_removed, self._on_failure),

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from tests.faults.simulation.simulation import Simulation
 
 GROUP = 1
-notice_units_max = 20
+delay_units_max = 20
 
 
 class WatchedCore(Core):
@@ -119,7 +119,7 @@ class Node:
             self._machine,
             reserve=self._reserve if self.scenario.passes_writes else None,
         )
-        self._is_notifying = False
+        self._is_delaying = False
         self.handler.add(self.replica)
 
     def _recover_log(self) -> None:
@@ -218,17 +218,17 @@ class Node:
     def run(self) -> None:
         """Process all of the core's pending output."""
         self.handler.schedule(self.replica)
-        while self.handler.is_scheduled:
+        while self.handler.has_work():
             self.handler.run()
-        if self.handler.commit_notifier.held and not self._is_notifying:
-            self._is_notifying = True
-            self.after_up_to(notice_units_max, self._send_commit_notices)
+        if self.handler.has_delayed() and not self._is_delaying:
+            self._is_delaying = True
+            self.after_up_to(delay_units_max, self._release_delayed)
 
-    def _send_commit_notices(self, _: object) -> bool:
-        if self.must_wait(self._send_commit_notices):
+    def _release_delayed(self, _: object) -> bool:
+        if self.must_wait(self._release_delayed):
             return False
-        self._is_notifying = False
-        self.handler.commit_notifier.release()
+        self._is_delaying = False
+        self.handler.release_delayed()
         return True
 
     def _reserve(self, _: Replica, command_bytes: int, work_us: int, count: int) -> None:

@@ -1,11 +1,14 @@
 """Types for link.py, which is compiled with them."""
+cimport cython
+
+from regatta.raft._message cimport Message as _Message
 
 cdef class Link:
     cdef readonly object node
     cdef public bint is_open
     cdef public object failed_count
     cdef public object failed_ask_count
-    cdef public object sent_count
+    cdef public Py_ssize_t sent_count
     cdef public object lost_count
     cdef object _own
     cdef list _configured
@@ -20,11 +23,13 @@ cdef class Link:
     cdef list _urgent
     cdef object _waiting
     cdef Py_ssize_t _waiting_bytes
-    cdef bint _is_due
     cdef object _epoch
     cdef object _writer
     cdef set _logged
     cdef object _task
 
-    cpdef send(self, group, message)
+    @cython.locals(is_urgent=bint, has_room=bint, encoded=bytes)
+    cpdef send(self, group, _Message message)
+
+    @cython.locals(parts=list, size=Py_ssize_t)
     cpdef pump(self)

@@ -1,8 +1,14 @@
 """Types for transport.py, which is compiled with them."""
+cimport cython
+
+from regatta.cluster.peer.link cimport Link
+from regatta.raft._message cimport Message as _Message
+
+cdef int TRANSFER_LEADER, READ_INDEX
 
 cdef class Transport:
     cdef readonly object own
-    cdef public object received_count
+    cdef public Py_ssize_t received_count
     cdef public object dropped_count
     cdef public object answer_replica_set
     cdef object _replicas
@@ -10,6 +16,8 @@ cdef class Transport:
     cdef object _known
     cdef list _servers
     cdef bint _is_closed
+    cdef bint _is_corked
+    cdef bint _has_output
     cdef dict _inbound
     cdef readonly object refusals
     cdef readonly dict links
@@ -21,4 +29,11 @@ cdef class Transport:
     cdef dict _requests
     cdef readonly dict _inbound_requests
 
-    cpdef receive(self, node, content)
+    @cython.locals(link=Link)
+    cpdef send(self, group, _Message message)
+
+    @cython.locals(link=Link)
+    cpdef _pump(self)
+
+    @cython.locals(message=_Message, is_theirs=bint)
+    cpdef receive(self, unsigned long long node, content)

@@ -1,11 +1,18 @@
 """Types for driver.py, which is compiled because each write passes through it four times."""
+cimport cython
+
 from regatta.cluster.replica._cluster_clock cimport ClusterClock
 from regatta.cluster.replica._leaders cimport Leaders
 from regatta.cluster.replica._pending cimport Backlog
+from regatta.cluster.replica.ready cimport ReadyHandler
+from regatta.cluster.replica.replica cimport Replica
+from regatta.raft._message cimport Message as _Message
+
+cdef int APP, SNAP, HEARTBEAT, HEARTBEAT_RESP, TRANSFER_LEADER
 
 cdef class Driver:
     cdef readonly object storage
-    cdef readonly object handler
+    cdef readonly ReadyHandler handler
     cdef readonly Backlog backlog
     cdef readonly Leaders leaders
     cdef readonly object admission
@@ -13,10 +20,12 @@ cdef class Driver:
     cdef readonly ClusterClock clock
     cdef readonly object cluster_time
     cdef public object on_applied
+    cdef object _wake
     cdef object _log
     cdef object _node
     cdef object _cluster
     cdef object _send_to_peer
+    cdef object _cork
     cdef object _on_behind
     cdef object _ticker
     cdef dict _offers
@@ -40,7 +49,8 @@ cdef class Driver:
     cdef readonly dict _with_deadlines
     cdef readonly object _deadline_timer
     cdef object _look
-    cdef object _commit_timer
+    cdef object _delay_timer
+    cdef double _delayed_s
     cdef list _unswept
     cdef double _swept_s
     cdef object _batches_seen
@@ -48,6 +58,11 @@ cdef class Driver:
     cdef bint _failed
     cdef bint _stalled
 
-    cpdef schedule(self, replica)
+    @cython.locals(replica=Replica)
+    cpdef on_message(self, group, _Message message)
+    cpdef schedule(self, Replica replica)
     cpdef schedule_with_deadlines(self, replica)
-    cpdef _run_soon(self)
+    cdef _run_soon(self)
+    cdef _run_corked(self, bint has_results)
+    cdef bint _take_results(self) except -1
+    cdef _run_replicas(self)

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, strategies as st
 
 from regatta.base import limits
-from regatta.cluster.peer.frames import HEAD, BadFrameError, Frames, frame, join, split
+from regatta.cluster.peer._frames import HEAD, BadFrameError, Frames, frame, join, split
 
 EPOCH = 77
 messages = st.lists(st.tuples(st.integers(0, 2**64 - 1), st.binary(max_size=300)), max_size=5)

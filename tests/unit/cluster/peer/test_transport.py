@@ -11,7 +11,7 @@ import pytest
 
 from regatta.base import clock, limits
 from regatta.cluster.peer import Identity, KnownPeers, Transport
-from regatta.cluster.peer.frames import HEAD, frame, join
+from regatta.cluster.peer._frames import HEAD, frame, join
 from regatta.pb.members_pb2 import Member, Members
 from regatta.pb.peer_pb2 import Handshake
 from regatta.raft import Message, MessageType, encode_message

@@ -55,7 +55,7 @@ class Neighbours:
             else:
                 loop.call_soon(self._carry, engine, group, message)
 
-        engine.peers.join(send, self._ask, ids_of, own, MEMBERS)
+        engine.peers.join(send, bool, self._ask, ids_of, own, MEMBERS)
         for other, there in self.engines.items():
             for one, met in ((engine, there), (there, engine)):
                 assert one.peers.reconciler is not None

@@ -95,7 +95,7 @@ class Member:
         """Wait until the storage threads have finished all queued work."""
 
         def is_finished() -> bool:
-            if not (self.handler.is_busy or self.handler.is_scheduled):
+            if not (self.handler.is_busy or self.handler.has_work()):
                 return True
             self.handler.take_finished()
             self.handler.run()
