@@ -4,6 +4,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from regatta.base import limits
 from regatta.base.errors import RegattaError, ResourceExhausted, StartError
@@ -24,6 +25,16 @@ log = logging.getLogger("regatta.store")
 
 retry_s = 1.0  # while disk space, reader slots or memory are short
 declined_max = 10_000
+review_backoff = 8  # each review that declines a table multiplies the writes before the next one
+review_backoff_bytes_max = 4096 * limits.MIB
+
+
+@dataclass(slots=True)
+class ReviewPause:
+    """The pause between the reviews of a table whose values did not shrink enough."""
+
+    pause_bytes: int = 0  # to be written before the next review
+    written_bytes: int = 0
 
 
 class Compressor:
@@ -46,7 +57,7 @@ class Compressor:
         self._space = FreeSpace(data, lent_share=0)
         self._to_review: dict[int, None] = {}
         self._converting: deque[int] = deque()
-        self._declined: dict[int, int] = {}  # the bytes to be written before the next review
+        self._declined: dict[int, ReviewPause] = {}
         self._queued_count = 0
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
@@ -64,10 +75,9 @@ class Compressor:
     def look_soon(self) -> None:
         """Note that the data thread has committed a batch."""
         for table_id, byte_count in self._machine.take_plain_writes():
-            left_bytes = self._declined.pop(table_id, 0) - byte_count
-            if left_bytes > 0:
-                self._declined[table_id] = left_bytes
-            elif self._is_enabled:
+            declined = self._declined.get(table_id) or ReviewPause()
+            declined.written_bytes += byte_count
+            if self._is_enabled and declined.written_bytes >= declined.pause_bytes:
                 self._to_review[table_id] = None
                 self._wake.set()
 
@@ -136,7 +146,9 @@ class Compressor:
             return dictionary
         if len(self._declined) == declined_max:  # most of them no longer exist
             self._declined.clear()
-        self._declined[table_id] = state.byte_count
+        pause_bytes = review_backoff * self._declined.get(table_id, ReviewPause()).pause_bytes
+        pause_bytes = max(state.byte_count, min(pause_bytes, review_backoff_bytes_max))
+        self._declined[table_id] = ReviewPause(pause_bytes)
         return None
 
     async def _convert(self, table_id: int) -> None:
@@ -153,7 +165,7 @@ class Compressor:
             await self._finish_item()
 
     def _must_wait(self, state: CompressionState) -> bool:
-        """Return whether a step could make a write fail for lack of space, or a long read expire."""
+        """Return whether a step could fill the disk, or make a long read expire."""
         self._space.measure(0)
         needed_bytes = 0 if state.is_on else plenty_bytes
         return (
