@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import grpc
+import lmdb
 
 from bench.history.nodes import MIB, TIMEOUT_S, Node, Servers, items_of, shuffled, transactions
 from bench.history.present import KEYS, filled_loads
@@ -37,7 +38,8 @@ JSON_ROWS, RANDOM_VALUES = 1_000_000, 400_000
 QUIET_S = 1.5
 OFF = "--storage.compression=false"
 HEAD = (
-    "| data | node | raw, MiB | records, MiB | data file, MiB | ratio | log, MiB | load, CPU s | goal |\n"
+    "| data | node | raw, MiB | records, MiB | data file, MiB | ratio | log, MiB "
+    "| load, CPU s | goal |\n"
     "|---|---|--:|--:|--:|--:|--:|--:|---|"
 )
 CITIES = "Berlin", "Prague", "Lisbon", "Osaka", "Denver", "Nairobi", "Lima", "Perth"
@@ -154,6 +156,35 @@ def space(given: Options) -> None:
     measure_space(given, "random values of 1,000 bytes", random_items(given), 1.45)
 
 
+def per_key(given: Options) -> None:
+    """Print the space of an incompressible value with a key of 20 bytes, without the history."""
+    print("| value | loaded in key order | loaded in random order |\n|---|---|---|")
+    for size in (100, 200, 1000, 2500, 10_000):
+        chance, count = random.Random(1), given.scaled(min(200_000, 100_000_000 // size))
+        cells = []
+        for numbers in (range(count), shuffled(count)):
+            with Servers((1, 1)) as servers:
+                node = servers.regatta("--history.retention=0s")
+                items = [(b"key-%016d" % n, chance.randbytes(size)) for n in numbers]
+                for request in transactions(items, batch_keys=min(BATCH_KEYS, 2_000_000 // size)):
+                    node.kv.txn(request, timeout=TIMEOUT_S)
+                node.check(sorted(items))
+                node.daemon.stop()
+                cells.append(
+                    f"{record_page_bytes(node.daemon.environments()[1]) / count:,.0f} bytes"
+                )
+        print(f"| {size:,} bytes | {' | '.join(cells)} |")
+
+
+def record_page_bytes(directory: Path) -> int:
+    """Return the size of the pages that hold the keys and values of a stopped node."""
+    with lmdb.open(str(directory), readonly=True, lock=False, max_dbs=3) as environment:
+        database = environment.open_db(b"data", create=False)
+        with environment.begin() as txn:
+            found = txn.stat(database)
+    return sum(found[f"{kind}_pages"] for kind in ("branch", "leaf", "overflow")) * found["psize"]
+
+
 def read(given: Options) -> None:
     """Compare cached reads of the package index with and without compression."""
     if not shutil.which("apt-cache"):
@@ -200,7 +231,12 @@ def small(given: Options) -> None:
             comparison.report([("this version", "before", 1.0)])
 
 
-ROWS: dict[str, Callable[[Options], None]] = {"space": space, "read": read, "small": small}
+ROWS: dict[str, Callable[[Options], None]] = {
+    "space": space,
+    "per-key": per_key,
+    "read": read,
+    "small": small,
+}
 
 
 def main() -> int:

@@ -86,7 +86,7 @@ def fetch(folder: Path) -> None:
     """Download the source archives to *folder*."""
     if not download(ARCHIVES, folder):
         sys.exit("Cannot download the C sources of LMDB, nghttp2, llhttp and zstd; see pip's "
-                 "error above. pip needs network access to its configured package index.")  # fmt: skip
+                 "error above. pip needs access to its configured package index.")  # fmt: skip
 
 
 def download(requirements: Path, folder: Path, *options: str) -> bool:

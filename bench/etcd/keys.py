@@ -106,7 +106,9 @@ def update(given: Options) -> None:
 
 def half_random(chance: random.Random, size: int) -> bytes:
     """Return a value that shrinks to about half: fixed field names alternate with random bytes."""
-    fields = (b"\n\x0efield-%04d\x12\x10\x1a\x0e%b" % (n, chance.randbytes(16)) for n in range(size))
+    fields = (
+        b"\n\x0efield-%04d\x12\x10\x1a\x0e%b" % (n, chance.randbytes(16)) for n in range(size)
+    )
     return b"".join(islice(fields, size // 32 + 1))[:size]
 
 

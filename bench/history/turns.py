@@ -89,7 +89,9 @@ class Comparison:
     def difference_us(self, name: str, other_name: str) -> float:
         """Return by how much one load costs more than another: the median of the rounds."""
         starts = zip(self._costs[name].starts_us, self._costs[other_name].starts_us, strict=True)
-        return median(mine - theirs for turns in starts for mine, theirs in zip(*turns, strict=True))
+        return median(
+            mine - theirs for turns in starts for mine, theirs in zip(*turns, strict=True)
+        )
 
     def report(self, rows: list[tuple[str, str, float | None]]) -> None:
         """Print a table. A row names two loads, and the highest ratio that meets the goal."""

@@ -53,7 +53,9 @@ def read_source() -> Pairs:
     """Return the paragraphs in key order, and print their size."""
     pairs = read_paragraphs()
     sizes = [*map(len, pairs.values())]
-    print(f"source: {len(pairs):,} packages, {sum(sizes) / 1e6:.1f} MB, longest {max(sizes):,} bytes")
+    print(
+        f"source: {len(pairs):,} packages, {sum(sizes) / 1e6:.1f} MB, longest {max(sizes):,} bytes"
+    )
     return dict(sorted(pairs.items()))
 
 

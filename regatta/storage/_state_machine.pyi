@@ -105,7 +105,7 @@ class StateMachine(BatchWriter):
     def unconvertible_table(self) -> int:
         """The last table id whose conversion has met a damaged page, or 0."""
     def take_plain_writes(self) -> list[tuple[int, int]]:
-        """Return the new writes to large table ids without a dictionary: id, and bytes of values."""
+        """Return the id and newly written bytes of large tables without a dictionary."""
     def take_touched(self) -> set[bytes]:
         """Return the names of the tables whose history may have changed since the last call."""
 

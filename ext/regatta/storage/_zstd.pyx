@@ -1,10 +1,13 @@
-from libc.errno cimport ENOMEM, errno
+from libc.errno cimport ENOMEM
 from libc.string cimport memcpy, memset
 
 from regatta.base.wire._buffer cimport buffer_append, buffer_free, buffer_reserve
 from regatta.storage._zstd_h cimport *
 
 from regatta.base import limits
+
+cdef extern from "<errno.h>" nogil:
+    int errno
 
 cdef extern from * nogil:
     int __sync_lock_test_and_set(int *cell, int value)

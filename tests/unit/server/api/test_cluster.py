@@ -29,8 +29,8 @@ class Tables:
         if self.error is not None:
             raise self.error
         return [
-            TableFigures(b"fine", 10, 20, 5, 1, 2, 4, 3, ""),
-            TableFigures(b"\xff", 0, 0, 0, 0, 0, 0, 0, "a part of its data is damaged"),
+            TableFigures(b"fine", 10, 20, 5, 18, 12, 1, 2, 4, 3, ""),
+            TableFigures(b"\xff", 0, 0, 0, 0, 0, 0, 0, 0, 0, "a part of its data is damaged"),
         ]
 
 
