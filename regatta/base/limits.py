@@ -262,7 +262,7 @@ conversion_step_bytes = 256 * KIB  # about 3 ms of the data thread
 conversion_pause_s = 0.01  # between steps
 conversion_kept_bytes_max = 16 * MIB  # a conversion waits while a long read holds more freed pages
 # For tests: compress every value of every table, even if it grows.
-forces_compression = os.environ.get("REGATTA_FORCE_COMPRESSION") == "1"
+forces_compression = os.environ.get("REGATTA_TEST_COMPRESSES_ALL") == "1"
 if forces_compression:
     compressed_table_bytes_min, compressed_share_max = 1, float("inf")
 # The scrub of the data pages. A slice is about 0.5 ms of work; 16 MiB/s is 1 % of a core, and

@@ -9,7 +9,7 @@ from tests.fuzz.targets import TARGETS
 ETCD = [name for name in TARGETS if name.startswith("etcd-")]
 
 
-@pytest.mark.parametrize("name", ["range", "keys", "write", "txn", "command", *ETCD])
+@pytest.mark.parametrize("name", ["range", "keys", "write", "txn", "command", "compressed", *ETCD])
 def test_native_code_agrees_with_the_model(name, tmp_path):
     with TARGETS[name](tmp_path) as run:
         for seed in range(300):

@@ -51,6 +51,14 @@ wrecks: $(DEV) ## corrupt single fields of LMDB pages; FILES=500
 powercut: $(DEV) ## simulate power cuts at many moments; CUTS=1500, needs strace
 	REGATTA_CUTS=$(or $(CUTS),1500) .venv/bin/python -m pytest -s tests/faults/powercut $(ARGS)
 
+# Otherwise only the few tests with tables above 16 MiB would compress anything.
+forced-compression: export REGATTA_TEST_COMPRESSES_ALL := 1
+forced-compression: $(DEV) ## run the power-cut, bit-flip, upgrade and system tests with all values compressed
+	$(MAKE) powercut CUTS=$(or $(CUTS),300)
+	$(MAKE) bitflips FLIPS=$(or $(FLIPS),500)
+	$(MAKE) upgrades
+	$(MAKE) system-test SECONDS=$(or $(SECONDS),300)
+
 kafka-faults: $(DEV) ## inject every broker fault, and print a table; needs Java and Maven
 	REGATTA_KAFKA_FAULTS=all REGATTA_KAFKA_KILLS=$(or $(KILLS),50) \
 	  .venv/bin/python -m pytest tests/integration/kafka/test_broker.py tests/integration/kafka/test_faults.py $(ARGS)
@@ -146,8 +154,8 @@ sanitize-short: build/.sanitized .venv/.requirements-dev ## run the quick part o
 
 # Each input is derived from its number: `make fuzz INPUTS=1 FIRST=4711` repeats one. TARGET is http2,
 # http1, rest, range, write, txn, command, json, raft, snappy, kafka-batch, lookup, pages, journal, peer,
-# piece, replicated, authorization, files, keys, client, answers, etcd-command, etcd-call, etcd-read,
-# etcd-watch or etcd-json; the default is all of them.
+# piece, replicated, compressed, authorization, files, keys, client, answers, etcd-command, etcd-call,
+# etcd-read, etcd-watch or etcd-json; the default is all of them.
 fuzz: build/.sanitized .venv/.requirements-dev ## feed random input to the sanitized build; INPUTS=20000, TARGET=name
 	$(SANITIZED) $(ELSEWHERE) PYTHONPATH=$(CURDIR)/build/sanitize:$(CURDIR) .venv/bin/python \
 	  -m tests.fuzz $(TARGET) --inputs $(or $(INPUTS),20000) --first $(or $(FIRST),0) $(ARGS)

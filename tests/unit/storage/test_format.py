@@ -161,6 +161,17 @@ def test_directory_of_format_9_opens_with_all_its_records(tmp_path: Path) -> Non
         assert stored[name].items() <= records.items()
 
 
+def test_compressed_record_of_format_23_is_read(tmp_path: Path) -> None:
+    load_golden_data(tmp_path, 23)
+    stores = open_stores(tmp_path / "log", tmp_path / "data")
+    with ReadSnapshot(stores.data) as snapshot:
+        table = snapshot.find(b"etcd")
+        pairs = {one.key: one.value for one in key_spaces.stored_pairs(snapshot, table.table_id)}
+    stores.close()
+    assert pairs[b"long"] == golden.LONG_VALUE
+    assert table.stored_bytes < table.byte_count
+
+
 def without_key(pair: StoredKeyValue) -> StoredKeyValue:
     rest = StoredKeyValue.FromString(pair.SerializeToString())
     rest.ClearField("key")

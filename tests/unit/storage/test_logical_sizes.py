@@ -9,17 +9,16 @@ from hypothesis import given, settings, strategies as st
 from regatta.base.errors import Reason, ResourceExhausted
 from regatta.base.wire import checksum
 from regatta.pb.mvcc_pb2 import Command, KeyValue
-from regatta.storage import ReadSnapshot, StateMachine, offline
-from regatta.storage._check import PageCheck
+from regatta.storage import ReadSnapshot, StateMachine
 from regatta.storage._env import Environment
 from regatta.storage._history_reads import era_before
 from regatta.storage._logical_sizes import measure_tables
 from regatta.storage._quotas import check_quota
-from regatta.storage._scrub import Scrub
 from regatta.storage.table_meta import TableOptions
 from regatta.tables.engine.logical_quotas import SWITCH
 from testing.selection import examples
 from tests.unit.storage.commands import sequences
+from tests.unit.storage.findings import check_faults, finding_of
 from tests.unit.storage.storage import GROUP, Applier, damage, delete, keep_no_history, put, running
 
 RAISE = Command(type=Command.RAISE_REVISION, revision_floor=2**50)
@@ -53,18 +52,6 @@ def measure(path: Path) -> None:
     environment.close()
 
 
-def has_findings(machine: StateMachine) -> bool:
-    scrub, finding, is_last = Scrub(machine.environment), None, False
-    while not (finding or is_last):
-        _, finding, is_last = scrub.run_slice(1 << 20)
-    return finding is not None
-
-
-def check_faults(path: Path) -> list[str]:
-    data = offline.read(path, PageCheck.run)
-    return offline.table_faults(data, offline.tables_of(data))[GROUP]
-
-
 @pytest.mark.long
 @settings(max_examples=examples(100), deadline=None)
 @given(st.lists(sequences | st.just(RAISE), max_size=12))
@@ -85,7 +72,7 @@ def test_size_is_exact_after_whole_leaves_are_dropped(tmp_path: Path) -> None:
         applier.apply(delete(b"0007", b"2990"))
         assert applier.state().key_count == 17
         assert_exact(applier)
-        assert not has_findings(machine)
+        assert not finding_of(machine)
 
 
 def test_quota_counts_revisions_until_it_is_switched(tmp_path: Path) -> None:
@@ -126,7 +113,7 @@ def test_scrub_and_check_find_wrong_size(tmp_path: Path) -> None:
         Applier(machine).apply(put(b"key", b""))
     store_size(tmp_path, b"g", 19, struct.pack("<Q", 18))
     with running(StateMachine, tmp_path) as machine:
-        assert has_findings(machine)
+        assert finding_of(machine)
     assert check_faults(tmp_path) == ["found a logical size of 19 bytes, expected 18"]
 
 
@@ -139,7 +126,7 @@ def test_size_is_measured_again_after_malformed_record(tmp_path: Path, repair: C
     with running(StateMachine, tmp_path) as machine:
         keep_no_history(machine)
         Applier(machine).apply(repair)
-        assert not has_findings(machine)
+        assert not finding_of(machine)
     measure(tmp_path)
     with running(StateMachine, tmp_path) as machine:
         assert_exact(Applier(machine))

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from regatta.base import limits
 from regatta.base.errors import RegattaError
 from regatta.cluster.replica._pending import Deadline, PendingWrite, assign_indexes, complete
 from regatta.cluster.replica.cluster_config import ClusterConfig
@@ -60,7 +61,7 @@ class Write(PendingWrite):
 class Member:
     """Node 1 of three. Its storage threads run only once the test starts them."""
 
-    def __init__(self, directory: Path, members: bytes = MEMBERS) -> None:
+    def __init__(self, directory: Path, members: bytes = MEMBERS, **options: Any) -> None:
         self.stores = open_stores(directory / "log", directory / "data")
         self.storage = StorageThreads(self.stores)
         self.sent: list[Message] = []
@@ -71,6 +72,7 @@ class Member:
             self.storage.checkpointer,
             lambda _, message: self.sent.append(message),
             self._raise,
+            **options,
         )
         table = TableState(b"", GROUP, 0, 0, 0, 0, 0, members)
         self.replica = open_replica(
@@ -124,8 +126,8 @@ class Member:
 
 
 @contextmanager
-def member_in(directory: Path, members: bytes = MEMBERS) -> Iterator[Member]:
-    member = Member(directory, members)
+def member_in(directory: Path, members: bytes = MEMBERS, **options: Any) -> Iterator[Member]:
+    member = Member(directory, members, **options)
     try:
         yield member
     finally:
@@ -147,6 +149,43 @@ def test_vote_requests_wait_for_term_sync(tmp_path: Path) -> None:
         member.storage.start()
         member.finish()
         assert member.kinds_sent() == [MessageType.VOTE] * 2
+
+
+def follow_stream(member: Member, count: int, data: bytes = b"") -> None:
+    """Receive entries one by one; each append commits the previous entry."""
+    member.storage.start()
+    for index in range(count):
+        fields = {"index": index, "log_term": min(index, 1), "commit": index}
+        member.hear(MessageType.APP, 2, 1, entries=[Entry(1, index + 1, 0, data)], **fields)
+        wait_until(lambda: member.storage.log.committed == member.storage.log.queued)
+        member.handler.take_finished()
+        member.handler.run()
+
+
+@pytest.mark.parametrize("cause", ["timer", "last entry", "read", "listener"])
+def test_follower_delays_entries_until_they_are_needed(tmp_path: Path, cause: str) -> None:
+    with member_in(tmp_path, reserve=print) as member:
+        follow_stream(member, 4)
+        assert (member.replica.queued_index, member.handler.has_delayed()) == (0, True)
+        if cause == "timer":
+            member.handler.release_delayed()
+        elif cause == "read":
+            member.handler.read_when_latest(member.replica, Read(member.replica))
+            member.handler.run()
+        elif cause == "listener":
+            member.replica.listeners.append(lambda *_: None)
+            member.hear(MessageType.HEARTBEAT, 2, 1, commit=3)
+        else:
+            member.hear(MessageType.APP, 2, 1, index=4, log_term=1, commit=4)
+        assert not member.handler.has_delayed()
+        member.finish()
+        assert member.replica.applied == 3 + (cause == "last entry")
+
+
+def test_follower_delays_a_limited_amount(tmp_path: Path) -> None:
+    with member_in(tmp_path, reserve=print) as member:
+        follow_stream(member, 3, bytes(limits.delayed_apply_bytes_max // 2))
+        assert (member.replica.queued_index, member.handler.has_delayed()) == (2, False)
 
 
 def test_leader_sends_entries_before_syncing_them(tmp_path: Path) -> None:
