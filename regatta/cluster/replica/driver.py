@@ -716,10 +716,10 @@ class Driver:
     def _release_delayed(self) -> None:
         """Do the delayed work if it has waited long enough, or look again later."""
         self._delay_timer = None
-        if not self._delayed_s or self._loop is None:
+        if not self._delayed_s:
             return
         left_s = self._delayed_s + delay_s - clock.monotonic()
-        if left_s > delay_slack_s:
+        if left_s > delay_slack_s and self._loop is not None:  # `recover` has no timers
             self._delay_timer = self._loop.call_later(left_s, self._release_delayed)
         else:
             self._delayed_s = 0.0
