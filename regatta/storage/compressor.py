@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from regatta.base import limits
 from regatta.base.errors import RegattaError, ResourceExhausted, StartError
+from regatta.base.paced_log import PacedLog
 from regatta.base.printable import table_name
 from regatta.base.threads import in_background
 from regatta.storage._compression_reads import (
@@ -24,6 +25,7 @@ from regatta.storage.disk_reserve import FreeSpace, plenty_bytes
 log = logging.getLogger("regatta.store")
 
 retry_s = 1.0  # while disk space, reader slots or memory are short
+pauses_logged = 1, 600.0  # lines, seconds
 declined_max = 10_000
 review_backoff = 8  # each review that declines a table multiplies the writes before the next one
 review_backoff_bytes_max = 4096 * limits.MIB
@@ -59,6 +61,7 @@ class Compressor:
         self._converting: deque[int] = deque()
         self._declined: dict[int, ReviewPause] = {}
         self._queued_count = 0
+        self._pauses = PacedLog(log, *pauses_logged)
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
 
@@ -158,20 +161,22 @@ class Compressor:
             self._converting.remove(table_id)
             if state is not None and state.name:
                 log_conversion(state)
-        elif self._must_wait(state):
+        elif cause := self._cause_to_wait(state):
+            self._pauses.info("the conversion of a table's records is paused: %s", cause)
             await asyncio.sleep(retry_s / len(self._converting))
         else:
             self._machine.convert(table_id)
             await self._finish_item()
 
-    def _must_wait(self, state: CompressionState) -> bool:
-        """Return whether a step could fill the disk, or make a long read expire."""
+    def _cause_to_wait(self, state: CompressionState) -> str:
+        """Return why a step must not run now, or an empty string."""
         self._space.measure(0)
-        needed_bytes = 0 if state.is_on else plenty_bytes
-        return (
-            self._space.room_bytes <= needed_bytes
-            or self._kept_bytes() > limits.conversion_kept_bytes_max
-        )
+        growth_bytes = 0 if state.is_on else 2 * (state.byte_count - state.stored_bytes)
+        if self._space.room_bytes <= min(max(growth_bytes, 0), plenty_bytes):
+            return "the disk is nearly full"
+        if self._kept_bytes() > limits.conversion_kept_bytes_max:
+            return "a long read holds the pages that it has freed"
+        return ""
 
     async def _finish_item(self) -> None:
         """Wait for the data thread, with a pause that leaves most of its time to writes."""

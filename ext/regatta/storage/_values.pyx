@@ -88,13 +88,12 @@ cdef int record_compress(MDB_txn *txn, Table *table, Record *record) noexcept no
     cdef size_t size = record.value.size
     cdef bint is_forced = txn_context(txn).forces_compression
     cdef int code = 0
-    if not (1 if is_forced else value_bytes_min) <= size <= COMPRESSED_BYTES_MAX:
-        return 0
+    cdef bint has_right_size = (1 if is_forced else value_bytes_min) <= size <= COMPRESSED_BYTES_MAX
     if table.compression == COMPRESSION_NONE:
         code = note_plain_write(txn, table, size)
-        if code == 0 and is_forced:
+        if code == 0 and is_forced and has_right_size:
             code = compression_switch(txn, table, True, Slice(<const uint8_t *>b"\0value", 6))
-    if code != 0 or table.compression != COMPRESSION_ON:
+    if code != 0 or table.compression != COMPRESSION_ON or not has_right_size:
         return code
     return _compress(txn, table.id, record, 2 * size + FRAME_HEAD_MAX if is_forced else frame_size_max(size))
 

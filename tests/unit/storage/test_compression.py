@@ -159,6 +159,14 @@ def test_replicas_agree_whatever_they_compress(tmp_path_factory, steps) -> None:
         assert finding_of(compressed) is None
 
 
+def test_any_write_to_a_large_table_asks_for_a_review(applier: Applier) -> None:
+    value = bytes(limits.MIB - 100)
+    applier.apply(*(put(b"%d" % at, value) for at in range(16)))
+    assert applier.machine.take_plain_writes() == []
+    applier.apply(*(put(b"short-%d" % at, bytes(100)) for at in range(100)))
+    assert {table for table, _ in applier.machine.take_plain_writes()} == {applier.state().table_id}
+
+
 def test_dictionary_is_deleted_with_the_records(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path) as machine:
         keep_no_history(machine)
