@@ -22,6 +22,7 @@ cdef struct Execution:          # execution state; set the first three fields an
     uint64_t swap_revision      # of the current entry, if it has finished a restore; else 0
     int depth                   # nesting depth of sequences
     bint in_source              # within a command that has a source
+    bint has_met_damage         # a command of the current entry's sequence has failed with DATA_LOSS
     Slice comparison            # borrowed from the current entry; NULL data for none
     char[QUOTA_TEXT_SIZE] quota_text    # the error of the last entry that exceeded a quota
 

@@ -96,6 +96,7 @@ cdef struct FollowedPart:       # a followed table to which upstream entries are
     Tables *tables
     Group *group
 
+cdef int DATA_LOSS = Code.DATA_LOSS
 cdef int ABORTED = Code.ABORTED
 cdef int INTERNAL = Code.INTERNAL
 cdef int CONFLICT = rejection(Code.ABORTED, Reason.CONFLICT)
@@ -689,6 +690,7 @@ cdef int run_sequence(Execution *run, MDB_txn *txn, Group *group, Slice rest, ui
     while code == 0 and next_message(&rest, COMMAND_SEQUENCE_FIELD, &message) > 0:
         memset(&one, 0, sizeof(one))
         code = command_run(run, txn, group, message, revision, &one)
+        run.has_met_damage |= one.code == DATA_LOSS
         if one.code != 0:
             status[0] = one
             status.code = status_in_doubt(one.code)

@@ -74,6 +74,7 @@ from regatta.storage._writer_thread cimport ITEM_UNDONE, BatchWriter, load_acqui
 from regatta.base import limits
 from regatta.base.error_encoding import pack_status
 from regatta.base.errors import Code, Reason
+from regatta.raft import decode_conf_state
 
 cdef enum:
     ITEM_APPLY = 1
@@ -439,6 +440,7 @@ cdef class StateMachine(BatchWriter):
             return 0            # Raft-internal, such as a new leader's empty first entry
         marks_reset(&self.execution.marks)
         deletions_reset(&self.execution.deletions)
+        self.execution.has_met_damage = False
         if item.index == self.refusal.index and item.group == self.refusal.group:
             status[0] = self.refusal.status
             if self.refusal.by_damage:
@@ -463,7 +465,11 @@ cdef class StateMachine(BatchWriter):
                     return ENOMEM
             if self.execution.comparison.data != NULL and self.comparisons.is_open:
                 self._take_comparison(item)
-        return self._store_outcome(txn, item) if code == 0 and item.group != META_GROUP else code
+        if code != 0 or item.group == META_GROUP:
+            return code
+        if (status.code == DATA_LOSS or self.execution.has_met_damage) and has_other_members(&slot.group):
+            self._keep_readers_off(slot.group.table.id)     # the others have applied what has failed here
+        return self._store_outcome(txn, item)
 
     cdef int _execute(self, MDB_txn *txn, const Item *item, Group *group, Slice message,
                       uint64_t revision, CommandStatus *status) noexcept nogil:
@@ -518,7 +524,7 @@ cdef class StateMachine(BatchWriter):
             self.comparisons.add(item.group, item.index, self.execution.comparison)
 
     cdef void _keep_readers_off(self, uint64_t table) noexcept nogil:
-        """Make reads of a table fail, since an entry was not applied because of a damaged page."""
+        """Make reads of a table fail, since an entry was not applied because of damage."""
         if not damage_covers(self.environment.damage.words, table):
             with gil:
                 self.environment.damage.add(table, table)
@@ -847,3 +853,8 @@ cdef class StateMachine(BatchWriter):
             self.leaves_garbage = True
             return ITEM_UNDONE
         return code
+
+
+cdef bint has_other_members(const Group *group) noexcept with gil:
+    members = decode_conf_state(group.membership[:group.membership_size])
+    return len({*members.voters, *members.voters_outgoing, *members.learners}) > 1

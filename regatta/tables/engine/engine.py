@@ -3,6 +3,7 @@
 import asyncio
 import secrets
 from collections.abc import Callable, Hashable
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 from regatta.base import limits
@@ -13,6 +14,7 @@ from regatta.base.errors import (
     FailedPrecondition,
     Outcome,
     Reason,
+    ResourceExhausted,
     Unavailable,
     table_not_found,
 )
@@ -131,6 +133,7 @@ class Engine:
         self.watches = Watches(stores.data, self.leaders, self._driver.wait_until_latest)
         self.expirer = Expirer(self._driver, stores.data, node, self._is_followed)
         self._emptying = asyncio.Lock()
+        self._damage_count = 0  # of the damaged ranges that `_on_applied` has seen
         self.scrubber = Scrubber(stores.data, scrub_bytes_per_second, self._on_damage_found)
         self.peers.check(cluster or ClusterConfig((node,)))
 
@@ -159,6 +162,10 @@ class Engine:
         self.expirer.look_soon()
         self.history.look_soon()
         self.compressor.look_soon()
+        if (damage_count := len(self.data.damage)) != self._damage_count:  # an entry has met damage
+            with suppress(ResourceExhausted):  # all reader slots may be in use for a moment
+                self.tables.find_damaged()
+                self._damage_count = damage_count
 
     async def hand_over(self) -> None:
         """Transfer the leadership of all groups to other nodes, before this one stops."""

@@ -807,6 +807,10 @@ class Tables:
         """Start rejecting writes to tables with damaged pages. Runs on the scrubber's thread."""
         if finding.in_free_list:
             self._stores.crash_report.write(f"page {finding.page} {finding.what}")
+        self.find_damaged()
+
+    def find_damaged(self) -> None:
+        """Reject writes to the tables that the environment's Damage covers. Thread-safe."""
         damage = self._stores.data.damage
         try:
             with ReadSnapshot(self._stores.data) as snapshot:

@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+from contextlib import suppress
 from pathlib import Path
 from random import Random
 
@@ -10,7 +11,7 @@ import pytest
 
 from regatta.pb.mvcc_pb2 import RequestOp
 from regatta.pb.regatta_pb2 import TxnRequest
-from regatta_client import Client, DataLoss, ResourceExhausted, TableSize
+from regatta_client import Client, DataLoss, Key, Put, ResourceExhausted, TableSize
 from testing.daemon import KV, Certificate, Daemon
 from testing.nodes import hash_of, make_nodes, running
 from testing.waiting import TIMEOUT_S, wait_until
@@ -169,3 +170,32 @@ def test_cluster_repairs_a_damaged_dictionary(tmp_path: Path) -> None:
         wait_until(is_repaired)
         node.wait_for_line("compression dictionary")
         node.wait_for_line("table large is damaged")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("place", ["dictionary", "value"])
+def test_replica_that_cannot_apply_an_entry_is_repaired(tmp_path: Path, place: str) -> None:
+    nodes = make_nodes(tmp_path, 3, "--scrub.max-bytes-per-second=0")
+    node, key = nodes[2], b"00007"
+    with running(nodes), connect(nodes[0]) as client:
+        write(node, b"large", PAIRS)
+        node.wait_for_line("table large is compressed to")
+        assert node.stop() == 0
+        records, meta = dump(data := node.environments()[1])
+        stored = {
+            "dictionary": next(value for name, value in meta.items() if name.startswith(b"z")),
+            "value": next(value for name, value in records.items() if name[8:] == key),
+        }
+        damage(data, stored[place][:100])
+        table = client.table("large")
+        assert table.txn(when=[Key(key) == PAIRS[key]], then=[Put(b"won", b"1")]).succeeded
+        node.start()
+
+        def is_repaired() -> bool:
+            with connect(node) as own, suppress(DataLoss):
+                assert own.table("large").get("won", linearizable=True) is not None
+                return True
+            return False
+
+        wait_until(is_repaired)
+        assert read_all(node) == PAIRS | {b"won": b"1"}
