@@ -30,7 +30,7 @@ ALLOWED: dict[str, str] = {
     "pb": "",
     "config": "",
     "raft": "base.wire",
-    "storage": "base.measure base.wire raft._message raft._storage raft._stable",
+    "storage": "base.measure base.wire raft._codec raft._message raft._storage raft._stable",
     "cluster.replica": "base.wire pb raft storage",
     "cluster.peer": "base.wire pb raft",
     "cluster.members": "pb raft storage cluster.replica",

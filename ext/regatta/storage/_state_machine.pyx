@@ -74,7 +74,7 @@ from regatta.storage._writer_thread cimport ITEM_UNDONE, BatchWriter, load_acqui
 from regatta.base import limits
 from regatta.base.error_encoding import pack_status
 from regatta.base.errors import Code, Reason
-from regatta.raft import decode_conf_state
+from regatta.raft._codec import decode_conf_state
 
 cdef enum:
     ITEM_APPLY = 1
