@@ -50,8 +50,6 @@ class Connection(Swept, asyncio.BufferedProtocol):
         """Send the session's output."""
     def flush_soon(self) -> None:
         """Call flush() in the next iteration of the event loop."""
-    def flush_as_due(self) -> None:
-        """Do the flush that `flush_soon` has scheduled."""
     peer: Peer
     """The identity of the client, None until it is known."""
 

@@ -55,6 +55,7 @@ class Listener:
         self._loop = loop
         self._age_s = age_s
         self.sweeper = Sweeper(loop)  # for the connections
+        self.due_flushes: list[Connection] = []  # see `Connection.flush_soon`
         self.first_bytes_timeout_s = first_bytes_timeout_s
         self.answer_idle_s_max = limits.answer_idle_s_max  # for a peer to read part of a response
         self.guard: Guard | None = None  # checks the requests of its connections

@@ -53,6 +53,7 @@ cdef class Connection(Swept):
 
     cdef object loop, listener, transport, write
     cdef Sweeper sweeper
+    cdef list due_flushes       # the listener's
     cdef double written_s       # while writing is paused: time of the last progress, or 0.0
     cdef size_t written_bytes   # unsent bytes in the transport, as counted in the budget
     cdef NativeHandler handler
@@ -74,7 +75,7 @@ cdef class Connection(Swept):
     def __cinit__(self, object loop, object listener, NativeHandler handler, object connect,
                   object slot):
         self.loop, self.listener, self.handler = loop, listener, handler
-        self.sweeper, self.slot = listener.sweeper, slot
+        self.sweeper, self.due_flushes, self.slot = listener.sweeper, listener.due_flushes, slot
         self.connect = connect
         self.first_bytes = b""
         self.used_s = coarse_ns() / 1e9
@@ -383,11 +384,9 @@ cdef class Connection(Swept):
         # All responses of one iteration are sent in one write.
         if not self.is_flush_due:
             self.is_flush_due = True
-            self.loop.call_soon(self.flush_as_due)
-
-    def flush_as_due(self):
-        self.is_flush_due = False
-        self.flush()
+            if not self.due_flushes:
+                self.loop.call_soon(flush_all, self.due_flushes)
+            self.due_flushes.append(self)
 
     cpdef object flush(self):
         """Send the session's output, and pause or resume reading."""
@@ -441,3 +440,16 @@ cdef class Connection(Swept):
             else:
                 self.transport.resume_reading()
         return 0
+
+
+def flush_all(list due not None):
+    """Do the flushes that `flush_soon` has scheduled, in one callback."""
+    cdef Connection connection
+    connections = due.copy()
+    due.clear()
+    for connection in connections:
+        connection.is_flush_due = False
+        try:
+            connection.flush()
+        except Exception as error:
+            connection.loop.call_exception_handler({"message": "cannot send responses", "exception": error})
