@@ -22,8 +22,8 @@ from regatta.raft._message cimport Entry, HardState, entry_new, entry_size, hard
 from regatta.raft._stable cimport Backing
 from regatta.storage._durable cimport DurableCount
 from regatta.storage._env cimport (
-    Environment, cursor_close, cursor_delete, cursor_get, cursor_open, delete, error_text, put,
-    txn_abort, txn_begin,
+    Environment, cursor_close, cursor_delete, cursor_get, cursor_open, cursor_put, delete, error_text,
+    leaves_drop, put, txn_abort, txn_begin,
 )
 from regatta.storage._journal cimport JOURNAL_FULL, Journal
 from regatta.storage._lanes cimport Item, item_data, item_size, lanes_add
@@ -195,6 +195,7 @@ cdef class RaftLog(BatchWriter):
     """The log of every group. See the stub."""
 
     cdef uint64_t kept_group    # group whose compacted entries stay on a damaged page, or 0
+    cdef MDB_cursor *appending  # of the current transaction, or NULL; it saves the search for each entry
     cdef Journal journal
     cdef JournalRecord position  # the stored position from which to replay the journal
     # A ring of the batches numbered *journal_batches_done* to *journal_batches_count*.
@@ -420,6 +421,14 @@ cdef class RaftLog(BatchWriter):
         self.late_bytes -= self.batch_size
         return 0
 
+    cdef void after_abort(self) noexcept nogil:
+        self.appending = NULL       # LMDB has freed it
+
+    cdef void _close_appending(self) noexcept nogil:
+        if self.appending != NULL:
+            cursor_close(self.appending)
+        self.appending = NULL
+
     cdef void after_batch(self, int64_t took_ns) noexcept nogil:
         pass                        # a batch is counted when it is in the journal
 
@@ -429,6 +438,7 @@ cdef class RaftLog(BatchWriter):
         cdef uint64_t done = self.done + tried
         cdef uint64_t number
         cdef JournalBatch *batch
+        self._close_appending()
         self._drop_journal_batches()
         self.position.page, self.position.done = self.journal.next_page, 0
         for number in range(self.journal_batches_done, self.journal_batches_count):
@@ -491,7 +501,8 @@ cdef class RaftLog(BatchWriter):
         entry_key(key_bytes, item.group, item.index)
         key.mv_data, key.mv_size = key_bytes, ENTRY_KEY_SIZE
         value.mv_data, value.mv_size = NULL, sizeof(EntryHead) + item.size
-        code = put(txn, self.environment.data, &key, &value, MDB_RESERVE)
+        code = 0 if self.appending else cursor_open(txn, self.environment.data, &self.appending)
+        code = code or cursor_put(self.appending, &key, &value, MDB_RESERVE)
         if code != 0:
             return code
         head.checksum, head.kind, head.term = 0, item.entry_kind, item.term
@@ -526,6 +537,8 @@ cdef class RaftLog(BatchWriter):
         cdef MDB_cursor *cursor = NULL
         cdef MDB_val key, value, end = MDB_val(ENTRY_KEY_SIZE, &last_bytes[0])
         cdef Py_ssize_t scouted = 0
+        cdef size_t dropped = 0, left = <size_t>-1
+        self._close_appending()     # leaves_drop needs the only cursor
         cdef int code = cursor_open(txn, self.environment.data, &cursor)
         if code != 0:
             return code
@@ -535,9 +548,14 @@ cdef class RaftLog(BatchWriter):
         key.mv_data, key.mv_size = first_bytes, ENTRY_KEY_SIZE
         code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
         while code == 0 and memcmp(key.mv_data, last_bytes, ENTRY_KEY_SIZE) <= 0:
-            code = (scout_deletes(cursor, &key, &end, <size_t>-1, &scouted) or cursor_delete(cursor)
-                    or cursor_get(cursor, &key, &value, MDB_NEXT))
-            scouted -= 1
+            code = (scout_deletes(cursor, &key, &end, left, &scouted)
+                    or leaves_drop(cursor, &end, &dropped, &left, NULL, NULL))
+            if dropped:
+                key = MDB_val(ENTRY_KEY_SIZE, &first_bytes[0])
+                code = code or cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+            else:
+                code = code or cursor_delete(cursor) or cursor_get(cursor, &key, &value, MDB_NEXT)
+            scouted -= max(dropped, <size_t>1)
         read_heads_only(False)
         cursor_close(cursor)
         return 0 if code == MDB_NOTFOUND else code
