@@ -247,9 +247,9 @@ log_batch_fill_s_max = 0.001
 checkpoint_interval_s = 0.25
 checkpoint_bytes_max = 32 * MIB
 # A checkpoint that takes this much CPU time, as under heavy writes, also delays the journal. The
-# next checkpoint then comes after this many intervals.
+# next checkpoint then comes after this many intervals, like one that nobody waits for.
 checkpoint_costly_s = 0.01
-checkpoint_costly_intervals = 4
+checkpoint_lazy_intervals = 4
 # Space reserved after the end of each data.mdb, or a 32nd of a small disk, so that the journal can
 # be copied to LMDB even after other programs have filled the disk.
 file_room_bytes = 8 * MIB

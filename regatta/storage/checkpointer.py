@@ -18,7 +18,8 @@ class Checkpointer:
     """Makes the commits of a storage thread durable.
 
     A checkpoint is made within limits.checkpoint_interval_s after a call of `ask`, or later after a
-    costly one. When `durable` has changed, the eventfd *wake_descriptor* is written.
+    costly one or if nobody waits for it. When `durable` has changed, the eventfd
+    *wake_descriptor* is written.
     """
 
     def __init__(self, writer: BatchWriter, wake_descriptor: int) -> None:
@@ -28,15 +29,17 @@ class Checkpointer:
         self._wake_descriptor = wake_descriptor
         self._changed = threading.Condition()
         self._is_asked = False
+        self._is_awaited = False
         self._is_hurried = False
         self._is_closed = False
 
-    def ask(self, *, at_once: bool = False) -> None:
-        """Request a checkpoint of everything committed so far, within the interval or *at_once*."""
-        if self._is_asked and self._is_hurried >= at_once:
+    def ask(self, *, at_once: bool = False, is_awaited: bool = True) -> None:
+        """Request a checkpoint of everything committed so far, after the interval or *at_once*."""
+        if self._is_asked and self._is_awaited >= is_awaited and self._is_hurried >= at_once:
             return
         with self._changed:
             self._is_asked = True
+            self._is_awaited |= is_awaited
             self._is_hurried |= at_once
             self._changed.notify()
 
@@ -49,22 +52,26 @@ class Checkpointer:
     def run(self) -> None:
         """Run the checkpoint thread until close() or a failure."""
         run_in_background()
-        made_s, intervals = float("-inf"), 1
+        made_s, is_costly = float("-inf"), False
         is_last = False
         while not is_last and not self.failure:
             with self._changed:
                 self._changed.wait_for(lambda: self._is_asked)
-                self._changed.wait_for(
-                    lambda: self._is_hurried or self._is_closed,
-                    max(0.0, made_s + intervals * limits.checkpoint_interval_s - clock.monotonic()),
-                )
-                self._is_asked = self._is_hurried = False
+                while (left_s := made_s + self._pause_s(is_costly) - clock.monotonic()) > 0:
+                    self._changed.wait(left_s)
+                self._is_asked = self._is_awaited = self._is_hurried = False
                 is_last = self._is_closed
             made_s, before_s = clock.monotonic(), time.thread_time()
             self._make()
             is_costly = time.thread_time() - before_s > limits.checkpoint_costly_s
-            intervals = limits.checkpoint_costly_intervals if is_costly else 1
             os.eventfd_write(self._wake_descriptor, 1)
+
+    def _pause_s(self, was_costly: bool) -> float:
+        """Return the time between the previous checkpoint and the requested one."""
+        if self._is_hurried or self._is_closed:
+            return 0.0
+        is_lazy = was_costly or not self._is_awaited
+        return limits.checkpoint_interval_s * (limits.checkpoint_lazy_intervals if is_lazy else 1)
 
     def _make(self) -> None:
         try:

@@ -737,7 +737,7 @@ class Driver:
             room = self.admission.room
             room.measure(self.backlog.bytes, self.backlog.count)
             # The next checkpoint frees pages that only the previous checkpoint needs.
-            self.storage.checkpointer.ask(at_once=room.is_tight)
+            self.storage.checkpointer.ask(at_once=room.is_tight, is_awaited=False)
         log_batches = self.storage.log.batches
         if self.admission.room.log.short and log_batches != self._log_batches_seen:
             # Removed entries free pages with the next checkpoint.

@@ -1,5 +1,6 @@
 """When checkpoints are written, and what happens if one fails."""
 
+import itertools
 import time
 from pathlib import Path
 from types import SimpleNamespace
@@ -93,6 +94,21 @@ def test_costly_checkpoints_are_less_frequent() -> None:
             checkpointer.ask()
             wait_until(lambda count=count: checkpointer.durable == count)
     assert begun_s[1] - begun_s[0] > 2 * limits.checkpoint_interval_s
+
+
+@pytest.mark.parametrize("is_awaited", [False, True])
+def test_checkpoint_that_nobody_waits_for_is_postponed(is_awaited, monkeypatch) -> None:
+    monkeypatch.setattr(limits, "checkpoint_interval_s", 0.01)
+    monkeypatch.setattr(limits, "checkpoint_lazy_intervals", 100 * TIMEOUT_S)
+    monkeypatch.setattr(limits, "checkpoint_costly_s", TIMEOUT_S)
+    with checkpointing(SimpleNamespace(checkpoint=itertools.count(1).__next__)) as checkpointer:
+        checkpointer.ask()
+        wait_until(lambda: checkpointer.durable == 1)
+        checkpointer.ask(is_awaited=False)
+        time.sleep(0.1)
+        assert checkpointer.durable == 1
+        checkpointer.ask(at_once=not is_awaited, is_awaited=is_awaited)
+        wait_until(lambda: checkpointer.durable == 2)
 
 
 def test_failed_checkpoint_stops_checkpointer(tmp_path: Path) -> None:
