@@ -1,5 +1,6 @@
-"""CPU time and memory of processes, from /proc."""
+"""CPU time, memory and descriptors of processes, from /proc."""
 
+import contextlib
 import os
 from pathlib import Path
 
@@ -41,6 +42,18 @@ def voluntary_switches(process_id: int) -> int:
             if line.startswith("voluntary_ctxt_switches:"):
                 count += int(line.split()[1])
     return count
+
+
+def own_descriptors() -> set[tuple[int, str]]:
+    """Return the number and the target of each descriptor of this process.
+
+    Compare these sets instead of counts: the garbage of an earlier test may be closed at any time.
+    """
+    found = set()
+    for path in Path("/proc/self/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):  # such as the descriptor of this listing
+            found.add((int(path.name), os.readlink(path)))
+    return found
 
 
 def tree_cpu_s(process_id: int) -> float:

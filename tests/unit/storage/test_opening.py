@@ -16,6 +16,7 @@ from regatta.storage._env import Environment
 from regatta.storage._raftlog import GroupState
 from regatta.storage._snapshot_transfer import CopyState
 from regatta.storage.opening import Stores, mark, open_stores, prepare, reset_log_to_copy
+from testing.processes import own_descriptors
 from tests.unit.storage.storage import GROUP, Applier, delete, keep_no_history, put, running, settle
 
 
@@ -157,13 +158,13 @@ def test_second_daemon_cannot_use_either_directory(
 
 def test_failed_startup_releases_all_descriptors(log_dir: Path, data_dir: Path) -> None:
     open_stores(log_dir, data_dir).close()
-    before = len(os.listdir("/proc/self/fd"))
+    before = own_descriptors()
     content = (data_dir / "data.mdb").read_bytes()
     (data_dir / "data.mdb").write_bytes(b"not an environment" * 1000)
     refusal(log_dir, data_dir)
     (data_dir / "data.mdb").write_bytes(content)
     open_stores(log_dir, data_dir).close()
-    assert len(os.listdir("/proc/self/fd")) == before
+    assert own_descriptors() <= before
 
 
 def test_file_that_is_not_lmdb_is_rejected(log_dir: Path, data_dir: Path) -> None:

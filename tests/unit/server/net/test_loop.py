@@ -2,7 +2,6 @@
 
 import asyncio
 import math
-import os
 import random
 import time
 from collections.abc import Awaitable, Callable
@@ -11,6 +10,7 @@ import pytest
 import uvloop
 
 from regatta.server.net import Loop, _timers
+from testing.processes import own_descriptors
 from testing.waiting import TIMEOUT_S, wait_until_async
 
 
@@ -113,10 +113,10 @@ def test_timer_with_infinite_delay_is_accepted() -> None:
 
 
 def test_closed_loop_leaks_no_descriptor_and_rejects_timers() -> None:
-    before = len(os.listdir("/proc/self/fd"))
+    before = own_descriptors()
     loop = Loop()
     loop.close()
     loop.close()
-    assert len(os.listdir("/proc/self/fd")) == before
+    assert own_descriptors() <= before
     with pytest.raises(RuntimeError, match="closed"):
         loop.call_later(1, print)
