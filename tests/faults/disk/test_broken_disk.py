@@ -63,8 +63,8 @@ def test_failed_sync_stops_node(daemon: DiskDaemon, strace: Strace, report: Repo
 
 
 def test_failed_page_write_is_retried(daemon: DiskDaemon, strace: Strace, report: Report) -> None:
-    # Counted per thread. Adjacent pages are written with writev; the meta page never is.
-    daemon.command_prefix = strace("writev:error=EIO:when=9..13")
+    # Counted per thread. Adjacent pages are written with pwritev; the meta page never is.
+    daemon.command_prefix = strace("pwritev:error=EIO:when=9..13")
     daemon.start()
     client = Client(daemon)
     slowest_s = 0.0
@@ -77,7 +77,7 @@ def test_failed_page_write_is_retried(daemon: DiskDaemon, strace: Strace, report
     assert slowest_s >= 0.2  # the delay between retries
     report(
         Outcome(
-            "EIO from writev (pages), five times for each environment",
+            "EIO from pwritev (pages), five times for each environment",
             f"40 puts OK, the slowest after {slowest_s:.1f} s",
             f"{said}; then: writes have resumed",
             client.survey(),
