@@ -164,7 +164,9 @@ def test_failed_startup_releases_all_descriptors(log_dir: Path, data_dir: Path) 
     refusal(log_dir, data_dir)
     (data_dir / "data.mdb").write_bytes(content)
     open_stores(log_dir, data_dir).close()
-    assert own_descriptors() <= before
+    # Startup forks, after which gRPC replaces its own descriptors if an earlier test has used it.
+    opened = [target for _, target in own_descriptors() - before]
+    assert [target for target in opened if not target.startswith("anon_inode:")] == []
 
 
 def test_file_that_is_not_lmdb_is_rejected(log_dir: Path, data_dir: Path) -> None:

@@ -117,6 +117,6 @@ def test_closed_loop_leaks_no_descriptor_and_rejects_timers() -> None:
     loop = Loop()
     loop.close()
     loop.close()
-    assert own_descriptors() <= before
+    assert own_descriptors() - before == set()
     with pytest.raises(RuntimeError, match="closed"):
         loop.call_later(1, print)
