@@ -24,7 +24,6 @@ from regatta.cluster.replica.admission import WriteAdmission
 from regatta.cluster.replica.cluster_config import ClusterConfig
 from regatta.cluster.replica.cluster_time import ClusterTime
 from regatta.cluster.replica.conditions import Conditions
-from regatta.cluster.replica.delay_timer import DelayTimer
 from regatta.cluster.replica.installer import Installer
 from regatta.cluster.replica.opening import first_members, log_before, members_of, open_replica
 from regatta.cluster.replica.ready import ReadyHandler
@@ -43,8 +42,8 @@ logger = logging.getLogger("regatta.engine")
 
 deadline_interval_s = 0.1  # between checks of the deadlines of pending writes
 check_interval_s = 0.01  # between storage checks while storage is active
-commit_notice_delay_s = 0.005  # until a commit index is sent, if no more entries follow
-apply_delay_s = 0.02  # until a follower applies entries that nobody waits for
+delay_s = 0.005  # of work that nobody waits for; see ReadyHandler.release_delayed
+delay_slack_s = 0.0005  # not worth another timer
 stuck = "its disk is not responding"
 room_check_s = 1.0  # between disk space checks in a cluster
 recovery_poll_ms = 200  # a stuck storage thread sends no wake-up
@@ -147,8 +146,8 @@ class Driver:
         self._with_deadlines: dict[Replica, None] = {}  # replicas whose writes have deadlines
         self._deadline_timer: asyncio.TimerHandle | None = None  # while there are any
         self._look: asyncio.TimerHandle | None = None  # the next check of the storage
-        self._notice_timer = DelayTimer(commit_notice_delay_s, self.handler.commit_notifier.release)
-        self._apply_timer = DelayTimer(apply_delay_s, self.handler.apply_delayed)
+        self._delay_timer: asyncio.TimerHandle | None = None  # while work is delayed
+        self._delayed_s = 0.0  # since when; 0 if there is none
         self._unswept: list[Replica] = []  # replicas whose logs await compaction to free space
         self._swept_s = -limits.log_sweep_interval_s
         self._batches_seen = 0  # of the data thread
@@ -258,7 +257,7 @@ class Driver:
 
     def attach(self, loop: asyncio.AbstractEventLoop) -> None:
         """Handle the results of the storage threads on *loop* from now on."""
-        self._loop = self._notice_timer.loop = self._apply_timer.loop = loop
+        self._loop = loop
         self.handler.slice_max = limits.slice_groups_max
         self.backlog.is_open = True
         loop.add_reader(self._wake, self._on_wake)
@@ -521,11 +520,9 @@ class Driver:
             await asyncio.sleep(0.005)
         self.backlog.is_open = False
         self.handler.abandon(Unavailable("the node is stopping", reason=Reason.NODE_STOPPING))
-        for timer in (self._deadline_timer, self._look, self._ticking):
+        for timer in (self._deadline_timer, self._look, self._delay_timer, self._ticking):
             if timer is not None:
                 timer.cancel()
-        self._notice_timer.cancel()
-        self._apply_timer.cancel()
         if self._loop is not None:
             self._loop.remove_reader(self._wake)
         return await self.storage.close()
@@ -709,8 +706,24 @@ class Driver:
             self._check_deadlines_later()
         if self._is_idle:
             self._wake_up()
-        self._notice_timer.note(bool(self.handler.commit_notifier.held))
-        self._apply_timer.note(self.handler.has_delayed())
+        if not self.handler.has_delayed():
+            self._delayed_s = 0.0
+        elif not self._delayed_s:
+            self._delayed_s = clock.monotonic()
+            if self._delay_timer is None:
+                self._release_delayed()
+
+    def _release_delayed(self) -> None:
+        """Do the delayed work if it has waited long enough, or look again later."""
+        self._delay_timer = None
+        if not self._delayed_s:
+            return
+        left_s = self._delayed_s + delay_s - clock.monotonic()
+        if left_s > delay_slack_s and self._loop is not None:  # `recover` has no timers
+            self._delay_timer = self._loop.call_later(left_s, self._release_delayed)
+        else:
+            self._delayed_s = 0.0
+            self.handler.release_delayed()
 
     def _check_storage(self) -> None:
         """Check the storage for free space, checkpoints and failures."""

@@ -120,7 +120,7 @@ class ReadyHandler:
 
         *send* is called with a group id and a message for a peer. *bounds* limit log retention. If
         *reserve* is given, writes are forwarded to their group's leader, and work that nobody waits
-        for may be delayed until `apply_delayed` and `commit_notifier.release`.
+        for may be delayed until `release_delayed`.
         """
         self.slice_max = sys.maxsize
         self.replicas: list[Replica] = []
@@ -273,11 +273,12 @@ class ReadyHandler:
         return bool(self._scheduled)
 
     def has_delayed(self) -> bool:
-        """Return whether `apply_delayed` has work."""
-        return bool(self._delayed)
+        """Return whether `release_delayed` has work."""
+        return bool(self._delayed or self.commit_notifier.held)
 
-    def apply_delayed(self) -> None:
-        """Apply the delayed entries."""
+    def release_delayed(self) -> None:
+        """Send the delayed commit indexes, and apply the delayed entries."""
+        self.commit_notifier.release()
         for replica in list(self._delayed):
             self._queue_delayed(replica)
         self._machines.flush()

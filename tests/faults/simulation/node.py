@@ -220,8 +220,7 @@ class Node:
         self.handler.schedule(self.replica)
         while self.handler.has_work():
             self.handler.run()
-        has_delayed = self.handler.has_delayed() or self.handler.commit_notifier.held
-        if has_delayed and not self._is_delaying:
+        if self.handler.has_delayed() and not self._is_delaying:
             self._is_delaying = True
             self.after_up_to(delay_units_max, self._release_delayed)
 
@@ -229,8 +228,7 @@ class Node:
         if self.must_wait(self._release_delayed):
             return False
         self._is_delaying = False
-        self.handler.commit_notifier.release()
-        self.handler.apply_delayed()
+        self.handler.release_delayed()
         return True
 
     def _reserve(self, _: Replica, command_bytes: int, work_us: int, count: int) -> None:

@@ -4,7 +4,6 @@ cimport cython
 from regatta.cluster.replica._cluster_clock cimport ClusterClock
 from regatta.cluster.replica._leaders cimport Leaders
 from regatta.cluster.replica._pending cimport Backlog
-from regatta.cluster.replica.delay_timer cimport DelayTimer
 from regatta.cluster.replica.ready cimport ReadyHandler
 from regatta.cluster.replica.replica cimport Replica
 from regatta.raft._message cimport Message as _Message
@@ -50,8 +49,8 @@ cdef class Driver:
     cdef readonly dict _with_deadlines
     cdef readonly object _deadline_timer
     cdef object _look
-    cdef DelayTimer _notice_timer
-    cdef DelayTimer _apply_timer
+    cdef object _delay_timer
+    cdef double _delayed_s
     cdef list _unswept
     cdef double _swept_s
     cdef object _batches_seen

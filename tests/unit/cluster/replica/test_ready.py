@@ -168,7 +168,7 @@ def test_follower_delays_entries_until_they_are_needed(tmp_path: Path, cause: st
         follow_stream(member, 4)
         assert (member.replica.queued_index, member.handler.has_delayed()) == (0, True)
         if cause == "timer":
-            member.handler.apply_delayed()
+            member.handler.release_delayed()
         elif cause == "read":
             member.handler.read_when_latest(member.replica, Read(member.replica))
             member.handler.run()
