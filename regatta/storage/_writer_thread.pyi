@@ -5,6 +5,9 @@ from typing_extensions import disjoint_base
 from regatta.base.measure import Histogram
 from regatta.storage._env import Environment
 
+def clear_wake(descriptor: int) -> None:
+    """Reset a non-blocking eventfd. Unlike `os.eventfd_read`, this keeps the GIL."""
+
 @disjoint_base
 class BatchWriter:
     """Base of the two storage threads; subclasses define how an item is written.

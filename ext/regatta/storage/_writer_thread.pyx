@@ -3,7 +3,7 @@ from libc.stdint cimport int64_t
 from libc.stdlib cimport free, realloc
 from libc.string cimport memset
 from posix.time cimport CLOCK_MONOTONIC, timespec
-from posix.unistd cimport usleep, write
+from posix.unistd cimport read, usleep, write
 
 from regatta.base.clock cimport clock_ns
 from regatta.base.measure._histogram cimport Histogram, now_ns
@@ -34,6 +34,11 @@ cdef enum:
 
 cdef size_t commit_batch_bytes_max = limits.commit_batch_bytes_max
 cdef int64_t batch_ns_light = int(limits.commit_batch_fill_s_light * 1e9)
+
+
+def clear_wake(int descriptor):
+    cdef uint64_t count
+    read(descriptor, &count, sizeof(count))
 
 
 cdef class BatchWriter:

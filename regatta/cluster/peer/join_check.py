@@ -190,8 +190,8 @@ class PermissionCheck:
 class InactiveReceiver:
     """Ignores all messages until the node has joined, so that it cannot vote."""
 
-    def on_message(self, group: int, message: Message) -> None:
-        """Ignore a message."""
+    def on_messages(self, messages: list[tuple[int, Message]]) -> None:
+        """Ignore the messages."""
 
     def on_lost_message(self, group: int, message: Message) -> None:
         """Do nothing: this node sends no messages."""

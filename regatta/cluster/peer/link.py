@@ -41,8 +41,8 @@ HostPort: TypeAlias = tuple[str, int]  # host and port
 class MessageReceiver(Protocol):
     """Receives the messages and events of a transport."""
 
-    def on_message(self, group: int, message: Message) -> None:
-        """Handle a message from another member of a group."""
+    def on_messages(self, messages: list[tuple[int, Message]]) -> None:
+        """Handle messages that arrived together from a peer, each with its group."""
 
     def on_lost_message(self, group: int, message: Message) -> None:
         """Handle a message that could not be sent."""
@@ -89,6 +89,7 @@ class Link:
         self._announced: HostPort | None = None  # the address that the member announced
         self._replicas, self._tls, self._queue_bytes_max = replicas, tls, queue_bytes_max
         self._loop = asyncio.get_running_loop()
+        self._frame_bytes = limits.peer_frame_bytes
         self._urgent: list[tuple[int, bytes]] = []
         self._waiting: deque[tuple[int, bytes]] = deque()
         self._waiting_bytes = 0
@@ -161,7 +162,7 @@ class Link:
                 return  # resume_writing calls this method again
             parts, self._urgent = self._urgent, []
             size = 0
-            while self._waiting and size < limits.peer_frame_bytes:
+            while self._waiting and size < self._frame_bytes:
                 parts.append(self._waiting.popleft())
                 size += len(parts[-1][1])
             self._waiting_bytes -= size

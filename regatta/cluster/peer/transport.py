@@ -58,7 +58,7 @@ class Transport:
 
         At most *queue_bytes_max* are queued for one member.
         """
-        self.own = own
+        self.own, self._node = own, own.node_id
         self.received_count = 0  # messages
         self.dropped_count = 0  # invalid messages
         self.answer_replica_set: ReplicaSetHandler = refuse_replica_set
@@ -282,8 +282,19 @@ class Transport:
         if connections.get(node) is connection:
             del connections[node]
 
-    def receive(self, node: int, content: bytes) -> None:
-        """Deliver the messages in a frame from *node*."""
+    def receive(self, node: int, frames: list[bytes]) -> None:
+        """Deliver the messages in *frames* from *node*."""
+        messages: list[tuple[int, Message]] = []
+        try:
+            for content in frames:
+                self._decode(node, content, messages)
+        finally:  # the frames before an invalid one count
+            if messages:
+                self.received_count += len(messages)
+                self._replicas.on_messages(messages)
+
+    def _decode(self, node: int, content: bytes, messages: list[tuple[int, Message]]) -> None:
+        """Add the valid messages in a frame from *node* to *messages*."""
         for group, data in split(content):
             try:
                 message = decode_message(data)
@@ -292,13 +303,12 @@ class Transport:
                 continue
             # Any member may forward a leadership transfer request.
             is_theirs = message.sender == node or message.type == TRANSFER_LEADER
-            if not is_theirs or message.to != self.own.node_id:
+            if not is_theirs or message.to != self._node:
                 # A former leader may forward other nodes' read requests. That is not an error:
                 # those nodes soon ask the new leader.
                 self.dropped_count += message.type != READ_INDEX
                 continue
-            self.received_count += 1
-            self._replicas.on_message(group, message)
+            messages.append((group, message))
 
 
 class InboundConnection(asyncio.Protocol):
@@ -326,12 +336,14 @@ class InboundConnection(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         """Handle received frames. Invalid data closes the connection."""
         try:
-            for content in self._frames.feed(data):
-                if self._node and not self.asks:
-                    self._transport.receive(self._node, content)
-                elif self._answering is not None and not self._answering.done():
+            frames = self._frames.feed(data)
+            if self._node and not self.asks:
+                self._transport.receive(self._node, frames)
+                return
+            for content in frames:
+                if self._answering is not None and not self._answering.done():
                     raise BadFrameError("the peer sent a frame before the previous response")
-                elif self._node:
+                if self._node:
                     self._answering = asyncio.create_task(self._answer_request(content))
                 else:
                     self._answering = asyncio.create_task(self._answer(read_handshake(content)))

@@ -34,6 +34,7 @@ from regatta.cluster.replica.ticks import NODES, Ticker, sleep as sleep_notice
 from regatta.raft import Message, MessageType
 from regatta.storage import GroupState, TableState
 from regatta.storage._snapshot_transfer import CopyState
+from regatta.storage._writer_thread import clear_wake
 from regatta.storage.disk_reserve import DiskReserve
 from regatta.storage.opening import Stores
 from regatta.storage.threads import StorageThreads
@@ -127,6 +128,7 @@ class Driver:
         self._send_to_peer: Callable[[int, Message], None] | None = None
         self._cork: Callable[[bool], None] | None = None
         self._ticker: Ticker | None = None  # only in a cluster
+        self._noted_alive: set[int] = set()  # see Ticker.noted_alive
         self._ticked_s = 0.0
         self._ticking: asyncio.TimerHandle | None = None  # while the node has peers
         self._is_idle = False  # no group needs the next tick
@@ -221,7 +223,7 @@ class Driver:
             if not self._recovering:
                 return
             if poll.poll(0 if self.handler.has_work() else recovery_poll_ms):
-                os.eventfd_read(self._wake)
+                clear_wake(self._wake)
                 idle_ms = 0
             elif not self.handler.has_work():
                 idle_ms += recovery_poll_ms
@@ -280,6 +282,7 @@ class Driver:
         self._ticker = Ticker(
             self.handler, self._node, self._cluster, copied_bytes, self.cluster_time
         )
+        self._noted_alive = self._ticker.noted_alive
         for replica in self.handler.replicas:
             self._ticker.begin(replica)
         self._tick_later()
@@ -430,9 +433,23 @@ class Driver:
         """Why writes are waiting for the disk; empty if they are not."""
         return "the disk is full" if self._is_out_of_room else self.storage.stall
 
-    def on_message(self, group: int, message: Message) -> None:
-        """Handle a peer's message. Messages for unknown groups are dropped."""
-        if self._ticker is not None and message.type != TRANSFER_LEADER:
+    def on_messages(self, messages: list[tuple[int, Message]]) -> None:
+        """Handle a peer's messages, each with its group. Those for unknown groups are dropped.
+
+        The replicas run at once, unless a pass is already scheduled.
+        """
+        is_ours = not self._is_due and self._loop is not None
+        self._is_due |= is_ours
+        try:
+            for group, message in messages:
+                self._on_message(group, message)
+        finally:
+            if is_ours:
+                self._run()
+
+    def _on_message(self, group: int, message: Message) -> None:
+        is_news = message.type != TRANSFER_LEADER and message.sender not in self._noted_alive
+        if is_news and self._ticker is not None:
             self._ticker.note_alive(message.sender)
         replica = self.handler.by_group.get(group)
         if replica is None:
@@ -461,7 +478,6 @@ class Driver:
                 self._on_behind(replica)
             return
         self.handler.step(replica, message)
-        self._run_soon()
 
     def _follow_without_log(self, replica: Replica, message: Message) -> Message | None:
         """Request a snapshot, and return a heartbeat if the core needs one to know the leader.
@@ -668,7 +684,7 @@ class Driver:
         self._run_corked(False)
 
     def _on_wake(self) -> None:
-        os.eventfd_read(self._wake)
+        clear_wake(self._wake)
         self._run_corked(True)
         if self._look is None and self._loop is not None:
             self._look = self._loop.call_later(check_interval_s, self._check_storage)

@@ -9,7 +9,6 @@ import logging
 import sys
 from collections import deque
 from collections.abc import Callable
-from itertools import islice
 
 from regatta.base import limits
 from regatta.base.errors import Internal, Outcome, Reason, RegattaError, StartError, Unavailable
@@ -295,10 +294,12 @@ class ReadyHandler:
 
     def run(self) -> bool:
         """Run the scheduled replicas, and start the queued work."""
-        is_short = len(self._scheduled) <= self.slice_max
-        for replica in list(
-            self._scheduled if is_short else islice(self._scheduled, self.slice_max)
-        ):
+        due: list[Replica] = []
+        for replica in self._scheduled:  # compiled, this loop is faster than `list` and `islice`
+            if len(due) == self.slice_max:
+                break
+            due.append(replica)
+        for replica in due:
             del self._scheduled[replica]
             try:
                 if self._forwarder is not None and not (replica.leads or replica.failure):

@@ -67,6 +67,7 @@ class Ticker:
         self._last_heard: dict[int, int] = {}  # the tick of each other node's last message
         self._down: set[int] = set()  # nodes that are down
         self._up: set[int] = set()  # nodes that are up
+        self.noted_alive: set[int] = set()  # nodes for which `note_alive` would change nothing
         self._to_hand_over: list[Replica] = []  # groups to hand over, last one first
         self.conditions = Conditions(node, self.is_reachable)
         self.leadership_transfer = LeadershipTransfer(node, self.conditions)
@@ -87,6 +88,7 @@ class Ticker:
         self._last_heard = {node: self._last_heard.get(node, self._tick) for node in self.others}
         self._down.intersection_update(self.others)
         self._up.intersection_update(self.others)
+        self.noted_alive.clear()
         self.conditions.set_nodes(self.others)
 
     def tick(self, passed: int, heard: int) -> None:
@@ -96,6 +98,7 @@ class Ticker:
         """
         self._now += passed
         self._tick += heard
+        self.noted_alive.clear()
         for replica in self._handler.woken:
             self._wake(replica)
         self._handler.woken.clear()
@@ -234,6 +237,7 @@ class Ticker:
         """
         self._last_heard[node] = self._tick
         self._up.add(node)
+        self.noted_alive.add(node)
         if node in self._down:
             self._down.discard(node)
             self._tell_leader(node)
@@ -247,6 +251,7 @@ class Ticker:
         """Mark *node* as down, and plan elections in the groups that it led."""
         self._down.add(node)
         self._up.discard(node)
+        self.noted_alive.discard(node)
         self._replace_leader(node)
         if self._is_isolated:  # groups that are awake come first
             led = [replica for replica in self._handler.replicas if replica.leads]

@@ -53,8 +53,8 @@ class Peers:
         self._driver, self._data, self._tables, self._node = driver, data, tables, node
         self._on_failure, self._on_removed = on_failure, on_removed
         # The driver handles Raft messages; the sender handles requests for snapshot chunks.
-        self.on_message, self.on_lost_message, self.on_connected, self.on_down = (
-            *(driver.on_message, driver.on_lost_message, driver.on_connected, driver.on_down),
+        self.on_messages, self.on_lost_message, self.on_connected, self.on_down = (
+            *(driver.on_messages, driver.on_lost_message, driver.on_connected, driver.on_down),
         )
         self.reports: Callable[[], bytes] = bytes  # returns the reports of this node's followers
         self.node_state: Callable[[], NodeState] = NodeState

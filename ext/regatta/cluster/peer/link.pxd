@@ -19,6 +19,7 @@ cdef class Link:
     cdef object _replicas
     cdef object _tls
     cdef Py_ssize_t _queue_bytes_max
+    cdef Py_ssize_t _frame_bytes
     cdef object _loop
     cdef list _urgent
     cdef object _waiting

@@ -11,6 +11,7 @@ cdef class Transport:
     cdef public Py_ssize_t received_count
     cdef public object dropped_count
     cdef public object answer_replica_set
+    cdef unsigned long long _node
     cdef object _replicas
     cdef object _tls
     cdef object _known
@@ -35,5 +36,7 @@ cdef class Transport:
     @cython.locals(link=Link)
     cpdef _pump(self)
 
+    cpdef receive(self, unsigned long long node, list frames)
+
     @cython.locals(message=_Message, is_theirs=bint)
-    cpdef receive(self, unsigned long long node, content)
+    cdef _decode(self, unsigned long long node, content, list messages)

@@ -24,6 +24,8 @@ cdef class Leaders:
     cdef object memory          # the buffer that holds the page
     cdef readonly uint64_t age_ns_max  # maximum age of data that reads may return; 0 for no limit
 
+    cpdef bint set(self, uint64_t group, uint64_t term, uint64_t node, bint may_lag=*) except -1
+
     # Term and node are 0 for an unknown group.
     cdef Leader find(self, uint64_t group) noexcept nogil
 

@@ -33,7 +33,7 @@ cdef class Leaders:
     def __dealloc__(self):
         free(self.slots)
 
-    def set(self, uint64_t group, uint64_t term, uint64_t node, bint may_lag=False):
+    cpdef bint set(self, uint64_t group, uint64_t term, uint64_t node, bint may_lag=False) except -1:
         """Set the term and leader of *group* (nonzero). Return whether anything changed."""
         cdef Leader *slot
         cdef uint64_t current_ns = 0
@@ -150,7 +150,7 @@ cdef class SharedLeaders(Leaders):
     def __cinit__(self, uint64_t[::1] memory not None):
         self.memory, self.page = memory.base, <Page *>&memory[0]
 
-    def set(self, uint64_t group, uint64_t term, uint64_t node, bint may_lag=False):
+    cpdef bint set(self, uint64_t group, uint64_t term, uint64_t node, bint may_lag=False) except -1:
         """Raise TypeError: only the owning process may change the leaders."""
         raise TypeError("cannot modify leaders that belong to another process")
 

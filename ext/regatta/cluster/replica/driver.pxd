@@ -28,6 +28,7 @@ cdef class Driver:
     cdef object _cork
     cdef object _on_behind
     cdef object _ticker
+    cdef set _noted_alive
     cdef dict _offers
     cdef double _ticked_s
     cdef object _ticking
@@ -58,11 +59,15 @@ cdef class Driver:
     cdef bint _failed
     cdef bint _stalled
 
-    @cython.locals(replica=Replica)
-    cpdef on_message(self, group, _Message message)
+    @cython.locals(is_ours=bint)
+    cpdef on_messages(self, list messages)
+
+    @cython.locals(replica=Replica, is_news=bint)
+    cdef _on_message(self, group, _Message message)
     cpdef schedule(self, Replica replica)
     cpdef schedule_with_deadlines(self, replica)
     cdef _run_soon(self)
+    cpdef _run(self)
     cdef _run_corked(self, bint has_results)
     cdef bint _take_results(self) except -1
     cdef _run_replicas(self)

@@ -63,13 +63,17 @@ cdef class ReadyHandler:
     cpdef void step(self, Replica replica, _Message message) except *
     cpdef bint has_work(self) except -1
     cpdef bint has_delayed(self) except -1
+
+    @cython.locals(has_more=bint)
     cpdef bint take_finished(self) except -1
 
-    @cython.locals(replica=Replica, is_short=bint)
+    @cython.locals(replica=Replica, due=list)
     cpdef bint run(self) except -1
 
-    @cython.locals(message=_Message)
+    @cython.locals(message=_Message, vote_requests=list)
     cdef void _carry_out(self, Replica replica) except *
+
+    @cython.locals(term=uint64_t, leader=uint64_t)
     cdef void _publish_leader(self, Replica replica) except *
     cdef void _deliver(self, Replica replica, _Message message) except *
     cdef void _append(self, Replica replica, _Message message, list vote_requests) except *

@@ -52,8 +52,8 @@ class Node:
             queue_bytes_max=QUEUE_BYTES_MAX,
         )
 
-    def on_message(self, group: int, message: Message) -> None:
-        self.heard.append((group, message))
+    def on_messages(self, messages: list[tuple[int, Message]]) -> None:
+        self.heard += messages
 
     def on_lost_message(self, group: int, message: Message) -> None:
         self.lost.append(message)

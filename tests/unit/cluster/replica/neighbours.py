@@ -70,8 +70,8 @@ class Neighbours:
         if message.to in self.deaf:
             return
         if message.to in self.engines:
-            self.engines[message.to].peers.on_message(
-                group, decode_message(encode_message(message))
+            self.engines[message.to].peers.on_messages(
+                [(group, decode_message(encode_message(message)))]
             )
         else:
             sender.peers.on_lost_message(group, message)
