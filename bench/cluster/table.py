@@ -9,6 +9,7 @@ All nodes share one core, and the load client has the other. The clusters are me
 
 import argparse
 import json
+import math
 import statistics
 import subprocess
 import sys
@@ -163,22 +164,36 @@ def main() -> None:
             one.drive("--fill")
         time.sleep(1.0)
         print(
-            "| load | shape | at | server | requests/s | mean ms | p99 ms | CPU µs of all nodes |"
+            "| load | shape | at | server | requests/s | mean ms | p99 ms | CPU µs of all nodes "
+            "| Regatta's time against it |"
         )
-        print("|---|---|---|---|--:|--:|--:|--:|")
+        print("|---|---|---|---|--:|--:|--:|--:|--:|")
         for name, options, shape, at_leader in ROWS:
             where = "leader" if at_leader else "follower"
             if given.only not in f"{name} {shape} {where}":
                 continue
             found: dict[str, list[tuple[Result, float]]] = {one.name: [] for one in clusters}
-            for _ in range(given.runs):
-                for one in clusters:
+            for run in range(given.runs):
+                for one in reversed(clusters) if run % 2 else clusters:
                     wanted = (f"--shape={shape}", f"--seconds={given.seconds}", *options)
                     found[one.name].append(one.drive(*wanted, at_leader=at_leader))
             for server, results in found.items():
                 print(
-                    f"| {name} | {shape} | {where} | {server} | {cells(results, given.seconds)} |"
+                    f"| {name} | {shape} | {where} | {server} | {cells(results, given.seconds)} "
+                    f"| {'' if server == 'regatta' else time_ratio(found['regatta'], results)} |"
                 )
+
+
+def time_ratio(own: list[tuple[Result, float]], other: list[tuple[Result, float]]) -> str:
+    """Return the geometric mean of the ratios of neighbouring runs, and its standard error.
+
+    A machine whose speed varies affects it less than the medians.
+    """
+    logs = [math.log(a.mean_ms / b.mean_ms) for (a, _), (b, _) in zip(own, other, strict=True)]
+    ratio = math.exp(statistics.fmean(logs))
+    if len(logs) == 1:
+        return f"{ratio:.2f}"
+    return f"{ratio:.2f} ± {ratio * statistics.stdev(logs) / math.sqrt(len(logs)):.2f}"
 
 
 def cells(results: list[tuple[Result, float]], seconds: float) -> str:
