@@ -45,10 +45,7 @@ def voluntary_switches(process_id: int) -> int:
 
 
 def own_descriptors() -> set[tuple[int, str]]:
-    """Return the number and the target of each descriptor of this process.
-
-    Compare these sets instead of counts: the garbage of an earlier test may be closed at any time.
-    """
+    """Return the number and the target of each descriptor of this process."""
     found = set()
     for path in Path("/proc/self/fd").iterdir():
         with contextlib.suppress(FileNotFoundError):  # such as the descriptor of this listing

@@ -1,9 +1,11 @@
 """Opening a node's two environments: what is accepted, what is rejected, and with which error."""
 
+import multiprocessing
 import os
 import shutil
 import subprocess
 import sys
+from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 
 import lmdb
@@ -156,7 +158,7 @@ def test_second_daemon_cannot_use_either_directory(
     open_stores(log_dir, data_dir).close()
 
 
-def test_failed_startup_releases_all_descriptors(log_dir: Path, data_dir: Path) -> None:
+def leaked_by_failed_startup(log_dir: Path, data_dir: Path) -> set[tuple[int, str]]:
     open_stores(log_dir, data_dir).close()
     before = own_descriptors()
     content = (data_dir / "data.mdb").read_bytes()
@@ -164,9 +166,13 @@ def test_failed_startup_releases_all_descriptors(log_dir: Path, data_dir: Path) 
     refusal(log_dir, data_dir)
     (data_dir / "data.mdb").write_bytes(content)
     open_stores(log_dir, data_dir).close()
+    return own_descriptors() - before
+
+
+def test_failed_startup_releases_all_descriptors(log_dir: Path, data_dir: Path) -> None:
     # Startup forks, after which gRPC replaces its own descriptors if an earlier test has used it.
-    opened = [target for _, target in own_descriptors() - before]
-    assert [target for target in opened if not target.startswith("anon_inode:")] == []
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as fresh:
+        assert fresh.submit(leaked_by_failed_startup, log_dir, data_dir).result() == set()
 
 
 def test_file_that_is_not_lmdb_is_rejected(log_dir: Path, data_dir: Path) -> None:
@@ -240,6 +246,7 @@ def test_free_pages_at_the_end_may_be_missing(log_dir: Path, data_dir: Path) -> 
 
 UNPRIVILEGED = """
 import sys
+from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 from regatta.base.errors import StartError
 from regatta.storage.opening import open_stores
@@ -279,6 +286,7 @@ def test_unwritable_directory_gives_one_line_error(tmp_path: Path, case: str) ->
 
 VIEW_OUTLIVES_ENVIRONMENT = """
 import gc, sys
+from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 from regatta.base.errors import Internal
 from regatta.storage import ReadSnapshot, BatchReader
