@@ -31,6 +31,7 @@ DESCRIPTOR = re.compile(r"(?P<number>AT_FDCWD|\d+)<(?P<path>(?:\\x[0-9a-f]{2})*)
 STRING = re.compile(r'"((?:\\x[0-9a-f]{2})*)"')
 
 UNFINISHED = " <unfinished ...>"
+DETACHED = " <detached ...>"
 
 
 class TraceError(Exception):
@@ -105,7 +106,7 @@ class Reader:
         if whole is None:
             # The line breaks off where the thread was killed.
             self.ended[thread] = f"{text[:80]} … {text[-80:]}"
-            call = self._call(text) if begun is None else None
+            call = self._call(text.removesuffix(DETACHED)) if begun is None else None
             if call is not None:
                 yield Step(call, ends=False)
             return
