@@ -13,5 +13,8 @@ class CompressionState(NamedTuple):
 def compression_of(snapshot: ReadSnapshot, table_id: int) -> CompressionState | None:
     """Return the state of a table id, or None if it is damaged, history or garbage."""
 
+def has_dictionary(snapshot: ReadSnapshot, table_id: int) -> bool:
+    """Return whether a table id, also that of an ended era, has an intact dictionary."""
+
 def compression_candidates(snapshot: ReadSnapshot) -> list[int]:
     """Return the table ids that have a dictionary, or are large enough to get one."""

@@ -57,7 +57,7 @@ class _RollbackFields(NamedTuple):
     expired: int  # keys that do not come back, because their expiry time has passed
     differences: tuple[Difference, ...]  # up to 100; `before` is the current key
     is_staged: bool  # too large for a transaction, so the table is replaced as in a restore
-    drops_history: bool  # it cannot be undone, and the table's history starts over
+    drops_history: bool  # no undo is guaranteed, and the table's history may start over
 
 
 class Rollback(_RollbackFields):

@@ -13,7 +13,7 @@ class Replacement(NamedTuple):
     deleted: int
     unchanged: int
     is_swapped: bool  # so much has changed that watchers and follower clusters read all keys again
-    drops_history: bool  # it cannot be rolled back
+    drops_history: bool  # no rollback is guaranteed
 
 
 def to_replacement(message: Any) -> Replacement:

@@ -43,8 +43,9 @@ regatta: this rollback is too large for one transaction. The node will copy the 
 needs time, disk space and permissions on all keys, and then switch to the copy in one step.
 Watchers of these keys and follower clusters will read them again, as after a restore."""
 DROPS_HISTORY = """\
-regatta: warning: this rollback cannot be undone. --history.max-bytes leaves no room for the present
-values, so the table's history starts over. To keep the present state, take a backup first."""
+regatta: warning: assume that this rollback cannot be undone. --history.max-bytes guarantees no room
+for the present values, and without room the table's history starts over. To keep the present state,
+take a backup first."""
 NOTHING_UNDONE = """\
 regatta: the last change has left nothing that can be undone. `regatta history` shows which --to
 undoes an earlier change."""

@@ -19,6 +19,7 @@ from regatta.base.errors import (
 from regatta.pb.members_pb2 import STAGING_PURPOSES
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage import ReadSnapshot, TableState
+from regatta.storage._compression_reads import has_dictionary
 from regatta.storage._undo_costs import batch_cost, ended_era_bytes, range_cost
 from regatta.tables.engine.engine import Engine
 from regatta.tables.history import undo_points
@@ -199,7 +200,7 @@ def points_with(engine: Engine, snapshot: ReadSnapshot, demand: Demand) -> list[
             or sum(map(len, points.values())) > limits.undo_points_max
         ):
             raise cannot_undo("too many recent changes are protected")
-        check_budget(eras_of(snapshot, points), demand, history.protectable_bytes)
+        check_budget(snapshot, eras_of(snapshot, points), demand, history.protectable_bytes)
     return [point for some in points.values() for point in some]
 
 
@@ -218,14 +219,19 @@ def add_point(points: list[UndoPoint], table: TableState, byte_count: int, now_m
         points.append(UndoPoint(table.name, revision, needed_ms + grace_ms, byte_count))
 
 
-def check_budget(eras: list[ProtectedEra], demand: Demand, bytes_max: int) -> None:
+def check_budget(
+    snapshot: ReadSnapshot, eras: list[ProtectedEra], demand: Demand, bytes_max: int
+) -> None:
     """Raise FailedPrecondition unless all eras fit. They include the new point."""
     if demand.byte_count > bytes_max:
         raise cannot_undo("the old values need more space than --history.max-bytes allows")
     needed = 0
     for era in eras:
         next_bytes = demand.byte_count if era.points[0].name == demand.name else 0
-        needed += era.needed_bytes(demand.pinned_bytes.get(era.table_id, 0), next_bytes)
+        own_bytes = era.needed_bytes(demand.pinned_bytes.get(era.table_id, 0), next_bytes)
+        # Other nodes may not compress the era.
+        is_smaller = era.promised_bytes > own_bytes and has_dictionary(snapshot, era.table_id)
+        needed += era.promised_bytes if is_smaller else own_bytes
     if needed > bytes_max:
         raise cannot_undo("other recent changes have reserved too much of --history.max-bytes")
 

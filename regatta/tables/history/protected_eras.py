@@ -41,6 +41,14 @@ class ProtectedEra(NamedTuple):
         return max(self.table_bytes, min(sum(expected), most))
 
     @property
+    def promised_bytes(self) -> int:
+        """The space of the protected changes without compression, whatever this node has stored."""
+        largest: dict[int, int] = {}  # the points of one revision are attempts at the same change
+        for one in self.points:
+            largest[one.revision] = max(largest.get(one.revision, 0), one.byte_count)
+        return sum(largest.values())
+
+    @property
     def unplanned_bytes(self) -> int:
         """The space that changes without protection have added."""
         return self.table_bytes + self.undo_bytes - self.reserved_bytes

@@ -8,16 +8,19 @@ import pytest
 
 from regatta.base import limits
 from regatta.base.errors import FailedPrecondition, InvalidArgument, NotFound, OutOfRange, Reason
+from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.regatta_pb2 import ChangesRequest, CompactRequest, ProtectRequest, RollbackRequest
 from regatta.server.api.history import HistoryService
 from regatta.server.api.tables import TablesService
+from regatta.storage._training import train_dictionary
 from regatta.storage.eras import HISTORY_OFF
 from regatta.tables.engine import Engine, HistoryBounds
 from regatta.tables.history.undo_points import UndoPoint
 from regatta.tables.rollback.undeleting import last_deletion
 from testing import virtual_time
 from testing.waiting import wait_until_async
-from tests.unit.cluster.replica.nodes import NO_HISTORY, TABLE, engine_in, write
+from tests.unit.cluster.replica.nodes import NO_HISTORY, TABLE, engine_in, put, write
+from tests.unit.storage.compressing import documents, finish_conversion
 from tests.unit.storage.storage import delete
 from tests.unit.tables.history.scenes import caller, fill, history_bytes, is_readable, marks, read
 
@@ -91,6 +94,31 @@ async def test_second_large_change_is_refused_and_evicts_nothing(engine: Engine)
         await engine.empty_table(table)
         await trimmed(engine)
         assert (is_readable(engine, first), is_readable(engine, second, table)) == (True, False)
+
+
+@pytest.mark.parametrize("deletion", [delete(b"\0", b"\0"), delete(b"k", b"l")])
+def test_compressed_state_reserves_its_uncompressed_size(tmp_path: Path, deletion: Command) -> None:
+    async def load(engine: Engine, table: bytes) -> None:
+        await write(engine, *(put(*pair) for pair in documents(850).items()), table=table)
+
+    @with_small_budget
+    async def run(engine: Engine) -> None:
+        await load(engine, TABLE)
+        with engine.snapshot() as snapshot:
+            table = snapshot.find(TABLE)
+            dictionary, _ = train_dictionary(snapshot, table.table_id)
+        machine = engine._driver.storage.machine
+        machine.switch_compression(table.table_id, True, dictionary)
+        finish_conversion(machine, table.table_id)
+        await load(engine, OTHER)
+        for _ in range(3):  # attempts that change nothing do not add up
+            await protect(engine, key=deletion.kv.key, range_end=deletion.range_end)
+        await write(engine, deletion)
+        await trimmed(engine)
+        assert history_bytes(engine) + table.byte_count < engine.history.protectable_bytes
+        await assert_refused(engine, "other recent changes", table=OTHER)
+
+    run(tmp_path)
 
 
 @with_small_budget
