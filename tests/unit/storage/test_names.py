@@ -63,8 +63,8 @@ class Tables:
 
     def _queue(self, group: int, command: bytes) -> None:
         if group not in self._next:
-            states = ReadSnapshot(self.environment).groups()
-            self._next[group] = next(state.first_index for state in states if state.group == group)
+            for state in ReadSnapshot(self.environment).groups():
+                self._next.setdefault(state.group, state.first_index)
         index = self._next[group]
         self._next[group] = index + 1
         self.machine.apply(group, [Entry(1, index, data=command)])
