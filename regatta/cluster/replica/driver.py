@@ -438,13 +438,13 @@ class Driver:
 
         The replicas run at once, unless a pass is already scheduled.
         """
-        is_ours = not self._is_due and self._loop is not None
-        self._is_due |= is_ours
+        runs_at_once = not self._is_due and self._loop is not None
+        self._is_due |= runs_at_once
         try:
             for group, message in messages:
                 self._on_message(group, message)
         finally:
-            if is_ours:
+            if runs_at_once:
                 self._run()
 
     def _on_message(self, group: int, message: Message) -> None:

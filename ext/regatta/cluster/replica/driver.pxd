@@ -59,7 +59,7 @@ cdef class Driver:
     cdef bint _failed
     cdef bint _stalled
 
-    @cython.locals(is_ours=bint)
+    @cython.locals(runs_at_once=bint)
     cpdef on_messages(self, list messages)
 
     @cython.locals(replica=Replica, is_news=bint)
