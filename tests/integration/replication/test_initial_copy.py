@@ -24,7 +24,9 @@ PAIRS = 600
 
 
 def fill(client: Client, value_bytes: int) -> None:
-    client.table("table").update({f"{number:04}": bytes(value_bytes) for number in range(PAIRS)})
+    """Write incompressible values, so that the data file shows the progress of a copy."""
+    value = random.Random(1).randbytes
+    client.table("table").update({f"{number:04}": value(value_bytes) for number in range(PAIRS)})
 
 
 @contextmanager
