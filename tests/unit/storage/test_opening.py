@@ -246,7 +246,6 @@ def test_free_pages_at_the_end_may_be_missing(log_dir: Path, data_dir: Path) -> 
 
 UNPRIVILEGED = """
 import sys
-from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 from regatta.base.errors import StartError
 from regatta.storage.opening import open_stores
@@ -286,7 +285,6 @@ def test_unwritable_directory_gives_one_line_error(tmp_path: Path, case: str) ->
 
 VIEW_OUTLIVES_ENVIRONMENT = """
 import gc, sys
-from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 from regatta.base.errors import Internal
 from regatta.storage import ReadSnapshot, BatchReader
