@@ -27,7 +27,10 @@ PROFILE = os.environ.get("REGATTA_BUILD", "release")
 ANNOTATE = os.environ.get("REGATTA_ANNOTATE") == "1"
 # Coverage looks for each C file next to its .pyx file.
 C_FOLDER = None if PROFILE == "coverage" else f"build/cython-{'html' if ANNOTATE else PROFILE}"
+# GCC 14 rejects these by default, so builds with older compilers must too.
+ERRORS = ("incompatible-pointer-types", "int-conversion", "implicit-function-declaration")
 COMMON = ["-Wno-unused-but-set-variable", "-Wno-sign-compare"]  # LMDB's comparisons are fine
+COMMON += [f"-Werror={name}" for name in ERRORS]
 # Make UBSan findings fatal, like those of ASan.
 SANITIZE = ["-fsanitize=address,undefined", "-fno-sanitize-recover=undefined"]
 TRACE = ["CYTHON_TRACE=1", "CYTHON_TRACE_NOGIL=1", "CYTHON_USE_SYS_MONITORING=0"]

@@ -1,4 +1,3 @@
-cimport cython
 from libc.stdlib cimport calloc, free
 
 cdef extern from *:
@@ -143,7 +142,7 @@ cdef class Leaders:
         return 0
 
 
-@cython.final
+# Not final: Cython would then call `set` with pointers of the wrong types.
 cdef class SharedLeaders(Leaders):
     """Read-only, single-threaded view of what another process publishes with Leaders.share()."""
 
