@@ -14,7 +14,7 @@ def compression_of(snapshot: ReadSnapshot, table_id: int) -> CompressionState | 
     """Return the state of a table id, or None if it is damaged, history or garbage."""
 
 def has_dictionary(snapshot: ReadSnapshot, table_id: int) -> bool:
-    """Return whether a table id, also that of an ended era, has an intact dictionary."""
+    """Return whether a table id, also that of an ended era, has a dictionary."""
 
 def compression_candidates(snapshot: ReadSnapshot) -> list[int]:
     """Return the table ids that have a dictionary, or are large enough to get one."""

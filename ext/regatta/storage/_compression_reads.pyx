@@ -1,11 +1,10 @@
 """Reads the state of each table id's compression. See the stub."""
-from libc.errno cimport ENOMEM
 from libc.stdint cimport uint8_t, uint64_t
 
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._compression_state cimport conversion_load
 from regatta.storage._damage cimport damage_covers
-from regatta.storage._dictionaries cimport SharedDictionary, dictionary_hold, dictionary_release
+from regatta.storage._dictionaries cimport dictionary_exists
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
 from regatta.storage._table_owners cimport Owner, owner_find, owner_next, table_of
@@ -46,12 +45,9 @@ def compression_of(ReadSnapshot snapshot not None, uint64_t table_id):
 
 
 def has_dictionary(ReadSnapshot snapshot not None, uint64_t table_id):
-    cdef SharedDictionary *held = NULL
     snapshot.check_open()
-    cdef int code = dictionary_hold(snapshot.txn, table_id, &held)
-    dictionary_release(&held)
-    if code == ENOMEM:
-        raise MemoryError
+    cdef int code = dictionary_exists(snapshot.txn, table_id)
+    check(0 if code == MDB_NOTFOUND else code)
     return code == 0
 
 

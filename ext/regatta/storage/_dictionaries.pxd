@@ -28,6 +28,8 @@ cdef inline uint64_t dictionary_owner(const uint8_t *key, size_t size) noexcept 
 # Make *held*, which is initially NULL, point to the dictionary of a table id. Threads may share it.
 cdef int dictionary_hold(MDB_txn *txn, uint64_t table, SharedDictionary **held) noexcept nogil
 cdef void dictionary_release(SharedDictionary **held) noexcept nogil
+# Return 0 if a table id has a dictionary, even a damaged one, or else MDB_NOTFOUND.
+cdef int dictionary_exists(MDB_txn *txn, uint64_t table) noexcept nogil
 cdef int dictionary_store(MDB_txn *txn, uint64_t table, Slice content) noexcept nogil
 # Delete the dictionary of a table id, if it has one.
 cdef int dictionary_remove(MDB_txn *txn, uint64_t table) noexcept nogil

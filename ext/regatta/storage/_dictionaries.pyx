@@ -70,6 +70,12 @@ cdef int _load(MDB_txn *txn, uint64_t table, SharedDictionary **loaded) noexcept
     return DICTIONARY_DAMAGED if code == ZSTD_MALFORMED else code
 
 
+cdef int dictionary_exists(MDB_txn *txn, uint64_t table) noexcept nogil:
+    cdef uint8_t[DICTIONARY_KEY_SIZE] room
+    cdef MDB_val value, key = _key(room, table)
+    return get(txn, txn_context(txn).meta, &key, &value)
+
+
 cdef int dictionary_store(MDB_txn *txn, uint64_t table, Slice content) noexcept nogil:
     cdef uint8_t[DICTIONARY_KEY_SIZE] room
     cdef MDB_val key = _key(room, table), value = MDB_val(CHECKSUM_SIZE + content.size, NULL)
