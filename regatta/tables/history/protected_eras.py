@@ -4,6 +4,9 @@ A point needs the keys of its era, and that era's later undo records. It does no
 """
 
 from collections.abc import Sequence
+from heapq import nlargest
+from itertools import groupby
+from operator import attrgetter
 from typing import NamedTuple
 
 from regatta.storage._history_reads import era_from, history_usage
@@ -43,10 +46,13 @@ class ProtectedEra(NamedTuple):
     @property
     def promised_bytes(self) -> int:
         """The space of the protected changes without compression, whatever this node has stored."""
-        largest: dict[int, int] = {}  # the points of one revision are attempts at the same change
-        for one in self.points:
-            largest[one.revision] = max(largest.get(one.revision, 0), one.byte_count)
-        return sum(largest.values())
+        newest = self.era.changed if self.last is None else self.last + 1
+        total = 0
+        for revision, points in groupby(self.points, attrgetter("revision")):
+            # Each change takes a revision, so any further points are attempts that had no effect.
+            change_count = max(1, newest - revision)
+            total += sum(nlargest(change_count, (one.byte_count for one in points)))
+        return total
 
     @property
     def unplanned_bytes(self) -> int:

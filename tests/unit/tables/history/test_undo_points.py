@@ -96,26 +96,55 @@ async def test_second_large_change_is_refused_and_evicts_nothing(engine: Engine)
         assert (is_readable(engine, first), is_readable(engine, second, table)) == (True, False)
 
 
-@pytest.mark.parametrize("deletion", [delete(b"\0", b"\0"), delete(b"k", b"l")])
-def test_compressed_state_reserves_its_uncompressed_size(tmp_path: Path, deletion: Command) -> None:
-    async def load(engine: Engine, table: bytes) -> None:
-        await write(engine, *(put(*pair) for pair in documents(850).items()), table=table)
+async def load_documents(engine: Engine, table: bytes, *, is_compressed: bool) -> int:
+    """Fill a table with more than half of the budget, and return its uncompressed size."""
+    await write(engine, *(put(*pair) for pair in documents(850).items()), table=table)
+    with engine.snapshot() as snapshot:
+        state = snapshot.find(table)
+        dictionary, _ = train_dictionary(snapshot, state.table_id)
+    if is_compressed:
+        machine = engine._driver.storage.machine
+        machine.switch_compression(state.table_id, True, dictionary)
+        finish_conversion(machine, state.table_id)
+    return state.byte_count
 
+
+async def protect_deletions(engine: Engine, deletions: list[Command]) -> None:
+    for one in deletions:
+        await protect(engine, key=one.kv.key, range_end=one.range_end)
+
+
+ALL_AT_ONCE = [delete(b"\0", b"\0")]
+IN_PARTS = [delete(b"key-000%d" % digit, b"key-000%d~" % digit) for digit in range(9)]
+
+
+@pytest.mark.parametrize("deletions", [ALL_AT_ONCE, IN_PARTS], ids=["at once", "concurrent parts"])
+def test_compressed_state_reserves_its_uncompressed_size(
+    tmp_path: Path, deletions: list[Command]
+) -> None:
     @with_small_budget
     async def run(engine: Engine) -> None:
-        await load(engine, TABLE)
-        with engine.snapshot() as snapshot:
-            table = snapshot.find(TABLE)
-            dictionary, _ = train_dictionary(snapshot, table.table_id)
-        machine = engine._driver.storage.machine
-        machine.switch_compression(table.table_id, True, dictionary)
-        finish_conversion(machine, table.table_id)
-        await load(engine, OTHER)
-        for _ in range(3):  # attempts that change nothing do not add up
-            await protect(engine, key=deletion.kv.key, range_end=deletion.range_end)
-        await write(engine, deletion)
+        await load_documents(engine, TABLE, is_compressed=True)
+        other_bytes = await load_documents(engine, OTHER, is_compressed=False)
+        await protect_deletions(engine, deletions)
+        await write(engine, *deletions)
         await trimmed(engine)
-        assert history_bytes(engine) + table.byte_count < engine.history.protectable_bytes
+        assert history_bytes(engine) + other_bytes < engine.history.protectable_bytes
+        await assert_refused(engine, "other recent changes", table=OTHER)
+
+    run(tmp_path)
+
+
+@pytest.mark.parametrize("deletion", [*ALL_AT_ONCE, delete(b"k", b"l")], ids=["table", "range"])
+def test_attempts_on_a_compressed_table_do_not_add_up(tmp_path: Path, deletion: Command) -> None:
+    @with_small_budget
+    async def run(engine: Engine) -> None:
+        await load_documents(engine, TABLE, is_compressed=True)
+        await protect_deletions(engine, [deletion] * 3)
+        await write(engine, deletion)
+        await fill(engine, b"a", 5, OTHER)
+        await protect(engine, OTHER)
+        await load_documents(engine, OTHER, is_compressed=False)
         await assert_refused(engine, "other recent changes", table=OTHER)
 
     run(tmp_path)
