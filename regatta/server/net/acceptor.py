@@ -15,7 +15,7 @@ from regatta.base import limits
 from regatta.base.paced_log import PacedLog
 from regatta.server.net._tls_transport import TlsTransport
 from regatta.server.net.connection_limit import Slot, Slots, address_of
-from regatta.server.net.handshakes import HandshakeQueue
+from regatta.server.net.handshakes import HandshakeQueue, has_given_up
 from regatta.server.net.identify import peer_name
 from regatta.server.net.wrong_protocol import WrongProtocol
 
@@ -119,7 +119,7 @@ class Acceptor:
                 await self._loop.connect_accepted_socket(make_connection, accepted)
                 return
             await self._handshakes.wait(accepted, handshake_timeout_s)
-            if await self._wrong_protocol.answer_http(accepted, peer):
+            if await self._wrong_protocol.answer_http(accepted, peer) or has_given_up(accepted):
                 self._drop(accepted, slot)
             else:
                 await self._shake_hands(

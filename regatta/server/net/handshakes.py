@@ -1,6 +1,7 @@
 """A queue of TLS handshakes, since each takes as long as hundreds of reads."""
 
 import asyncio
+import select
 import socket
 from collections import deque
 
@@ -42,6 +43,16 @@ class HandshakeQueue:
             pass  # its connection was closed
         if self._waiting:
             self._loop.call_soon(self._admit_next)
+
+
+def has_given_up(accepted: socket.socket) -> bool:
+    """Return whether the peer has stopped sending, so that it cannot complete a handshake.
+
+    An overloaded node that responded to such peers would reach each new one after its timeout too.
+    """
+    poll = select.poll()
+    poll.register(accepted, select.POLLRDHUP)
+    return bool(poll.poll(0))
 
 
 def wake(waiting: "asyncio.Future[None]") -> bool:

@@ -317,6 +317,35 @@ def test_burst_beyond_handshake_limit_waits_to_be_accepted(
     run(scenario)
 
 
+def client_hello() -> bytes:
+    sent = ssl.MemoryBIO()
+    client = ssl.create_default_context().wrap_bio(ssl.MemoryBIO(), sent, server_hostname="node")
+    with pytest.raises(ssl.SSLWantReadError):
+        client.do_handshake()
+    return sent.read()
+
+
+def test_no_handshake_begins_for_a_peer_that_has_given_up(certificate: tuple[Path, Path]) -> None:
+    async def scenario() -> None:
+        loop = asyncio.get_running_loop()
+        async with node(tls_context(*certificate)) as n:
+            address = "127.0.0.1", n.port
+            with (
+                socket.create_connection(address) as gone,
+                socket.create_connection(address) as live,
+            ):
+                for peer in gone, live:
+                    peer.sendall(client_hello())
+                    peer.setblocking(False)
+                gone.shutdown(socket.SHUT_WR)
+                assert await loop.sock_recv(live, 1) == b"\x16"  # a handshake record
+                with pytest.raises(ConnectionResetError):  # the greeting was not even read
+                    await loop.sock_recv(gone, 1)
+                assert n.listener.slots.count == 1
+
+    run(scenario)
+
+
 def test_wait_for_busy_node_does_not_count_towards_handshake_timeout(
     certificate: tuple[Path, Path],
 ) -> None:
