@@ -150,6 +150,7 @@ def test_rollback_to_one_replica_forms_no_second_cluster(hub: Release) -> None:
     hub.apply(replicas=1)
     hub.regatta("put", "t", "key", "value")
     hub.apply(replicas=3)
+    assert hub.settled(3) == [1, 2, 3]  # pods are ready before they can vote
     lose_first_volume_during_outage(hub)
 
     rollback = "rollback", hub.name, 1, f"--namespace={hub.namespace}"
