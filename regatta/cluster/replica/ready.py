@@ -622,6 +622,9 @@ class ReadyHandler:
             self._answer(replica, entries, results)
             self._on_applied(replica)
             self._check_latest(replica, entries[-1])
+            if has_changes(entries):
+                # Until a checkpoint, a crash brings back the old voters, which may lack a quorum.
+                self._checkpoints.hasten()
             self.compactor.note(replica, encoded_size(entries) + entry_bytes * len(entries))
 
     def _take_installed(self) -> None:
