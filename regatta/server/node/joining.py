@@ -15,6 +15,7 @@ from regatta.cluster.peer.join_check import Directories, InactiveReceiver, Permi
 from regatta.cluster.peer.runs import OwnRuns
 from regatta.config import Settings
 from regatta.config.flags import Address
+from regatta.config.replica_set import FOUNDER_ID
 from regatta.pb.members_pb2 import MEMBERS
 from regatta.server.net.listener import bind
 from regatta.server.node.peer_addresses import addresses, own_member
@@ -91,6 +92,8 @@ async def ask_for_permission(
         joining.replica.add_members(own, joining.known)
     state = Directories.EMPTY if is_empty else directories_state(joining)
     check = PermissionCheck(own, lambda: addresses_to_ask(joining), joining.known, tls, state)
+    # Even if no member responds: the cluster has given the node its id.
+    check.cluster_exists = joining.replica is not None and own.node_id != FOUNDER_ID
     async with answering(own, joining, tls):
         await check.run(report)
     joining.own.members_as_of = own.members_as_of

@@ -19,7 +19,7 @@ class Replicas:
     """The nodes of one replica set, by ordinal. None is started at first."""
 
     def __init__(self, directory: Path, certificate: Certificate) -> None:
-        pattern = f"127.0.0.1{{}}:{free_port()}"
+        pattern = self.pattern = f"127.0.0.1{{}}:{free_port()}"
         self.flag = f"--raft.address-pattern={pattern}"
         self.nodes: list[Daemon] = []
         for ordinal in range(5):

@@ -1,5 +1,6 @@
 """Nodes with --raft.address-pattern join, leave and replace members, and form only one cluster."""
 
+import asyncio
 import itertools
 import os
 import random
@@ -15,6 +16,12 @@ from pathlib import Path
 import pytest
 
 from regatta.cli.exits import NO_ANSWER
+from regatta.cluster.replica_set.calls import ReplicaSetClient
+from regatta.config.flags import parse_address
+from regatta.config.settings import ReplicaSet
+from regatta.pb.peer_pb2 import ReplicaSetRequest
+from regatta.storage import crash
+from regatta.storage.opening import open_stores
 from regatta_client import RegattaError
 from testing.daemon import Certificate
 from testing.kubernetes.pod_network import missing_permission
@@ -173,6 +180,28 @@ def test_node_finds_members_that_replaced_all_it_knew(replicas: Replicas) -> Non
     replicas.launch(*range(4))
     assert replicas.settled(5) == [5, 11, 12, 13, 14]
     assert_kept(replicas, 5)
+
+
+def test_node_that_was_killed_right_after_it_got_its_id_joins(replicas: Replicas) -> None:
+    replicas.create(2)
+    put(replicas)
+    addresses = [replicas.pattern.format(ordinal) for ordinal in range(3)]
+    client = ReplicaSetClient(ReplicaSet(tuple(map(parse_address, addresses)), 1, "default"), None)
+    request = ReplicaSetRequest(kind=ReplicaSetRequest.JOIN, node_id=3, address=addresses[2])
+    wait_until(lambda: not asyncio.run(client.ask(0, request)).problem)
+    data_dir = replicas.nodes[2].directory / "state-machine-1-3"
+    open_stores(data_dir.with_name("raft"), data_dir).close()
+    (data_dir / crash.report_name).unlink()
+
+    # The members respond too late for the node's first request, and then connect to it.
+    for node in replicas.nodes[:2]:
+        os.kill(node.process_id, signal.SIGSTOP)
+    replicas.launch(2)
+    wait_until((data_dir / crash.report_name).exists)  # the node has opened its directories
+    for node in replicas.nodes[:2]:
+        os.kill(node.process_id, signal.SIGCONT)
+    assert replicas.settled(3) == [1, 2, 3]
+    assert_kept(replicas, 3)
 
 
 def test_cluster_with_initial_members_becomes_replica_set(tmp_path: Path) -> None:
