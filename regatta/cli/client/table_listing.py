@@ -38,7 +38,8 @@ def show(client: "Client", form: str | None) -> None:
             row |= ({} if "name" in name else name) | (json_fields(history) if history else {})
             row |= measured._asdict() if measured else {}
         else:
-            row |= (size_cells(measured) if sizes else {}) | (cells(history) if existing else {})
+            # Scripts read columns by position, so new columns go last.
+            row |= (cells(history) if existing else {}) | (size_cells(measured) if sizes else {})
     print_facts(rows, form or ("table" if existing or sizes else None))
     deleted = [printable(one.name) for one in histories if one.deleted_time_ms]
     if deleted and form is None:
