@@ -63,7 +63,7 @@ def fill_with_keys(client: Client) -> None:
     """Add keys until writes are rejected although no history is left."""
 
     def is_full() -> bool:
-        while (told := client.put(b"key/%05d" % len(client.acknowledged), bytes(30_000))) == OK:
+        while (told := client.put(b"key/%05d" % len(client.acknowledged), os.urandom(30_000))) == OK:
             pass
         assert told.startswith(REFUSED)
         status = history(client)
@@ -119,7 +119,7 @@ def test_history_is_dropped_before_writes_are_rejected(client: Client, report: R
 
 def test_large_delete_does_not_wait_for_space_for_its_history(client: Client) -> None:
     for number in range(500):
-        assert client.put(b"key/%05d" % number, bytes(30_000)) == OK
+        assert client.put(b"key/%05d" % number, os.urandom(30_000)) == OK
     filler = leave_free(client, 3 * MIB)  # the delete may arrive before the node notices
     request = pb.DeleteRangeRequest(table=TABLE, key=b"key/", range_end=b"key0", count=True)
     assert client.calls().delete_range(request, timeout=TIMEOUT_S).deleted == 500
