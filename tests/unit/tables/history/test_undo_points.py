@@ -101,8 +101,9 @@ async def load_documents(engine: Engine, table: bytes, *, is_compressed: bool) -
     await write(engine, *(put(*pair) for pair in documents(850).items()), table=table)
     with engine.snapshot() as snapshot:
         state = snapshot.find(table)
-        dictionary, _ = train_dictionary(snapshot, state.table_id)
     if is_compressed:
+        with engine.snapshot() as snapshot:
+            dictionary, _ = train_dictionary(snapshot, state.table_id)
         machine = engine._driver.storage.machine
         machine.switch_compression(state.table_id, True, dictionary)
         finish_conversion(machine, state.table_id)
