@@ -25,6 +25,7 @@ from tests.unit.storage.storage import (
     Command,
     KeyValue,
     delete,
+    keep_no_history,
     put,
     running,
     settle,
@@ -311,6 +312,26 @@ def test_write_to_damaged_page_is_rejected_and_other_writes_continue(machine: St
     assert all(found == {Code.OK} for found in codes.values())
     covered = [table for table in range(1, TABLES + 1) if environment.damage.covers(table)]
     assert covered == [3]
+
+
+@pytest.mark.parametrize("has_history", [True, False], ids=["key by key", "whole leaves"])
+def test_delete_of_more_records_than_the_tree_has_is_rejected(
+    machine: StateMachine, has_history: bool
+) -> None:
+    """This ends a delete in a tree that uses a page twice, where it would find keys forever."""
+    if not has_history:
+        keep_no_history(machine)
+    filler = Filler(machine)
+    filler.fill(300)
+    machine.take_results()
+    file = Path(machine.environment.path) / "data.mdb"
+    trees = Trees(file)
+    (page,) = trees.leaves[b"main"]
+    (record,) = (value for _, name, value in trees.nodes(page) if name == b"data")
+    put_bytes(file, trees.content.index(record, page * PAGE) + 32, struct.pack("<Q", 100))
+    filler.apply(2, delete(b"0", b"1"))
+    settle(machine)
+    assert [code for code, _, _ in machine.take_results()] == [Code.DATA_LOSS]
 
 
 def test_same_page_damaged_under_another_table_is_reported_again(
