@@ -21,6 +21,7 @@ from regatta.base.errors import (
 from regatta.base.wire._stamps import stamp
 from regatta.cluster.replica._cluster_clock import ClusterClock
 from regatta.cluster.replica.admission import WriteAdmission
+from regatta.cluster.replica.batch_wait import BatchWait, responses_min
 from regatta.cluster.replica.cluster_config import ClusterConfig
 from regatta.cluster.replica.cluster_time import ClusterTime
 from regatta.cluster.replica.conditions import Conditions
@@ -142,6 +143,7 @@ class Driver:
         self._start_error: Exception | None = None  # first replica failure during startup
         self._recovering: list[Replica] = []  # during startup; the catalogue's log may add more
         self._is_due = False  # a pass over the replicas is scheduled for this iteration
+        self._batch_wait: BatchWait | None = None  # while that pass waits for more writes
         self._asking: list[tuple[int, PendingRead]] = []  # new reads of this iteration
         self._early: list[tuple[int, PendingRead]] = []  # new reads of tables not yet opened
         self._newest = 0  # the highest group id so far; ids are never reused
@@ -680,7 +682,11 @@ class Driver:
             self._loop.call_soon(self._run)
 
     def _run(self) -> None:
-        self._is_due = False
+        wait = self._batch_wait
+        if wait is not None and self._loop is not None and wait.needs_poll(self.backlog.count):
+            self._loop.call_soon(self._run)  # after the loop has polled its connections
+            return
+        self._is_due, self._batch_wait = False, None
         self._run_corked(False)
 
     def _on_wake(self) -> None:
@@ -708,6 +714,8 @@ class Driver:
         if not self.handler.has_work():
             return False
         if self.backlog.count != count:  # there are responses to send first
+            if self._batch_wait is None and count - self.backlog.count >= responses_min:
+                self._batch_wait = BatchWait(count)
             self._run_soon()
         return self.backlog.count == count
 

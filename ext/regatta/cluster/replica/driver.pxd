@@ -44,6 +44,7 @@ cdef class Driver:
     cdef object _start_error
     cdef list _recovering
     cdef bint _is_due
+    cdef object _batch_wait
     cdef list _asking
     cdef list _early
     cdef unsigned long long _newest
