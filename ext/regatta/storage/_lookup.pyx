@@ -22,7 +22,7 @@ cdef enum:
     WORD = 8
     LEVELS = 3                  # binary search iterations per step in a leaf
     LEVELS_MAX = 16             # more iterations than any page needs
-    HEAD_BYTES_AHEAD = 256      # covers the page header and about 100 node offsets
+    HEAD_BYTES_AHEAD = 128      # covers the page header and 56 node offsets
     VALUE_BYTES_AHEAD = 512     # the processor prefetches longer values by itself
 
 
