@@ -12,7 +12,7 @@ import random
 import shutil
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -26,6 +26,7 @@ from bench.load.drive import client_module
 from bench.load.packages import read_paragraphs
 from bench.load.pairs import Family
 from bench.load.table import LOAD_CPU, machine
+from regatta.base import limits
 from regatta.pb.regatta_pb2 import ListTablesRequest, ListTablesResponse
 from testing import processes
 from testing.daemon import unary
@@ -185,6 +186,11 @@ def record_page_bytes(directory: Path) -> int:
     return sum(found[f"{kind}_pages"] for kind in ("branch", "leaf", "overflow")) * found["psize"]
 
 
+def major_faults(nodes: Iterable[Node]) -> int:
+    """Return how often the nodes have read a page from the disk."""
+    return sum(processes.major_faults(node.daemon.process_id) for node in nodes)
+
+
 def read(given: Options) -> None:
     """Compare cached reads of the package index with and without compression."""
     if not shutil.which("apt-cache"):
@@ -194,19 +200,27 @@ def read(given: Options) -> None:
     family = Family(b"key-", given.scaled(COPIES * len(values)), max(map(len, values)), values)
     comparison = Comparison(f"read: one of {family.pair_count:,} package records, 8x32")
     flags: dict[str, Sequence[str]] = {"compressed": (), "uncompressed": (OFF,)}
+    evicted_count = 0
     for _ in range(given.starts):
         with Servers((8, 32)) as servers:
-            loads = {}
+            loads, nodes = {}, {}
             for name in random.sample(list(flags), len(flags)):
-                node = servers.regatta(*flags[name])
-                node.write(items_of(family))
-                wait_until_quiet(node)
+                nodes[name] = servers.regatta(*flags[name])
+                nodes[name].write(items_of(family))
+                wait_until_quiet(nodes[name])
+            # Some virtual machines evict idle pages, so both nodes are filled before any read.
+            for name, node in nodes.items():
                 client = servers.load(node.daemon, shuffled(family.pair_count), values=values)
                 client.run(TIMEOUT_S, family.pair_count)  # maps all pages
                 client.finish(TIMEOUT_S)
                 loads[name] = sending(node.daemon, client)
+            time.sleep(limits.cold_s)  # until the nodes stop checking their pages
+            faults = major_faults(nodes.values())
             comparison.measure(loads, given.rounds)
+            evicted_count += major_faults(nodes.values()) > faults
     comparison.report([("compressed", "uncompressed", None)])
+    if evicted_count:
+        print(f"\nnot all pages were cached in {evicted_count} of {given.starts} starts")
     more_us = comparison.difference_us("compressed", "uncompressed")
     print(f"\n{more_us:.2f} µs more; goal 2: {'met' if more_us <= 2 else 'missed'}")
 

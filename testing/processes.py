@@ -44,6 +44,11 @@ def voluntary_switches(process_id: int) -> int:
     return count
 
 
+def major_faults(process_id: int) -> int:
+    """Return the number of page faults of a process that waited for the disk."""
+    return int(Path(f"/proc/{process_id}/stat").read_text().rpartition(")")[2].split()[9])
+
+
 def own_descriptors() -> set[tuple[int, str]]:
     """Return the number and the target of each descriptor of this process."""
     found = set()
