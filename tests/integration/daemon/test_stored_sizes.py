@@ -79,7 +79,7 @@ def test_only_large_tables_that_shrink_are_compressed(
         (row,) = (row for row in json.loads(listed) if row["name"] == "large")
         assert size._asdict().items() <= row.items()
         shown = subprocess.check_output(node.asking("tables", "-o", "table"), text=True)
-        assert shown.split()[:8] == "NAME ID RETENTION HISTORY SINCE KEYS SIZE STORED".split()
+        assert " ".join(shown.split()[:8]) == "NAME ID RETENTION HISTORY SINCE KEYS SIZE STORED"
         assert "6,000" in shown.split()
         labels = {"table": "large", "shard_id": row["id"]}
         assert scrape(node)("regatta_table_stored_bytes", **labels) == size.stored_bytes
