@@ -43,6 +43,7 @@ REWIND = "run `regatta replication rewind` to save those writes and follow it ag
 DIVERGED = f"has changes that the leader has lost: {REWIND}"
 WAS_OWN = f"was written here until another cluster was promoted{{}}: {REWIND}"
 REWINDING = "is being rewound"
+UNCOMPARED = "has not been compared with the leader's since the promotion"
 UNSELECTED = "--replication.tables does not select it"
 DIFFERS = "differs from the leader's ({}): delete it here to copy it again"
 HELD = "is held: run `regatta replication release` to resume"
@@ -223,6 +224,16 @@ class FollowedTable:
     def is_unverified(self, upstream: Upstream | None, origin: bytes) -> bool:
         """Return whether *origin*, since its promotion, may lack writes that nobody has saved."""
         return predates(upstream, origin) or is_rewind_outdated(self._engine, upstream, origin)
+
+    def unsaved_writes(self, origin: bytes, *, is_selected: bool) -> str:
+        """Return why the table may have unsaved writes that *origin* lacks, or an empty string.
+
+        This reads the stored state, because the last `measure` may precede the divergence.
+        """
+        upstream = self.origin()[0]
+        if upstream is not None and upstream.has_diverged and not is_rewinding(upstream):
+            return stop_reason(upstream)
+        return UNCOMPARED if is_selected and self.is_unverified(upstream, origin) else ""
 
     def needs_operator(self, upstream: Upstream | None) -> bool:
         """Return whether following is stopped until an operator acts."""

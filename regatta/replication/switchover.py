@@ -190,7 +190,19 @@ class Switchovers:
                     f"{UNCHANGED}: table {name} is not ready: {reason}",
                     reason=Reason.SUCCESSOR_NOT_READY,
                 )
+        for name in follower.tables:
+            self._check_saved(name, follower.origin, f"{UNCHANGED}: ")
         return [table.name for table in tables]
+
+    def _check_saved(self, name: bytes, origin: bytes, prefix: str = "") -> None:
+        """Raise FailedPrecondition if a table may have unsaved writes that *origin* lacks."""
+        table = self._follower.tables.get(name)
+        is_selected = self._follower.options.selected.selects(name)
+        if table and (reason := table.unsaved_writes(origin, is_selected=is_selected)):
+            raise FailedPrecondition(
+                f"{prefix}table {table_name(name)} is not ready: it {reason}",
+                reason=Reason.SUCCESSOR_NOT_READY,
+            )
 
     async def _catch_up(self, grant: Granted, handed: HandOverResponse) -> None:
         """Wait for the leader's last writes, or until the grant is no longer valid."""
@@ -209,6 +221,7 @@ class Switchovers:
         for name in tables.followed - {position.table for position in handed.positions}:
             await tables.refresh()
             if is_valid(self._roles.role, grant):  # the leader has deleted it
+                self._check_saved(name, handed.origin)
                 with suppress(Aborted), unless_deleted():
                     await tables.delete_followed(name, "a switchover")
 
