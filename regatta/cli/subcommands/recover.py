@@ -138,7 +138,8 @@ def inspect_stores(log_dir: Path, data_dir: Path) -> NodeData:
 def print_survivor(survivor: NodeData, node: int) -> None:
     """Print the last entry of each table, and warn about what may be lost."""
     others = [voter for voter in survivor.voters if voter != node]
-    print_text(f"Node {node}, from a cluster with nodes {listed(others)}, has this data:\n")
+    origin = f", from a cluster with nodes {listed(others)}," if others else ""
+    print_text(f"Node {node}{origin} has this data:\n")
     rows = [("TABLE", "LAST ENTRY", "UNCONFIRMED")]
     rows += [
         (

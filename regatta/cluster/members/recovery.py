@@ -57,8 +57,17 @@ def inspect_node(stores: Stores) -> NodeData:
     with ReadSnapshot(stores.data) as snapshot:
         tables += [table for table in snapshot.groups(hidden=True) if table.group != META_GROUP]
     kept = [local_table(table, states.get(table.group, GroupState(0)), log) for table in tables]
-    voters = (decode_conf_state(one.membership).voters for one in tables if not one.name)
-    return NodeData(next(voters, ()), members, sorted(kept, key=lambda one: one.name))
+    return NodeData(needed_voters(tables), members, sorted(kept, key=lambda one: one.name))
+
+
+def needed_voters(tables: list[TableState]) -> tuple[int, ...]:
+    """Return the catalogue's voters. If it has only one, add those that tables still wait for."""
+    states = {table.group: decode_conf_state(table.membership) for table in tables}
+    voters = states.get(META_GROUP, ConfState()).voters
+    if len(voters) != 1:
+        return voters
+    found = {node for one in states.values() for node in (*one.voters, *one.voters_outgoing)}
+    return tuple(sorted(found))
 
 
 def local_table(table: TableState, state: GroupState, log: RaftLog) -> LocalTable:

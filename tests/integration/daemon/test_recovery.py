@@ -14,7 +14,7 @@ from pathlib import Path
 import grpc
 import pytest
 
-from regatta.cluster.members.recovery import force_new_cluster
+from regatta.cluster.members.recovery import force_new_cluster, run_machine
 from regatta.pb.regatta_pb2 import PutRequest, RangeRequest
 from regatta.raft import (
     ChangeKind,
@@ -24,7 +24,7 @@ from regatta.raft import (
     encode_conf_change,
     encode_conf_state,
 )
-from regatta.storage import RaftLog, ReadSnapshot, TableState
+from regatta.storage import RaftLog, ReadSnapshot, StateMachine, TableState
 from regatta.storage.opening import Stores, open_stores
 from regatta_client import Client, OutOfRange
 from testing.daemon import KV, Certificate, Daemon
@@ -32,6 +32,7 @@ from testing.nodes import hash_of, make_joining_node, make_nodes
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.daemon.filling import fill
 from tests.integration.daemon.members import is_known
+from tests.integration.daemon.node_calls import keys, put
 
 pytestmark = pytest.mark.long
 # Runs the command, and kills itself after the given step.
@@ -312,6 +313,41 @@ def test_pending_membership_change_of_old_cluster_is_ignored(
                 PutRequest(table=TABLES[0], key=b"after", value=b"1"), timeout=TIMEOUT_S
             )
         check_all_there(daemon, {(TABLES[0], b"before"): b"1", (TABLES[0], b"after"): b"1"})
+
+
+def test_only_voter_of_the_catalogue_recovers_tables_that_have_more_voters(
+    tmp_path: Path, certificate: Certificate
+) -> None:
+    """Earlier versions left that state if they crashed just after a removal."""
+    daemon = Daemon(tmp_path, certificate)
+    with daemon:
+        put(daemon, b"before")
+        daemon.stop()
+        refused = recover(daemon, "--force-new-cluster", NEW)
+        assert refused.returncode == 2
+        assert "Node 1 has this data" in refused.stdout
+        assert "node 1 is already the only voter" in refused.stderr
+        stores = open_stores(tmp_path / "raft", tmp_path / "state-machine-1-1")
+        try:
+            append_change(stores)
+            table = next(one for one in tables_of(stores) if one.name)
+            machine = StateMachine(stores.data, -1)
+            machine.close()
+            membership = encode_conf_state(ConfState((1, 2)))
+            machine.set_membership(
+                table.group, membership, table.applied_index + 1, table.applied_term
+            )
+            run_machine(machine)
+            stores.data.checkpoint()
+        finally:
+            stores.close()
+        done = recover(daemon, "--force-new-cluster", NEW)
+        assert done.returncode == 0, done.stderr
+        assert "from a cluster with nodes 2" in done.stdout
+        daemon.flags = (*daemon.flags, NEW)
+        daemon.start()
+        put(daemon, b"after")
+        assert keys(daemon, linearizable=True) == [b"after", b"before"]
 
 
 def tables_of(stores: Stores) -> list[TableState]:
