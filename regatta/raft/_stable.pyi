@@ -110,6 +110,8 @@ class StableLog(Storage):
         messages are durable, and a new commit index is written with the next entries. Raises
         ValueError if entries leave a gap.
         """
+    def write_commit(self, index: int) -> None:
+        """Queue a write of the commit index, unless the stored one already covers *index*."""
     def written(self, message: Message) -> None:
         """Record that a message's writes are durable."""
     def compact(self, index: int) -> int:

@@ -43,10 +43,6 @@ class Checkpointer:
             self._is_hurried |= at_once
             self._changed.notify()
 
-    def hasten(self) -> None:
-        """Request a checkpoint as soon as one that is awaited."""
-        self.ask()
-
     def close(self) -> None:
         """Write a final checkpoint and stop the thread. The writer must have stopped already."""
         with self._changed:

@@ -44,6 +44,7 @@ cdef class StableLog(Storage):
     cdef object take_snapshot               # () -> Snapshot, or None
 
     cpdef bint write(self, Message message) except -1
+    cpdef void write_commit(self, uint64_t index) except *
     cpdef void written(self, Message message) except *
     cpdef uint64_t compact(self, uint64_t index) except? 0
     cpdef void trim(self) except *

@@ -145,6 +145,12 @@ cdef class StableLog(Storage):
             self._queue(entries)
         return True
 
+    cpdef void write_commit(self, uint64_t index) except *:
+        index = min(index, self.queued_last)
+        if index > self.stored.commit:
+            self.stored = hard_state_new(self.stored.term, self.stored.vote, index)
+            self.backing.set_hard_state(self.stored)
+
     def _queue(self, list entries):
         cdef uint64_t first = (<Entry>entries[0]).index
         if first > self.queued_last + 1:

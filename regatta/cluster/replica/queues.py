@@ -60,9 +60,6 @@ class Checkpoints(Protocol):
     def ask(self) -> None:
         """Request another checkpoint soon."""
 
-    def hasten(self) -> None:
-        """Suggest an early checkpoint, which the caller does not wait for."""
-
 
 class Copies(Protocol):
     """Replaces tables that lag too far with snapshots from other members."""

@@ -553,6 +553,9 @@ class ReadyHandler:
                 error,
             )
             return b""
+        # After a crash, the earlier voters may be gone. The log's writes are ordered, so this one
+        # is durable before the catalogue's entry that lets them go.
+        replica.log.write_commit(entry.index)
         replica.update_members()
         return membership
 
@@ -622,9 +625,6 @@ class ReadyHandler:
             self._answer(replica, entries, results)
             self._on_applied(replica)
             self._check_latest(replica, entries[-1])
-            if has_changes(entries):
-                # Until a checkpoint, a crash brings back the old voters, which may lack a quorum.
-                self._checkpoints.hasten()
             self.compactor.note(replica, encoded_size(entries) + entry_bytes * len(entries))
 
     def _take_installed(self) -> None:

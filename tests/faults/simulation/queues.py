@@ -91,9 +91,6 @@ class Machine:
         """Schedule a checkpoint."""
         self._node.after_up_to(self._node.scenario.apply_units_max, self._make_checkpoint)
 
-    def hasten(self) -> None:
-        """Ignore the suggestion, since safety must not depend on it."""
-
     def _put(self, count: int, work: Callable[[], None], after: int = 0) -> None:
         self._waiting.append((count, work, after))
 

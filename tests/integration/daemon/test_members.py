@@ -2,6 +2,7 @@
 
 import re
 import shutil
+import sys
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -28,6 +29,12 @@ from tests.integration.daemon.members import (
 from tests.integration.daemon.node_calls import keys, metrics, put, readiness
 
 EXTRA = 1 << 20  # a feature that no version has
+WITHOUT_CHECKPOINTS = """\
+import sys
+from regatta.base import limits
+limits.checkpoint_interval_s = 1000.0
+from regatta.cli.main import main
+sys.exit(main())"""
 
 
 @pytest.fixture
@@ -99,6 +106,25 @@ def test_removed_node_finishes_requests_before_exiting(nodes: list[Daemon]) -> N
     # If it is restarted, for example by a service manager, it again exits with success.
     removed.launch()
     assert removed.wait_for_end() == 0
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("count", [2, 3])
+def test_last_voter_leads_its_tables_after_a_crash_before_any_checkpoint(
+    tmp_path: Path, count: int
+) -> None:
+    nodes = make_nodes(tmp_path, count)
+    nodes[0].executable = (sys.executable, "-c", WITHOUT_CHECKPOINTS)
+    with running(nodes):
+        put(nodes[0], b"before")
+        wait_until(lambda: is_known(nodes), "all members to be registered")
+        for number in range(2, count + 1):
+            change(nodes[0], "remove", number)
+            assert nodes[number - 1].wait_for_end() == 0
+        nodes[0].kill_9()
+        nodes[0].start()
+        put(nodes[0], b"after")
+        assert keys(nodes[0], linearizable=True) == [b"after", b"before"]
 
 
 def put_until_gone(channel: grpc.Channel, number: int) -> str:

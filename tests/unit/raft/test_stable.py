@@ -199,6 +199,13 @@ def test_commit_index_is_stored_with_next_write() -> None:
     assert backing.disk.state == HardState(1, 1, 2)
 
 
+def test_commit_index_is_stored_on_request() -> None:
+    backing, log = filled(append(run(1, 1, 3), term=1, vote=1))
+    for index, stored in (2, 2), (1, 2), (9, 3):
+        log.write_commit(index)
+        assert backing.disk.state == HardState(1, 1, stored)
+
+
 def test_commit_index_is_never_durable_before_its_entries() -> None:
     backing, log = filled(append(run(1, 1, 4), term=1, commit=4), append(run(1, 5, 3), 1, 6))
     for disk in backing.past:

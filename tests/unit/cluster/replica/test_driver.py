@@ -547,27 +547,6 @@ def test_membership_change_is_stored_with_data(tmp_path: Path) -> None:
     asyncio.run(run(ConfState(voters=(1,), learners=(2,))))
 
 
-def test_membership_change_does_not_wait_for_a_lazy_checkpoint(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(limits, "checkpoint_interval_s", 0.01)
-    monkeypatch.setattr(limits, "checkpoint_lazy_intervals", 1000 * TIMEOUT_S)
-    monkeypatch.setattr(limits, "checkpoint_costly_s", TIMEOUT_S)
-
-    async def run() -> None:
-        async with engine_in(tmp_path) as engine:
-            storage = engine._driver.storage
-            await write(engine, put(b"before"))
-            await wait_until_async(lambda: storage.checkpointer.durable)  # the first is immediate
-            before = storage.machine.committed
-            group = await engine.tables.for_write(TABLE)
-            group.core.propose_conf_change(ConfChange(((ChangeKind.ADD_LEARNER_NODE, 2),)))
-            engine._driver.schedule(group)
-            await wait_until_async(lambda: storage.checkpointer.durable > before)
-
-    asyncio.run(run())
-
-
 def append_to_log(directory: Path, entry: Entry, commit: int) -> None:
     """Append *entry* to the first table's log, and set its commit index to *commit*."""
     stores = open_stores(directory / "log", directory / "data")
