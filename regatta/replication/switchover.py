@@ -190,8 +190,8 @@ class Switchovers:
                     f"{UNCHANGED}: table {name} is not ready: {reason}",
                     reason=Reason.SUCCESSOR_NOT_READY,
                 )
-        for name in follower.tables:
-            self._check_saved(name, follower.origin, f"{UNCHANGED}: ")
+        for table in follower.tables.values():
+            self._check_saved(table.name, follower.origin, f"{UNCHANGED}: ")
         return [table.name for table in tables]
 
     def _check_saved(self, name: bytes, origin: bytes, prefix: str = "") -> None:
