@@ -8,6 +8,13 @@ from testing.daemon import Daemon
 from testing.nodes import call_members, make_joining_node
 from testing.waiting import TIMEOUT_S
 
+# A node that takes no checkpoint until it stops.
+WITHOUT_CHECKPOINTS = """\
+import sys
+from regatta.base import limits
+limits.checkpoint_interval_s = 1000.0
+from regatta.cli.main import main
+sys.exit(main())"""
 PATCHED = """\
 import sys
 from regatta.cluster.members import reconciler

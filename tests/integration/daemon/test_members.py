@@ -19,6 +19,7 @@ from testing.daemon import KV, Certificate, Daemon, free_port
 from testing.nodes import cluster, make_joining_node, make_nodes, running
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.daemon.members import (
+    WITHOUT_CHECKPOINTS,
     Patched,
     change,
     command,
@@ -29,12 +30,6 @@ from tests.integration.daemon.members import (
 from tests.integration.daemon.node_calls import keys, metrics, put, readiness
 
 EXTRA = 1 << 20  # a feature that no version has
-WITHOUT_CHECKPOINTS = """\
-import sys
-from regatta.base import limits
-limits.checkpoint_interval_s = 1000.0
-from regatta.cli.main import main
-sys.exit(main())"""
 
 
 @pytest.fixture

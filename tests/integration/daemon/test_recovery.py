@@ -31,7 +31,7 @@ from testing.daemon import KV, Certificate, Daemon
 from testing.nodes import hash_of, make_joining_node, make_nodes
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.daemon.filling import fill
-from tests.integration.daemon.members import is_known
+from tests.integration.daemon.members import WITHOUT_CHECKPOINTS, is_known
 from tests.integration.daemon.node_calls import keys, put
 
 pytestmark = pytest.mark.long
@@ -55,8 +55,6 @@ limits.copy_bytes_per_second = 1.0
 from regatta.cli.main import main
 sys.exit(main())
 """
-# A node that takes no checkpoint until it stops.
-HASTY = STINGY.replace("copy_bytes_per_second = 1.0", "checkpoint_interval_s = 1000.0")
 # Retain the catalogue's whole log, but almost none of a table's log.
 FEW_OF_TABLES = (
     "--raft.log-kept-bytes=100000",
@@ -81,7 +79,7 @@ class HastyDaemon(Daemon):
 
     def command(self) -> list[str]:
         """Return the command line."""
-        return [sys.executable, "-c", HASTY, *super().command()[3:]]
+        return [sys.executable, "-c", WITHOUT_CHECKPOINTS, *super().command()[3:]]
 
 
 @pytest.fixture
