@@ -185,24 +185,18 @@ class Switchovers:
             elif not reason and lag_s > limits.switchover_lag_s_max:
                 reason = f"it lags by more than {limits.switchover_lag_s_max:g} s"
             if reason:
-                name = table_name(table.name)
-                raise FailedPrecondition(
-                    f"{UNCHANGED}: table {name} is not ready: {reason}",
-                    reason=Reason.SUCCESSOR_NOT_READY,
-                )
-        for table in follower.tables.values():
-            self._check_saved(table.name, follower.origin, f"{UNCHANGED}: ")
+                raise _not_ready(table.name, reason)
+        for name in follower.tables:
+            if reason := self._unsaved_writes(name, follower.origin):
+                raise _not_ready(name, reason)
         return [table.name for table in tables]
 
-    def _check_saved(self, name: bytes, origin: bytes, prefix: str = "") -> None:
-        """Raise FailedPrecondition if a table may have unsaved writes that *origin* lacks."""
+    def _unsaved_writes(self, name: bytes, origin: bytes) -> str:
+        """Return why a table may have unsaved writes that *origin* lacks, or an empty string."""
         table = self._follower.tables.get(name)
         is_selected = self._follower.options.selected.selects(name)
-        if table and (reason := table.unsaved_writes(origin, is_selected=is_selected)):
-            raise FailedPrecondition(
-                f"{prefix}table {table_name(name)} is not ready: it {reason}",
-                reason=Reason.SUCCESSOR_NOT_READY,
-            )
+        reason = table.unsaved_writes(origin, is_selected=is_selected) if table else ""
+        return reason and f"it {reason}"
 
     async def _catch_up(self, grant: Granted, handed: HandOverResponse) -> None:
         """Wait for the leader's last writes, or until the grant is no longer valid."""
@@ -221,7 +215,8 @@ class Switchovers:
         for name in tables.followed - {position.table for position in handed.positions}:
             await tables.refresh()
             if is_valid(self._roles.role, grant):  # the leader has deleted it
-                self._check_saved(name, handed.origin)
+                if reason := self._unsaved_writes(name, handed.origin):
+                    raise FailedPrecondition(f"table {table_name(name)} is kept, because {reason}")
                 with suppress(Aborted), unless_deleted():
                     await tables.delete_followed(name, "a switchover")
 
@@ -242,3 +237,9 @@ class Switchovers:
             if state := state_of(self._follower, table) if table else f"it {NOT_FOLLOWED}":
                 return f"{NOT_ARRIVED} (table {table_name(position.table)}: {state})"
         return NOT_ARRIVED
+
+
+def _not_ready(name: bytes, reason: str) -> FailedPrecondition:
+    """Return the error for a table that keeps a switchover from beginning."""
+    text = f"{UNCHANGED}: table {table_name(name)} is not ready: {reason}"
+    return FailedPrecondition(text, reason=Reason.SUCCESSOR_NOT_READY)

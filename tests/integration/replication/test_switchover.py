@@ -1,5 +1,6 @@
 """A switchover moves the writes to a follower cluster without losing or copying any."""
 
+import json
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -7,7 +8,7 @@ from itertools import count, islice
 
 import pytest
 
-from regatta_client import Client, FailedPrecondition, PermissionDenied, RegattaError
+from regatta_client import Client, FailedPrecondition, PermissionDenied, RegattaError, Unavailable
 from testing.daemon import Daemon, free_port
 from testing.faults import under_load
 from testing.network import Line, Network
@@ -18,10 +19,13 @@ from tests.integration.kafka.mock_cluster import MockCluster
 from tests.integration.replication.clusters import (
     content,
     problem_of,
+    run,
     start_chain,
+    wait_for_state,
     wait_until_equal,
     wait_until_followed,
 )
+from tests.integration.replication.interruptions import SlowLinks
 
 pytestmark = pytest.mark.long
 
@@ -390,3 +394,33 @@ def test_former_leader_does_not_follow_a_cluster_below_its_unfinished_successor(
     wait_until_followed(there, "table")
     there.table("table").put("key", "2")
     wait_until_equal(here, there, "table")
+
+
+def test_resumed_switchover_keeps_a_table_until_its_lost_writes_are_saved(site):
+    links, first = SlowLinks(site), site.member("first")
+    hub, eu, eu_flags = links.hub, links.eu, links.eu.flags
+    hub.flags += (*site.following(first), "--replication.tables=table")
+    eu.flags += site.following(first)
+    site.start(first, hub, eu)
+    for name in "table", "lost":
+        site.client(first).table(name).put("key", "1")
+    wait_until_followed(site.client(hub), "table")
+    wait_until_followed(here := site.client(eu), "table", "lost")
+    for node in eu, first:
+        node.kill_9()
+    site.client(hub).promote(force=True)
+    eu.flags = (*eu_flags, "--replication.tables=table")  # so the switchover can begin
+    eu.start()
+    links.kill_during_switchover(hub, eu)
+    eu.flags = eu_flags
+    eu.start()
+    wait_for_state(here, "lost", "run `regatta replication rewind`")
+    with pytest.raises(Unavailable, match=r"table lost is kept, because .* rewind.* unfinished"):
+        here.switchover()
+    assert content(here, "lost")
+    assert (done := run(eu, "replication", "rewind", "--yes")).returncode == 0, done
+    [saved] = eu.directory.glob("lost-writes-*.jsonl")
+    assert json.loads(saved.read_text())["table"] == "lost"
+    here.switchover()
+    here.table("table").put("key", "2")
+    wait_until_equal(here, site.client(hub), "table")
