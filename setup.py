@@ -2,6 +2,7 @@
 
 import gc
 import os
+import platform
 import shlex
 import shutil
 import subprocess
@@ -46,10 +47,16 @@ SHARED = "regatta._cyutility"
 # These compile in half the time with -O1 -g0. Reads and Puts are no slower, because their hot spots
 # are in LMDB.
 LIGHT = ("base.measure.", "cli.", "cluster.", "kafka.", "raft.", "storage.")
+# These stay at -O2, because every read passes through them.
+READ_PATH = ("._lookup", "._batch_reader", "._leaders", "._native_counters")
+# GCC would clear structures with x86's string instructions, which start more slowly than memset.
+# Avoiding them, and the indirect jump of each library call, saves 2 % per read.
+IS_X86_GCC = IS_GCC and platform.machine() == "x86_64"
+TUNED = ["-fno-plt", *(["-mstringop-strategy=libcall"] if IS_X86_GCC else [])]
 # -g1 (lines and names) is enough for profiles and stack traces. Full -g takes a third longer to
 # compile. So does -O3, which does not speed up reads.
 COMPILE, LINK, MACROS = {
-    "release": (["-O2", "-g1", "-fvisibility=hidden", *COMMON], ["-O2", "-g1"], []),
+    "release": (["-O2", "-g1", "-fvisibility=hidden", *TUNED, *COMMON], ["-O2", "-g1"], []),
     "coverage": (["-O0", "-g1", *COMMON], [], [tuple(macro.split("=")) for macro in TRACE]),
     "sanitize": (["-O0", "-g1", *COMMON, *SANITIZE], SANITIZE, []),
     "none": ([], [], []),  # package metadata only
@@ -157,12 +164,15 @@ def extensions():
 
 
 def optimize(extension):
-    if extension.name in INLINED:
+    name = extension.name
+    if name in INLINED:
         extension.extra_compile_args = [*COMPILE, *INLINE]
         extension.extra_link_args = [*LINK, *INLINE]
-    elif extension.name == "regatta.storage._zstd":
+    elif name == "regatta.storage._zstd":
         extension.extra_compile_args = [*COMPILE, "-O3", "-g0"]
-    elif extension.name in (*HTTP2, SHARED) or extension.name.partition(".")[2].startswith(LIGHT):
+    elif name in (*HTTP2, SHARED) or (
+        name.partition(".")[2].startswith(LIGHT) and not name.endswith(READ_PATH)
+    ):
         extension.extra_compile_args = [*COMPILE, "-O1", "-g0"]
 
 
