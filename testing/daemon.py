@@ -25,6 +25,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from grpc_health.v1 import health_pb2
 
 from regatta.pb import regatta_pb2
+from testing.port_reservations import try_reserve
 from testing.program import Program, ProgramError
 from testing.waiting import wait_until
 
@@ -89,7 +90,7 @@ def own_ports() -> Iterator[int]:
 
 def free_port() -> int:
     """Return a TCP port of 127.0.0.1 that is currently unused."""
-    for port in own_ports():
+    for port in filter(try_reserve, own_ports()):
         with socket.socket() as listener, suppress(OSError):
             listener.bind(("127.0.0.1", port))
             # A process that another thread is starting holds a copy of this socket for a moment.
