@@ -64,16 +64,24 @@ class Sender:
             self._own_s += h2load.children_cpu_s() - own_s
         return has_more
 
-    def is_connecting(self) -> bool:
-        """Return whether h2load has yet to report progress, or its server to finish a handshake."""
-        has_begun = b"progress:" in os.pread(self._output.fileno(), 4096, 0)
-        return not has_begun or self._target.has_handshakes()
+    def connect(self, cpus: str, deadline_s: float) -> bool:
+        """Take turns until all connections are in use; return whether there are more requests."""
+        while self._is_connecting() and time.monotonic() < deadline_s:
+            if not self.take_turn(cpus):
+                return False
+        # The last connections may not have sent a request yet, and a node closes silent ones.
+        return self.take_turn(cpus)
 
     def result(self) -> Result:
         """Return the result of all turns. Raises ProgramError if a response was wrong."""
         self._output.seek(0)
         report = h2load.checked(self._output.read(), self._target, self._load, self._connections)
         return result_of(report, self._took_s, self._own_s, self._server_s, None)
+
+    def _is_connecting(self) -> bool:
+        """Return whether h2load has yet to report progress, or its server to finish a handshake."""
+        has_begun = b"progress:" in os.pread(self._output.fileno(), 4096, 0)
+        return not has_begun or self._target.has_handshakes()
 
     def _start(self, cpus: str) -> "subprocess.Popen[bytes]":
         # With --duration, h2load would count the turns of the others, too.
@@ -99,11 +107,7 @@ def run(senders: Sequence[Sender], cpus: str) -> None:
     """Let *senders* take turns in random order until all have finished. Raises ProgramError."""
     deadline_s, left = time.monotonic() + h2load.TIMEOUT_S, list(senders)
     # One at a time, since the suspended handshakes of all would exceed a node's limit.
-    for sender in random.sample(left, len(left)):
-        while sender.is_connecting() and time.monotonic() < deadline_s:
-            if not sender.take_turn(cpus):
-                left.remove(sender)
-                break
+    left = [sender for sender in random.sample(left, len(left)) if sender.connect(cpus, deadline_s)]
     while left:
         if time.monotonic() > deadline_s:
             raise ProgramError("h2load did not finish in time")
