@@ -5,12 +5,24 @@ one checkpoint, so a crash before that checkpoint undoes them.
 """
 
 import secrets
+from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
+from itertools import chain
 
 from regatta.base.errors import Code, StartError
 from regatta.cluster.members.members_record import encode, find, read
 from regatta.pb.members_pb2 import TABLE_META, Member, Members
-from regatta.raft import ConfState, DamagedLog, StableLog, decode_conf_state, encode_conf_state
+from regatta.raft import (
+    ChangeKind,
+    ConfState,
+    DamagedLog,
+    Entry,
+    StableLog,
+    decode_conf_change,
+    decode_conf_state,
+    encode_conf_state,
+)
 from regatta.storage import META_GROUP, GroupState, RaftLog, ReadSnapshot, StateMachine, TableState
 from regatta.storage._catalogue import replace_members
 from regatta.storage._recovery import raise_revisions
@@ -56,18 +68,39 @@ def inspect_node(stores: Stores) -> NodeData:
     apply_group_logs(stores, is_catalogue=True)
     with ReadSnapshot(stores.data) as snapshot:
         tables += [table for table in snapshot.groups(hidden=True) if table.group != META_GROUP]
+        latest = read(snapshot.members()).members
+    members.members.extend([one for one in latest.members if find(members, one.id) is None])
     kept = [local_table(table, states.get(table.group, GroupState(0)), log) for table in tables]
-    return NodeData(needed_voters(tables), members, sorted(kept, key=lambda one: one.name))
+    return NodeData(needed_voters(tables, log), members, sorted(kept, key=lambda one: one.name))
 
 
-def needed_voters(tables: list[TableState]) -> tuple[int, ...]:
-    """Return the catalogue's voters. If it has only one, add those that tables still wait for."""
+def needed_voters(tables: list[TableState], log: RaftLog) -> tuple[int, ...]:
+    """Return the catalogue's voters. If it has only one, add those that any group may wait for."""
     states = {table.group: decode_conf_state(table.membership) for table in tables}
     voters = states.get(META_GROUP, ConfState()).voters
     if len(voters) != 1:
         return voters
     found = {node for one in states.values() for node in (*one.voters, *one.voters_outgoing)}
-    return tuple(sorted(found))
+    return tuple(sorted(found.union(*(added_voters(table, log) for table in tables))))
+
+
+def added_voters(table: TableState, log: RaftLog) -> set[int]:
+    """Return the nodes that become voters in the entries after a group's checkpoint."""
+    found = set()
+    for entry in chain.from_iterable(unapplied_entries(table, log)):
+        if entry.kind:
+            with suppress(ValueError):  # a running node ignores it, too
+                changes = decode_conf_change(entry.kind, entry.data).changes
+                found |= {node for kind, node in changes if kind == ChangeKind.ADD_NODE}
+    return found
+
+
+def unapplied_entries(table: TableState, log: RaftLog) -> Iterator[list[Entry]]:
+    """Yield a group's entries after its applied index, in batches."""
+    index = table.applied_index + 1
+    while entries := log.read(table.group, index, index_end, piece_bytes):
+        yield entries
+        index += len(entries)
 
 
 def local_table(table: TableState, state: GroupState, log: RaftLog) -> LocalTable:
@@ -177,12 +210,11 @@ def apply_log(table: TableState, log: RaftLog, machine: StateMachine) -> bool:
 
     Membership changes are skipped: they belong to the old cluster.
     """
-    index, is_whole = table.applied_index + 1, True
-    while entries := log.read(table.group, index, index_end, piece_bytes):
+    is_whole = True
+    for entries in unapplied_entries(table, log):
         machine.apply(table.group, entries)
         run_machine(machine)
         is_whole &= all(code != Code.DATA_LOSS for code, _, _ in machine.take_results())
-        index += len(entries)
     return is_whole
 
 

@@ -28,7 +28,7 @@ from regatta.storage import RaftLog, ReadSnapshot, StateMachine, TableState
 from regatta.storage.opening import Stores, open_stores
 from regatta_client import Client, OutOfRange
 from testing.daemon import KV, Certificate, Daemon
-from testing.nodes import hash_of, make_joining_node, make_nodes
+from testing.nodes import hash_of, make_joining_node, make_nodes, running
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.daemon.filling import fill
 from tests.integration.daemon.members import WITHOUT_CHECKPOINTS, is_known
@@ -346,6 +346,26 @@ def test_only_voter_of_the_catalogue_recovers_tables_that_have_more_voters(
         daemon.start()
         put(daemon, b"after")
         assert keys(daemon, linearizable=True) == [b"after", b"before"]
+
+
+def test_voter_that_was_added_since_the_last_checkpoint_counts(tmp_path: Path) -> None:
+    [first] = nodes = make_nodes(tmp_path, 1)
+    first.executable = (sys.executable, "-c", WITHOUT_CHECKPOINTS)
+    with running(nodes):
+        put(first, b"before")
+        wait_until(lambda: is_known(nodes), "the member to be registered")
+        nodes.append(second := make_joining_node(nodes, 2))
+        second.launch()
+        members(first, "add", "2", f"127.0.0.1:{second.raft_port}", "--wait")
+        first.kill_9()
+        assert "nodes 2 are reachable" in recover(first, "--force-new-cluster", NEW).stderr
+        second.kill_9()
+        done = recover(first, "--force-new-cluster", NEW)
+        assert done.returncode == 0, done.stderr
+        first.flags = (*first.flags, NEW)
+        first.start()
+        put(first, b"after")
+        assert keys(first, linearizable=True) == [b"after", b"before"]
 
 
 def tables_of(stores: Stores) -> list[TableState]:
