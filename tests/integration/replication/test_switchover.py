@@ -401,11 +401,12 @@ def test_resumed_switchover_keeps_a_table_until_its_lost_writes_are_saved(site):
     hub, eu, eu_flags = links.hub, links.eu, links.eu.flags
     hub.flags += (*site.following(first), "--replication.tables=table")
     eu.flags += site.following(first)
-    site.start(first, hub, eu)
+    site.start(first, eu)
     for name in "table", "lost":
         site.client(first).table(name).put("key", "1")
-    wait_until_followed(site.client(hub), "table")
     wait_until_followed(here := site.client(eu), "table", "lost")
+    hub.start()  # only now, or eu might follow it
+    wait_until_followed(site.client(hub), "table")
     for node in eu, first:
         node.kill_9()
     site.client(hub).promote(force=True)
