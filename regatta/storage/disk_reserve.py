@@ -6,6 +6,8 @@ when the disk is nearly full.
 """
 
 import mmap
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from regatta.base import clock, limits
 from regatta.storage._env import Environment
@@ -27,6 +29,7 @@ class FreeSpace:
     __slots__ = (
         "_environment",
         "_lent_share",
+        "_set_aside_bytes",
         "free_bytes",
         "is_tight",
         "lent_bytes",
@@ -37,6 +40,7 @@ class FreeSpace:
     def __init__(self, environment: Environment, lent_share: float) -> None:
         self._environment = environment
         self._lent_share = lent_share
+        self._set_aside_bytes = 0
         self.free_bytes = 0  # free on the file system
         self.room_bytes = 0  # available above the reserve
         self.lent_bytes = 0  # part of the reserve for proposals that add no data
@@ -54,7 +58,7 @@ class FreeSpace:
         reserve_bytes = min(
             limits.disk_reserve_bytes_max, int(disk_bytes * limits.disk_reserve_share)
         )
-        self.free_bytes = disk_free_bytes - promised_bytes
+        self.free_bytes = disk_free_bytes - promised_bytes - self._set_aside_bytes
         self.room_bytes = self.free_bytes - reserve_bytes
         self.lent_bytes = int(reserve_bytes * self._lent_share)
         self.is_tight = self.room_bytes < plenty_bytes
@@ -70,6 +74,17 @@ class FreeSpace:
         """Subtract *cost_bytes*, which a proposal takes."""
         self.free_bytes -= cost_bytes
         self.room_bytes -= cost_bytes
+
+    @contextmanager
+    def setting_aside(self, byte_count: int) -> Iterator[None]:
+        """Count *byte_count* as used during the block."""
+        self.take(byte_count)
+        self._set_aside_bytes += byte_count
+        try:
+            yield
+        finally:
+            self._set_aside_bytes -= byte_count
+            self.take(-byte_count)
 
 
 class DiskReserve:
@@ -103,7 +118,7 @@ class DiskReserve:
         data may use part of the reserve.
         """
         cost_bytes = cost_of(command_bytes, command_count)
-        in_one_piece = command_bytes > command_count * one_page_bytes_max
+        in_one_piece = is_large(command_bytes, command_count)
         fits = self._fits(cost_bytes, in_one_piece=in_one_piece, adds_data=adds_data)
         if self.measure(waiting_bytes, waiting_count, is_urgent=not fits):
             fits = self._fits(cost_bytes, in_one_piece=in_one_piece, adds_data=adds_data)
@@ -111,6 +126,11 @@ class DiskReserve:
             self.log.take(cost_bytes)
             self.data.take(cost_bytes)
         return fits
+
+    def would_fit(self, command_bytes: int) -> bool:
+        """Return whether there is space for a large proposal that adds data, without taking it."""
+        cost_bytes, spaces = cost_of(command_bytes), (self.log, self.data)
+        return all(one.has_room(cost_bytes, in_one_piece=True, adds_data=True) for one in spaces)
 
     def measure(self, waiting_bytes: int, waiting_count: int, *, is_urgent: bool = False) -> bool:
         """Measure the space, unless that was done recently; return whether it was measured.
@@ -138,3 +158,8 @@ class DiskReserve:
 def cost_of(command_bytes: int, command_count: int = 1) -> int:
     """Return the disk space that proposals may take if both environments are on one file system."""
     return 2 * (command_bytes + command_count * command_pages * page_bytes)
+
+
+def is_large(command_bytes: int, command_count: int) -> bool:
+    """Return whether proposals may need contiguous pages."""
+    return command_bytes > command_count * one_page_bytes_max

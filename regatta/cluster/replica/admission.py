@@ -1,6 +1,8 @@
 """Admission control for writes, based on the write backlog and free disk space."""
 
 import logging
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from regatta.base import limits
 from regatta.base.errors import (
@@ -12,7 +14,7 @@ from regatta.base.errors import (
     Unavailable,
 )
 from regatta.cluster.replica._pending import Backlog, Taken
-from regatta.storage.disk_reserve import DiskReserve
+from regatta.storage.disk_reserve import DiskReserve, is_large
 
 logger = logging.getLogger("regatta.engine")
 
@@ -20,6 +22,10 @@ no_room_at_all = "the disk is full, even for deletes: try again in a moment, or 
 no_room = (
     "the disk is nearly full: delete keys or free disk space; "
     "writes resume as soon as there is space"
+)
+no_room_for_copy = (
+    "the disk has no space for a second copy of the table, which needs {} MiB more: "
+    "free disk space, or change fewer keys at a time"
 )
 # A node stops leading below full_bytes of free space, and may lead again from roomy_bytes.
 full_bytes, roomy_bytes = 16 * limits.MIB, 32 * limits.MIB
@@ -34,6 +40,13 @@ class WriteAdmission:
         backlog.reserve_room = self._reserve_room
         self.is_short = False  # short of space, as last logged
         self.is_full = False  # at the last check; if so, other nodes should lead
+        # The largest rejected command that still does not fit. Small ones may fit into free pages.
+        self._rejected_bytes = 0
+
+    @property
+    def lacks_space(self) -> bool:
+        """Whether some writes are rejected, or soon will be."""
+        return self.is_full or self.is_short or self._rejected_bytes > 0
 
     def take(
         self, share: Backlog, command_bytes: int, work_us: int, count: int = 1, *, adds_data: bool
@@ -63,6 +76,20 @@ class WriteAdmission:
         for backlog in (self._backlog, share):
             backlog.add(1, command_bytes, 0)
 
+    @contextmanager
+    def setting_aside(self, next_bytes: int, total_bytes: int) -> Iterator[None]:
+        """Keep *next_bytes* of the data's space for records that are copied during the block.
+
+        Raises ResourceExhausted unless they fit, and also the *total_bytes* of the remaining copy.
+        """
+        data = self.room.data
+        self.room.measure(self._backlog.bytes, self._backlog.count, is_urgent=True)
+        if (missing_bytes := max(next_bytes, total_bytes) - data.room_bytes) > 0:
+            text = no_room_for_copy.format(f"{missing_bytes // limits.MIB + 1:,}")
+            raise ResourceExhausted(text, reason=Reason.DISK_FULL)
+        with data.setting_aside(next_bytes):
+            yield
+
     def check_space(self) -> None:
         """Measure the free space, also while there are no writes."""
         try:
@@ -82,6 +109,8 @@ class WriteAdmission:
         elif self.is_full and not full:
             logger.warning("disk space is available: this node can lead tables again")
         self.is_full = bool(full)
+        if self.room.would_fit(self._rejected_bytes):
+            self._rejected_bytes = 0
         if self.is_short and self.can_grow and not full:
             self._take_writes_again()  # do not wait for a write to discover the free space
 
@@ -105,6 +134,8 @@ class WriteAdmission:
             if self.is_short:
                 self._take_writes_again()
             return True
+        if is_large(command_bytes, count):
+            self._rejected_bytes = max(self._rejected_bytes, command_bytes)
         if not self.is_short:
             self.is_short = True
             spaces = (self.room.log, self.room.data)

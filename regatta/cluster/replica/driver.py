@@ -416,7 +416,7 @@ class Driver:
     @property
     def write_problem(self) -> str:
         """A short reason why this node rejects writes; empty if it accepts them."""
-        if self.admission.is_full or self.admission.is_short or self._is_out_of_room:
+        if self.admission.lacks_space or self._is_out_of_room:
             return "its disk is full"
         if self._log_is_slow:
             return stuck

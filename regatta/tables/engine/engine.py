@@ -3,7 +3,7 @@
 import asyncio
 import secrets
 from collections.abc import Callable, Hashable
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from typing import Any, NamedTuple
 
 from regatta.base import limits
@@ -392,6 +392,10 @@ class Engine:
         if self.tables.damaged:
             applied.add_done_callback(lambda _: self.tables.recheck(group))
         return applied
+
+    def setting_aside(self, next_bytes: int, total_bytes: int) -> AbstractContextManager[None]:
+        """Keep disk space for entries that copy records; see `WriteAdmission.setting_aside`."""
+        return self._driver.admission.setting_aside(next_bytes, total_bytes)
 
     async def propose_batch(
         self, table: bytes, command: bytes, *, has_deadlines: bool = False

@@ -50,6 +50,7 @@ SUPERSEDED = (
     "this restore was cancelled, or superseded by another restore of the table or by a switchover"
 )
 retry_s = 0.1
+step_key_bytes = 4096  # a step counts a larger record as several keys: see `step_weight`
 final_position = 1 << 62  # above any byte offset in a backup, so no restore resumes from here on
 
 
@@ -173,14 +174,26 @@ class StagedTable:
         previous, self.position = self.position, self.position + advance
         return StagingStep(previous, self.position, command)
 
-    async def copy(
-        self, keys: KeySelection, *, step_count: int = 1, advance: int = 1, floor: int = 0
-    ) -> bool:
+    async def copy(self, keys: KeySelection, *, step_count: int = 1, advance: int = 1) -> bool:
         """Make the replicas copy some more of the table, and return whether any may remain.
 
         From the first step on, writes change both tables, but one to *keys* discards the copy.
-        With a *floor*, the steps begin to give the changed keys that revision.
+        Raises ResourceExhausted if this node has no space for the rest.
         """
+        with self.engine.snapshot() as snapshot:
+            table, record = self.table(snapshot), self._own_record(snapshot)
+        left_bytes = max(table.byte_count - (record.byte_count if record else 0), 0) if table else 0
+        stored_share = table.stored_bytes / max(table.byte_count, 1) if table else 1
+        # The entries are short, so their admission does not cover the records. These are not
+        # compressed at first, and may leave half of their pages empty.
+        next_bytes = 2 * min(left_bytes, step_count * limits.staging_step_keys * step_key_bytes)
+        with self.engine.setting_aside(next_bytes, round(left_bytes * stored_share)):
+            return await self._stage_keys(keys, step_count, advance)
+
+    async def _stage_keys(
+        self, keys: KeySelection, step_count: int, advance: int, floor: int = 0
+    ) -> bool:
+        """Do the steps of `copy`. With a *floor*, they begin to give it to the changed keys."""
         command = Command(
             type=Command.STAGE_KEYS,
             kv=KeyValue(key=keys.key),
@@ -316,7 +329,7 @@ class StagedTable:
         """
         margin = 0
         for attempt in range(limits.swap_attempts_max):
-            while self.is_stated and await self.copy(WHOLE_TABLE, advance=self._heartbeat):
+            while self.is_stated and await self._stage_keys(WHOLE_TABLE, 1, self._heartbeat):
                 pass
             with self.engine.snapshot() as snapshot:
                 table, record = self.find(snapshot)
@@ -324,9 +337,8 @@ class StagedTable:
             if 0 < record.revision_floor <= table.local_revision:  # other writes have used it up
                 overrun = table.local_revision - record.revision_floor
                 margin = 2 * (max(margin, reserve_for(record.key_count)) + overrun)
-                await self.copy(
-                    WHOLE_TABLE, advance=self._heartbeat, floor=table.local_revision + margin
-                )
+                floor = table.local_revision + margin
+                await self._stage_keys(WHOLE_TABLE, 1, self._heartbeat, floor)
                 continue
             try:
                 fields = fields_for(table, attempt) if self.is_stated else Command()
