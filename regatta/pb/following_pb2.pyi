@@ -101,7 +101,7 @@ class FollowRequest(_message.Message):
     def __init__(self, cluster: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., origin: _Optional[bytes] = ..., knows_added_ttls: _Optional[bool] = ..., knows_key_spaces: _Optional[bool] = ..., tables: _Optional[_Iterable[bytes]] = ..., delay_ms: _Optional[int] = ..., undelayed_tables: _Optional[_Iterable[bytes]] = ..., successor: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ..., generation: _Optional[int] = ...) -> None: ...
 
 class FollowResponse(_message.Message):
-    __slots__ = ("path", "tables", "as_of_ms", "batches", "ends", "listed_ms", "origin_time_ms", "names", "generation", "undo_points")
+    __slots__ = ("path", "tables", "as_of_ms", "batches", "ends", "listed_ms", "origin_time_ms", "names", "generation", "undo_points", "lost_start", "lost_end")
     class Table(_message.Message):
         __slots__ = ("name", "revision", "is_deleted", "promoted_revision", "history_retention_ms", "as_of_ms", "problem", "delay_ms", "quota_bytes", "quota_keys", "oldest_revision", "is_empty")
         NAME_FIELD_NUMBER: _ClassVar[int]
@@ -174,6 +174,8 @@ class FollowResponse(_message.Message):
     NAMES_FIELD_NUMBER: _ClassVar[int]
     GENERATION_FIELD_NUMBER: _ClassVar[int]
     UNDO_POINTS_FIELD_NUMBER: _ClassVar[int]
+    LOST_START_FIELD_NUMBER: _ClassVar[int]
+    LOST_END_FIELD_NUMBER: _ClassVar[int]
     path: _containers.RepeatedScalarFieldContainer[bytes]
     tables: _containers.RepeatedCompositeFieldContainer[FollowResponse.Table]
     as_of_ms: int
@@ -184,7 +186,9 @@ class FollowResponse(_message.Message):
     names: _containers.RepeatedScalarFieldContainer[str]
     generation: int
     undo_points: _containers.RepeatedCompositeFieldContainer[FollowResponse.UndoPoint]
-    def __init__(self, path: _Optional[_Iterable[bytes]] = ..., tables: _Optional[_Iterable[_Union[FollowResponse.Table, _Mapping]]] = ..., as_of_ms: _Optional[int] = ..., batches: _Optional[_Iterable[_Union[FollowResponse.Batch, _Mapping]]] = ..., ends: _Optional[_Iterable[_Union[FollowResponse.End, _Mapping]]] = ..., listed_ms: _Optional[int] = ..., origin_time_ms: _Optional[int] = ..., names: _Optional[_Iterable[str]] = ..., generation: _Optional[int] = ..., undo_points: _Optional[_Iterable[_Union[FollowResponse.UndoPoint, _Mapping]]] = ...) -> None: ...
+    lost_start: int
+    lost_end: int
+    def __init__(self, path: _Optional[_Iterable[bytes]] = ..., tables: _Optional[_Iterable[_Union[FollowResponse.Table, _Mapping]]] = ..., as_of_ms: _Optional[int] = ..., batches: _Optional[_Iterable[_Union[FollowResponse.Batch, _Mapping]]] = ..., ends: _Optional[_Iterable[_Union[FollowResponse.End, _Mapping]]] = ..., listed_ms: _Optional[int] = ..., origin_time_ms: _Optional[int] = ..., names: _Optional[_Iterable[str]] = ..., generation: _Optional[int] = ..., undo_points: _Optional[_Iterable[_Union[FollowResponse.UndoPoint, _Mapping]]] = ..., lost_start: _Optional[int] = ..., lost_end: _Optional[int] = ...) -> None: ...
 
 class CopyRequest(_message.Message):
     __slots__ = ("position", "last_key", "origin", "known", "knows_added_ttls", "knows_key_spaces", "stops_at_swap")

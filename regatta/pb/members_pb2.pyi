@@ -97,14 +97,25 @@ class Member(_message.Message):
     def __init__(self, id: _Optional[int] = ..., role: _Optional[_Union[Member.Role, str]] = ..., address: _Optional[str] = ..., client_url: _Optional[str] = ..., name: _Optional[str] = ..., directory_id: _Optional[bytes] = ..., features: _Optional[int] = ..., version: _Optional[str] = ..., replaces: _Optional[int] = ..., is_drained: _Optional[bool] = ..., etcd_url: _Optional[str] = ..., etcd_table: _Optional[bytes] = ...) -> None: ...
 
 class Members(_message.Message):
-    __slots__ = ("members", "removed", "features")
+    __slots__ = ("members", "removed", "features", "lost_revisions")
+    class LostRevisions(_message.Message):
+        __slots__ = ("origin", "start", "end")
+        ORIGIN_FIELD_NUMBER: _ClassVar[int]
+        START_FIELD_NUMBER: _ClassVar[int]
+        END_FIELD_NUMBER: _ClassVar[int]
+        origin: bytes
+        start: int
+        end: int
+        def __init__(self, origin: _Optional[bytes] = ..., start: _Optional[int] = ..., end: _Optional[int] = ...) -> None: ...
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
     FEATURES_FIELD_NUMBER: _ClassVar[int]
+    LOST_REVISIONS_FIELD_NUMBER: _ClassVar[int]
     members: _containers.RepeatedCompositeFieldContainer[Member]
     removed: _containers.RepeatedScalarFieldContainer[int]
     features: int
-    def __init__(self, members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., removed: _Optional[_Iterable[int]] = ..., features: _Optional[int] = ...) -> None: ...
+    lost_revisions: Members.LostRevisions
+    def __init__(self, members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., removed: _Optional[_Iterable[int]] = ..., features: _Optional[int] = ..., lost_revisions: _Optional[_Union[Members.LostRevisions, _Mapping]] = ...) -> None: ...
 
 class ClusterRole(_message.Message):
     __slots__ = ("kind", "cluster", "identity", "origin", "successor", "addresses", "local_tables", "is_settled", "state", "cause", "generation", "former_addresses", "lost_deletions", "awaits_table_list")

@@ -43,7 +43,7 @@ REWIND = "run `regatta replication rewind` to save those writes and follow it ag
 DIVERGED = f"has changes that the leader has lost: {REWIND}"
 WAS_OWN = f"was written here until another cluster was promoted{{}}: {REWIND}"
 REWINDING = "is being rewound"
-UNCOMPARED = "has not been compared with the leader's since the promotion"
+UNCOMPARED = "has not been compared with the leader's since its promotion or recovery"
 UNSELECTED = "--replication.tables does not select it"
 DIFFERS = "differs from the leader's ({}): delete it here to copy it again"
 HELD = "is held: run `regatta replication release` to resume"
@@ -101,7 +101,8 @@ class FollowedTable:
         self._progress_s = clock.monotonic()  # when that last changed, or the table began to lag
 
         self.gone_s: float | None = None  # when the leader cluster stopped listing the table
-        self.is_orphan = False  # it is gone since a promotion, which may have lost it
+        self.is_orphan = False  # it is gone since a promotion or recovery, which may have lost it
+        self.lost_revisions = range(0)  # that a recovery of the origin may have lost
         self.difference = ""  # found by the last comparison with the leader cluster
 
         # The leader cluster's option, and the replica that was last found to have it.
@@ -222,8 +223,15 @@ class FollowedTable:
         return "is stalled" if self.is_stalled else ""
 
     def is_unverified(self, upstream: Upstream | None, origin: bytes) -> bool:
-        """Return whether *origin*, since its promotion, may lack writes that nobody has saved."""
-        return predates(upstream, origin) or is_rewind_outdated(self._engine, upstream, origin)
+        """Return whether *origin* may lack writes that nobody has saved."""
+        is_outdated = is_rewind_outdated(self._engine, upstream, origin)
+        return is_outdated or self.is_uncompared(upstream, origin)
+
+    def is_uncompared(self, upstream: Upstream | None, origin: bytes) -> bool:
+        """Return whether the table has had no change since *origin* was promoted or recovered."""
+        if upstream and not upstream.has_diverged and upstream.revision in self.lost_revisions:
+            return True
+        return predates(upstream, origin)
 
     def unsaved_writes(self, origin: bytes, *, is_selected: bool) -> str:
         """Return why the table may have unsaved writes that *origin* lacks, or an empty string.
@@ -336,7 +344,7 @@ class FollowedTable:
         upstream = self.origin()[0]
         if upstream is None or (upstream.has_diverged and not upstream.needs_copy):
             self.is_orphan = False
-            self._log_divergence("the promoted cluster does not have it")
+            self._log_divergence("the promoted or recovered cluster does not have it")
             return
         with suppress(RegattaError):
             command = divergence_command(upstream, upstream.checksum)

@@ -59,6 +59,7 @@ class Follower:
         self.names: Sequence[str] = []
         self.version = 0
         self.heard_generation = Generation()
+        self.lost_revisions = range(0)
         self.heard_s = UNKNOWN  # when the revisions that the leader reported were current
         self.origin_offset_s: float | None = None  # the origin's time minus the monotonic clock
         self._taken_over_s = self._as_of_takeover_s = UNKNOWN  # see `note_takeover`
@@ -75,7 +76,7 @@ class Follower:
     def add_table(self, name: bytes) -> FollowedTable:
         """Begin to follow a table."""
         table = FollowedTable(self._engine, name, self.has_work.set, self.delay_of(name))
-        self.tables[name] = table
+        self.tables[name], table.lost_revisions = table, self.lost_revisions
         self.lagging.add(table)
         return table
 
@@ -84,6 +85,7 @@ class Follower:
         while self.tables:
             self.tables.popitem()[1].stop()
         self.lagging, self.hidden, self.heard_generation = set(), set(), Generation()
+        self.lost_revisions = range(0)
         names = followed_names(self._engine)
         if self.accepts_writes:
             self._is_complete, names = True, []

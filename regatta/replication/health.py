@@ -8,7 +8,6 @@ from regatta.base import clock, limits
 from regatta.base.printable import table_name
 from regatta.replication.followed_table import FollowedTable
 from regatta.replication.follower_node import Follower
-from regatta.replication.initial_copy import predates
 
 
 class FollowerHealth(NamedTuple):
@@ -79,7 +78,7 @@ def state_of(follower: Follower, table: FollowedTable) -> str:
 
 
 async def wait_until_compared(follower: Follower, names: Collection[bytes]) -> str:
-    """Wait briefly until it is known whether the named tables, or all, survived a promotion.
+    """Wait briefly until it is known whether the named tables, or all, survived a failover.
 
     Return why that is not known of one of them, or an empty string.
     """
@@ -89,7 +88,8 @@ async def wait_until_compared(follower: Follower, names: Collection[bytes]) -> s
         pending = [
             one
             for one in tables
-            if (one.gone_s is None or one.is_orphan) and predates(one.origin()[0], follower.origin)
+            if (one.gone_s is None or one.is_orphan)
+            and one.is_uncompared(one.origin()[0], follower.origin)
         ]
         if not pending:
             return ""

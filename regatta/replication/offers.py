@@ -18,6 +18,7 @@ from regatta.replication.throttle import Throttle
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.engine import Engine, Replica, Timeline
 from regatta.tables.history.epochs import replaces
+from regatta.tables.history.lost_tables import lost_revisions
 from regatta.tables.history.revisions import last_promotion, newest_revision
 
 IS_OUTDATED = "its tables come from a cluster that was replaced by a promotion"
@@ -32,6 +33,7 @@ class Ancestry(Protocol):
     version: int  # increases when the path or the set of tables changes
     link: LeaderConnection
     roles: RoleKeeper
+    lost_revisions: range  # of the tables that a recovery of the first cluster may have lost
     heard_s: float  # when the tables without a shortfall were last up to date
 
     @property
@@ -192,6 +194,14 @@ class Offers:
     def generation_number(self) -> int | None:
         """The number of the origin's newest generation, if it is known."""
         return self._follower.generation.number if self._follower else None
+
+    @property
+    def lost_revisions(self) -> range:
+        """The revisions of the tables that a recovery of the origin may have lost."""
+        if self._upstream is not None:
+            return self._upstream.lost_revisions
+        with self._engine.snapshot() as snapshot:
+            return lost_revisions(snapshot)
 
     def oldest_revision(self, snapshot: ReadSnapshot, name: bytes) -> int:
         """Return where the origin's history of an offered table begins; 0 if that is not known."""

@@ -86,6 +86,8 @@ class ChangeStream:
         response = FollowResponse(path=await self._offers.path(self._cluster, self._origin))
         response.names.extend(self._offers.names)
         response.generation = self._offers.generation_number or 0
+        lost = self._offers.lost_revisions
+        response.lost_start, response.lost_end = lost.start, lost.stop
         version, catalogue = self._offers.version, self._engine.tables.catalogue
         catalogue.listeners.append(self._note_catalogue)
         try:

@@ -28,7 +28,7 @@ from regatta.storage._catalogue import replace_members
 from regatta.storage._recovery import raise_revisions
 from regatta.storage._snapshot_transfer import copies
 from regatta.storage.opening import Stores
-from regatta.storage.revision_floors import recovered_floor
+from regatta.storage.revision_floors import clock_revision, recovered_floor
 
 piece_bytes = 8 << 20  # bytes of entries applied per batch
 index_end = (1 << 64) - 1  # greater than any index
@@ -124,6 +124,7 @@ def force_new_cluster(stores: Stores, node: int) -> list[bytes]:
     with ReadSnapshot(stores.data) as snapshot:
         (catalogue,) = (table for table in snapshot.groups() if table.group == META_GROUP)
         before = read(snapshot.members()).members
+        _, floor = snapshot.counters()
     others = {*before.removed, *(member.id for member in before.members)}
     others.update(decode_conf_state(catalogue.membership).voters)
     own = Member(id=node, directory_id=stores.node_id)
@@ -131,6 +132,11 @@ def force_new_cluster(stores: Stores, node: int) -> list[bytes]:
     own.role, own.replaces = Member.VOTER, 0
     features = before.features | TABLE_META  # nodes without it would ignore the raised revisions
     members = Members(members=[own], removed=sorted(others - {node}), features=features)
+    origin, earlier = catalogue.incarnation, before.lost_revisions
+    if any(origin):  # otherwise no cluster has followed this one
+        start = earlier.start if earlier.origin == origin else floor + 1
+        lost = Members.LostRevisions(origin=origin, start=start, end=clock_revision())
+        members.lost_revisions.CopyFrom(lost)
     skip_lost_revisions(stores)
     replace_members(
         stores.data,

@@ -24,7 +24,7 @@ no_room = (
     "writes resume as soon as there is space"
 )
 no_room_for_copy = (
-    "the disk has no space for a second copy of the table, which needs {} MiB more: "
+    "the disk has no space for a second copy of the table, which needs at least {} MiB more: "
     "free disk space, or change fewer keys at a time"
 )
 # A node stops leading below full_bytes of free space, and may lead again from roomy_bytes.

@@ -1,17 +1,22 @@
 """Revisions keep rising after a leader cluster's recovery or restore; lost writes are detected."""
 
+import json
 import shutil
 from pathlib import Path
 
 import pytest
 
-from regatta_client import OutOfRange
+from regatta_client import FailedPrecondition, OutOfRange
 from testing.waiting import wait_until
 from tests.integration.replication.clusters import (
     Site,
     problem_of,
+    run,
+    start_chain,
+    state_of,
     wait_for_state,
     wait_until_equal,
+    wait_until_followed,
 )
 from tests.integration.replication.directories import recover
 
@@ -53,6 +58,43 @@ def test_fencing_tokens_rise_and_lost_writes_are_detected_after_recovery(site: S
     assert "lost" in ahead.table("table")
     behind.release()
     wait_until_equal(there, behind, "table")
+
+
+def test_followers_keep_tables_that_the_survivor_never_had(site: Site) -> None:
+    (hub, eu, edge), (there, here, below) = start_chain(site, (), (), ())
+    there.table("deleted").put("key", "1")
+    wait_until_followed(below, "deleted")
+    there.tables.delete("deleted")
+    assert hub.stop() == 0
+    shutil.copytree(hub.directory, survivor := site.directory / "survivor")
+    hub.start()
+    for name in "gone", "recreated":
+        there.table(name).put("lost", "1")
+        wait_until_followed(below, name)
+    for node in hub, eu:
+        node.kill_9()
+    shutil.rmtree(hub.directory)
+    survivor.rename(hub.directory)
+    for _ in range(2):
+        recover(hub)
+    hub.start()
+    there.table("recreated").put("new", "1")
+    eu.start()
+    for client, name in (here, "gone"), (here, "recreated"), (below, "gone"):
+        wait_for_state(client, name, "changes that the leader has lost")
+    assert "kept for a day" in state_of(here, "deleted")
+    with pytest.raises(FailedPrecondition, match="rewind"):
+        here.switchover()
+    for node, names in (eu, ["gone", "recreated"]), (edge, ["gone"]):
+        assert (done := run(node, "replication", "rewind", "--yes")).returncode == 0, done
+        [path] = node.directory.glob("lost-writes-*.jsonl")
+        saved = [json.loads(line) for line in path.read_text().splitlines()]
+        assert {(name, "lost") for name in names} <= {(one["table"], one["key"]) for one in saved}
+    wait_until_equal(there, below, "recreated")
+    there.tables.delete("recreated")  # later deletions are not in doubt
+    wait_for_state(here, "recreated", "kept for a day")
+    wait_until_followed(here, "table")
+    assert here.switchover().table_count == 1
 
 
 def test_fencing_tokens_rise_across_restores_and_promotion(site: Site, tmp_path: Path) -> None:

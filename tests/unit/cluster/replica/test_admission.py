@@ -40,7 +40,7 @@ def test_concurrent_copies_share_the_space(disk):
     admission = WriteAdmission(Backlog(), DiskReserve(disk, disk))
     with (
         admission.setting_aside(30 * MIB, 0),
-        pytest.raises(ResourceExhausted, match="needs 21 MiB more"),
+        pytest.raises(ResourceExhausted, match="at least 21 MiB more"),
         admission.setting_aside(30 * MIB, 0),
     ):
         pass
