@@ -18,7 +18,6 @@ from regatta.replication.throttle import Throttle
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.engine import Engine, Replica, Timeline
 from regatta.tables.history.epochs import replaces
-from regatta.tables.history.lost_tables import lost_revisions
 from regatta.tables.history.revisions import last_promotion, newest_revision
 
 IS_OUTDATED = "its tables come from a cluster that was replaced by a promotion"
@@ -82,6 +81,14 @@ class Offer(NamedTuple):
     replica: Replica
     table: TableState
     revision: int
+
+    def may_replace_lost(self, position: TablePosition, lost: range) -> bool:
+        """Return whether a position may belong to a table of this name that a recovery has lost."""
+        meta = self.table.meta
+        # A table that has survived records a gap of its own.
+        is_new = meta.upstream is None and not (meta.promotion and meta.promotion.is_recovery)
+        is_other = position.incarnation != self.table.incarnation
+        return is_new and is_other and position.revision in lost
 
 
 def write_time_ms(engine: Engine) -> int:
@@ -200,8 +207,13 @@ class Offers:
         """The revisions of the tables that a recovery of the origin may have lost."""
         if self._upstream is not None:
             return self._upstream.lost_revisions
-        with self._engine.snapshot() as snapshot:
-            return lost_revisions(snapshot)
+        return self._engine.status.lost_revisions(self._identity)
+
+    @property
+    def _identity(self) -> bytes:
+        return (
+            self._follower.roles.role.identity if self._follower else self._engine.tables.cluster_id
+        )
 
     def oldest_revision(self, snapshot: ReadSnapshot, name: bytes) -> int:
         """Return where the origin's history of an offered table begins; 0 if that is not known."""
@@ -221,9 +233,8 @@ class Offers:
                 "it is a follower itself, and has not reached its leader yet",
                 reason=Reason.LEADER_CLUSTER_UNREACHABLE,
             )
-        cluster = await self._engine.cluster_id()
-        identity = self._follower.roles.role.identity if self._follower else cluster
-        path = [*(self._upstream.path if self._upstream else ()), identity]
+        await self._engine.cluster_id()  # creates it
+        path = [*(self._upstream.path if self._upstream else ()), self._identity]
         if follower in path:
             raise FailedPrecondition("replication loop: it follows the requesting cluster")
         if replaces(origin, path[0]):

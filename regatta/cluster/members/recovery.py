@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from itertools import chain
 
 from regatta.base.errors import Code, StartError
+from regatta.cluster.members import role_record
 from regatta.cluster.members.members_record import encode, find, read
 from regatta.pb.members_pb2 import TABLE_META, Member, Members
 from regatta.raft import (
@@ -124,19 +125,15 @@ def force_new_cluster(stores: Stores, node: int) -> list[bytes]:
     with ReadSnapshot(stores.data) as snapshot:
         (catalogue,) = (table for table in snapshot.groups() if table.group == META_GROUP)
         before = read(snapshot.members()).members
-        _, floor = snapshot.counters()
+        lost = lost_revisions(snapshot, catalogue.incarnation, before.lost_revisions)
     others = {*before.removed, *(member.id for member in before.members)}
     others.update(decode_conf_state(catalogue.membership).voters)
     own = Member(id=node, directory_id=stores.node_id)
     own.MergeFrom(find(before, node) or own)
     own.role, own.replaces = Member.VOTER, 0
     features = before.features | TABLE_META  # nodes without it would ignore the raised revisions
-    members = Members(members=[own], removed=sorted(others - {node}), features=features)
-    origin, earlier = catalogue.incarnation, before.lost_revisions
-    if any(origin):  # otherwise no cluster has followed this one
-        start = earlier.start if earlier.origin == origin else floor + 1
-        lost = Members.LostRevisions(origin=origin, start=start, end=clock_revision())
-        members.lost_revisions.CopyFrom(lost)
+    removed = sorted(others - {node})
+    members = Members(members=[own], removed=removed, features=features, lost_revisions=lost)
     skip_lost_revisions(stores)
     replace_members(
         stores.data,
@@ -149,6 +146,21 @@ def force_new_cluster(stores: Stores, node: int) -> list[bytes]:
     except OSError as error:
         raise StartError(f"cannot write to {stores.data.path}: {error.strerror}") from None
     return damaged
+
+
+def lost_revisions(
+    snapshot: ReadSnapshot, cluster: bytes, earlier: Members.LostRevisions
+) -> Members.LostRevisions | None:
+    """Return the revisions of any tables that this node lacks, including the *earlier* ones.
+
+    Those tables began above the revision floor that this node knows, and stayed below the clock.
+    """
+    if not any(cluster):  # it gets an ID when the first follower connects
+        return None
+    role = role_record.read(snapshot.cluster_role()).role
+    identity = role.identity if role.cluster == cluster and role.identity else cluster
+    start = earlier.start if earlier.origin == identity else snapshot.counters()[1] + 1
+    return Members.LostRevisions(origin=identity, start=start, end=clock_revision())
 
 
 def skip_lost_revisions(stores: Stores) -> None:

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.printable import table_name
-from regatta.cluster.members import backup_record
+from regatta.cluster.members import backup_record, members_record
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.replica import Replica
 from regatta.storage import META_GROUP, BatchWriter, ReadSnapshot
@@ -59,6 +59,13 @@ class EngineStatus:
         """The Unix time of the cluster's last complete backup, or 0."""
         with ReadSnapshot(self._stores.data) as snapshot:
             return backup_record.read(snapshot.last_backup())
+
+    def lost_revisions(self, identity: bytes) -> range:
+        """Return the revisions of any tables that a recovery of this cluster has lost entirely."""
+        with ReadSnapshot(self._stores.data) as snapshot:
+            lost = members_record.read(snapshot.members()).members.lost_revisions
+        # Under another identity, the cluster continues the revisions of another cluster.
+        return range(lost.start, lost.end) if lost.origin == identity else range(0)
 
     @property
     def has_silent_nodes(self) -> bool:

@@ -41,7 +41,6 @@ from regatta.tables.history.lineage import (
     last_write,
 )
 from regatta.tables.history.log_reader import LogReader
-from regatta.tables.history.lost_tables import lost_revisions
 from regatta.tables.history.reading import check_known
 from regatta.tables.history.revisions import (
     has_upstream_revisions,
@@ -241,16 +240,9 @@ def check_revision(
 ) -> None:
     """Raise if a table has not reached a revision, or has skipped it."""
     revision, gap = position.revision + position.is_partial, table.meta.promotion
-    has_survived = gap is not None and gap.is_recovery
-    if gap is not None and has_survived and gap.revision < revision < gap.floor:
+    if gap is not None and gap.is_recovery and gap.revision < revision < gap.floor:
         raise lost_after(gap.revision, revision, "a node was recovered")
     if position.incarnation not in (b"", table.incarnation):
-        if (
-            not has_survived
-            and table.meta.upstream is None
-            and revision in lost_revisions(snapshot)
-        ):
-            raise Diverged(f"a node was recovered, and may have lost revision {revision}")
         raise TableReplaced
     if revision > (newest := newest_revision(table)):
         raise PositionAhead(f"the table only has revision {newest}, so it is not the same table")
