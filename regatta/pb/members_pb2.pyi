@@ -99,14 +99,16 @@ class Member(_message.Message):
 class Members(_message.Message):
     __slots__ = ("members", "removed", "features", "lost_revisions")
     class LostRevisions(_message.Message):
-        __slots__ = ("origin", "start", "end")
+        __slots__ = ("origin", "generation", "start", "end")
         ORIGIN_FIELD_NUMBER: _ClassVar[int]
+        GENERATION_FIELD_NUMBER: _ClassVar[int]
         START_FIELD_NUMBER: _ClassVar[int]
         END_FIELD_NUMBER: _ClassVar[int]
         origin: bytes
+        generation: int
         start: int
         end: int
-        def __init__(self, origin: _Optional[bytes] = ..., start: _Optional[int] = ..., end: _Optional[int] = ...) -> None: ...
+        def __init__(self, origin: _Optional[bytes] = ..., generation: _Optional[int] = ..., start: _Optional[int] = ..., end: _Optional[int] = ...) -> None: ...
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
     FEATURES_FIELD_NUMBER: _ClassVar[int]

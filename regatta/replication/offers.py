@@ -205,15 +205,7 @@ class Offers:
     @property
     def lost_revisions(self) -> range:
         """The revisions of the tables that a recovery of the origin may have lost."""
-        if self._upstream is not None:
-            return self._upstream.lost_revisions
-        return self._engine.status.lost_revisions(self._identity)
-
-    @property
-    def _identity(self) -> bytes:
-        return (
-            self._follower.roles.role.identity if self._follower else self._engine.tables.cluster_id
-        )
+        return (self._upstream or self._engine.status).lost_revisions
 
     def oldest_revision(self, snapshot: ReadSnapshot, name: bytes) -> int:
         """Return where the origin's history of an offered table begins; 0 if that is not known."""
@@ -233,8 +225,9 @@ class Offers:
                 "it is a follower itself, and has not reached its leader yet",
                 reason=Reason.LEADER_CLUSTER_UNREACHABLE,
             )
-        await self._engine.cluster_id()  # creates it
-        path = [*(self._upstream.path if self._upstream else ()), self._identity]
+        cluster = await self._engine.cluster_id()
+        identity = self._follower.roles.role.identity if self._follower else cluster
+        path = [*(self._upstream.path if self._upstream else ()), identity]
         if follower in path:
             raise FailedPrecondition("replication loop: it follows the requesting cluster")
         if replaces(origin, path[0]):

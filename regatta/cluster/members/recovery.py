@@ -155,12 +155,14 @@ def lost_revisions(
 
     Those tables began above the revision floor that this node knows, and stayed below the clock.
     """
-    if not any(cluster):  # it gets an ID when the first follower connects
+    # A cluster gets its ID when a follower first connects. Followed tables keep their revisions.
+    if not any(cluster) or any(table.meta.upstream for table in snapshot.groups(hidden=True)):
         return None
-    role = role_record.read(snapshot.cluster_role()).role
-    identity = role.identity if role.cluster == cluster and role.identity else cluster
-    start = earlier.start if earlier.origin == identity else snapshot.counters()[1] + 1
-    return Members.LostRevisions(origin=identity, start=start, end=clock_revision())
+    origin, generation = role_record.tenure(role_record.read(snapshot.cluster_role()), cluster)
+    is_repeated = (earlier.origin, earlier.generation) == (origin, generation)
+    start = earlier.start if is_repeated else snapshot.counters()[1] + 1
+    end = clock_revision()
+    return Members.LostRevisions(origin=origin, generation=generation, start=start, end=end)
 
 
 def skip_lost_revisions(stores: Stores) -> None:

@@ -35,6 +35,12 @@ def read(stored: bytes) -> RoleRecord:
         raise DataLoss(DAMAGED) from None
 
 
+def tenure(record: RoleRecord, cluster: bytes) -> tuple[bytes, int]:
+    """Return the identity and the generation of the cluster whose own ID is *cluster*."""
+    role = record.role if record.role.cluster == cluster else ClusterRole()
+    return role.identity or cluster, role.generation or 1
+
+
 def replace_command(before: RoleRecord, role: ClusterRole) -> Command:
     """Return the command that replaces the record *before* with *role*."""
     encoded = role.SerializeToString()

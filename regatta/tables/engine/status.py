@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.printable import table_name
-from regatta.cluster.members import backup_record, members_record
+from regatta.cluster.members import backup_record, members_record, role_record
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.replica import Replica
 from regatta.storage import META_GROUP, BatchWriter, ReadSnapshot
@@ -60,12 +60,14 @@ class EngineStatus:
         with ReadSnapshot(self._stores.data) as snapshot:
             return backup_record.read(snapshot.last_backup())
 
-    def lost_revisions(self, identity: bytes) -> range:
-        """Return the revisions of any tables that a recovery of this cluster has lost entirely."""
+    @property
+    def lost_revisions(self) -> range:
+        """The revisions of any tables that a recovery has lost since the last change of role."""
         with ReadSnapshot(self._stores.data) as snapshot:
             lost = members_record.read(snapshot.members()).members.lost_revisions
-        # Under another identity, the cluster continues the revisions of another cluster.
-        return range(lost.start, lost.end) if lost.origin == identity else range(0)
+            role = role_record.read(snapshot.cluster_role())
+        tenure = role_record.tenure(role, self._tables.cluster_id)
+        return range(lost.start, lost.end) if tenure == (lost.origin, lost.generation) else range(0)
 
     @property
     def has_silent_nodes(self) -> bool:
