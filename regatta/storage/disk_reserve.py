@@ -29,18 +29,18 @@ class FreeSpace:
     __slots__ = (
         "_environment",
         "_lent_share",
-        "_set_aside_bytes",
         "free_bytes",
         "is_tight",
         "lent_bytes",
         "room_bytes",
+        "set_aside_bytes",
         "short",
     )
 
     def __init__(self, environment: Environment, lent_share: float) -> None:
         self._environment = environment
         self._lent_share = lent_share
-        self._set_aside_bytes = 0
+        self.set_aside_bytes = 0  # for copies of tables; neither free nor available
         self.free_bytes = 0  # free on the file system
         self.room_bytes = 0  # available above the reserve
         self.lent_bytes = 0  # part of the reserve for proposals that add no data
@@ -58,7 +58,7 @@ class FreeSpace:
         reserve_bytes = min(
             limits.disk_reserve_bytes_max, int(disk_bytes * limits.disk_reserve_share)
         )
-        self.free_bytes = disk_free_bytes - promised_bytes - self._set_aside_bytes
+        self.free_bytes = disk_free_bytes - promised_bytes - self.set_aside_bytes
         self.room_bytes = self.free_bytes - reserve_bytes
         self.lent_bytes = int(reserve_bytes * self._lent_share)
         self.is_tight = self.room_bytes < plenty_bytes
@@ -79,11 +79,11 @@ class FreeSpace:
     def setting_aside(self, byte_count: int) -> Iterator[None]:
         """Count *byte_count* as used during the block."""
         self.take(byte_count)
-        self._set_aside_bytes += byte_count
+        self.set_aside_bytes += byte_count
         try:
             yield
         finally:
-            self._set_aside_bytes -= byte_count
+            self.set_aside_bytes -= byte_count
             self.take(-byte_count)
 
 

@@ -99,7 +99,7 @@ class HistoryTrimmer:
         self.evicted_bytes = 0  # trimmed before their time, since the start
         disk_bytes = data.disk_bytes()[1]
         self._bytes_max = min(bounds.bytes_max, int(disk_bytes * limits.history_disk_share))
-        self._margin_bytes = min(
+        self.margin_bytes = min(
             limits.history_disk_margin_bytes_max, int(disk_bytes * limits.history_disk_margin_share)
         )
         machine.keep_history(bounds.retention_s > 0)
@@ -201,7 +201,9 @@ class HistoryTrimmer:
 
     async def _trim(self, refresh: Refresh) -> None:
         await self._measure()
-        room_bytes = self.byte_count + self._space.room_bytes - self._margin_bytes
+        # A copy of a table is rejected before it reaches the margin, so it never costs history.
+        unused_bytes = self._space.room_bytes + self._space.set_aside_bytes
+        room_bytes = self.byte_count + unused_bytes - self.margin_bytes
         self._set_budget(
             min(self._bytes_max, room_bytes) if self._space.is_tight else self._bytes_max
         )
@@ -222,10 +224,10 @@ class HistoryTrimmer:
     def _set_budget(self, budget: int) -> None:
         self.budget = budget if budget >= limits.history_bytes_min else 0
         # Writes continue while the trimmer is waiting, so the data thread's own limit is higher.
-        slack = min(limits.history_trim_steps_max * limits.history_trim_bytes, self._margin_bytes)
+        slack = min(limits.history_trim_steps_max * limits.history_trim_bytes, self.margin_bytes)
         # A protected change must be recorded even if older history has not made room yet.
         expected = (one.byte_count for some in self.points.values() for one in some)
-        room_bytes = max(self._space.room_bytes - self._margin_bytes - self.budget, 0)
+        room_bytes = max(self._space.room_bytes - self.margin_bytes - self.budget, 0)
         slack += min(max(expected, default=0), self.budget, room_bytes)
         self._machine.limit_history(self.budget and self.budget + slack)
 

@@ -187,7 +187,10 @@ class StagedTable:
         # The entries are short, so their admission does not cover the records. These are not
         # compressed at first, and may leave half of their pages empty.
         next_bytes = 2 * min(left_bytes, step_count * limits.staging_step_keys * step_key_bytes)
-        with self.engine.setting_aside(next_bytes, round(left_bytes * stored_share)):
+        total_bytes = max(next_bytes, round(left_bytes * stored_share))
+        if total_bytes:  # with less space, the history that a rollback needs would be dropped
+            total_bytes += self.engine.history.margin_bytes
+        with self.engine.setting_aside(next_bytes, total_bytes):
             return await self._stage_keys(keys, step_count, advance)
 
     async def _stage_keys(

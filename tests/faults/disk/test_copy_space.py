@@ -21,15 +21,16 @@ def test_rollback_of_compressed_table_is_rejected_until_its_copy_fits(daemon, mo
         table = client.table("table")
         for first in range(0, KEY_COUNT, 500):
             table.put_many({f"{first + n:05}": chance.randbytes(35) * 100 for n in range(500)})
-        daemon.wait_for_line("table table is compressed")
+            if first == 5000:  # a later conversion would leave more free pages
+                daemon.wait_for_line("table table is compressed")
         revision = table.put("last", "1").revision
         table.delete_range(start="0", end="03000")
         # The file's free pages are space, too.
         filler = client.table("filler")
-        for number in range(30):
-            filler.put(f"{number}", chance.randbytes(MIB))
+        for first in range(0, 6000, 500):
+            filler.put_many({f"{first + n:05}": chance.randbytes(3500) for n in range(500)})
         ballast = daemon.disk / "ballast"
-        ballast.write_bytes(bytes(free_bytes(daemon.disk) - 30 * MIB))
+        ballast.write_bytes(bytes(free_bytes(daemon.disk) - 36 * MIB))
         with pytest.raises(ResourceExhausted, match="no space for a second copy"):
             table.rollback(revision, force=True)
         assert not daemon.has_logged("writes are stalled")
