@@ -77,10 +77,19 @@ class FollowedTable:
     """A table that the leader cluster has, or had. Use it only on the event loop's thread."""
 
     def __init__(
-        self, engine: Engine, name: bytes, wake: Callable[[], None], delay_s: float = 0.0
+        self,
+        engine: Engine,
+        name: bytes,
+        wake: Callable[[], None],
+        delay_s: float = 0.0,
+        lost_revisions: Callable[[], range] = lambda: range(0),
     ) -> None:
-        """*wake* schedules a call of `advance`. The leader withholds changes for *delay_s*."""
+        """*wake* schedules a call of `advance`. The leader withholds changes for *delay_s*.
+
+        *lost_revisions* returns the revisions that a recovery of the origin may have lost.
+        """
         self._engine, self.name, self._wake, self.delay_s = engine, name, wake, delay_s
+        self._lost_revisions = lost_revisions
         self.state = FollowState.IDLE
         self.position: TablePosition | None = None  # last proposed entry; set only in STREAMING
         self._job: asyncio.Task[None] | None = None  # set only in CREATING, COPYING and DELETING
@@ -102,7 +111,6 @@ class FollowedTable:
 
         self.gone_s: float | None = None  # when the leader cluster stopped listing the table
         self.is_orphan = False  # it is gone since a promotion or recovery, which may have lost it
-        self.lost_revisions = range(0)  # that a recovery of the origin may have lost
         self.difference = ""  # found by the last comparison with the leader cluster
 
         # The leader cluster's option, and the replica that was last found to have it.
@@ -229,7 +237,7 @@ class FollowedTable:
 
     def is_uncompared(self, upstream: Upstream | None, origin: bytes) -> bool:
         """Return whether the table has had no change since *origin* was promoted or recovered."""
-        if upstream and not upstream.has_diverged and upstream.revision in self.lost_revisions:
+        if upstream and not upstream.has_diverged and upstream.revision in self._lost_revisions():
             return True
         return predates(upstream, origin)
 

@@ -75,8 +75,9 @@ class Follower:
 
     def add_table(self, name: bytes) -> FollowedTable:
         """Begin to follow a table."""
-        table = FollowedTable(self._engine, name, self.has_work.set, self.delay_of(name))
-        self.tables[name], table.lost_revisions = table, self.lost_revisions
+        table = self.tables[name] = FollowedTable(
+            self._engine, name, self.has_work.set, self.delay_of(name), lambda: self.lost_revisions
+        )
         self.lagging.add(table)
         return table
 

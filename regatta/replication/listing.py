@@ -34,8 +34,6 @@ def note_stream(follower: Follower, first: FollowResponse) -> None:
         follower.version += 1
     if (lost := range(first.lost_start, first.lost_end)) != follower.lost_revisions:
         follower.lost_revisions, follower.version = lost, follower.version + 1
-        for table in follower.tables.values():
-            table.lost_revisions = lost
     follower.hidden = set()
     for name in follower.tables.keys() - {one.name for one in first.tables}:
         note_gone(follower, follower.tables[name])
