@@ -201,9 +201,7 @@ class HistoryTrimmer:
 
     async def _trim(self, refresh: Refresh) -> None:
         await self._measure()
-        # A copy of a table is rejected before it reaches the margin, so it never costs history.
-        unused_bytes = self._space.room_bytes + self._space.set_aside_bytes
-        room_bytes = self.byte_count + unused_bytes - self.margin_bytes
+        room_bytes = self.byte_count + self._unused_bytes
         self._set_budget(
             min(self._bytes_max, room_bytes) if self._space.is_tight else self._bytes_max
         )
@@ -221,13 +219,19 @@ class HistoryTrimmer:
                 await asyncio.sleep(poll_s)
             await self._measure()
 
+    @property
+    def _unused_bytes(self) -> int:
+        """The disk space above the margin."""
+        # A copy of a table is rejected before it reaches the margin, so it never costs history.
+        return self._space.room_bytes + self._space.set_aside_bytes - self.margin_bytes
+
     def _set_budget(self, budget: int) -> None:
         self.budget = budget if budget >= limits.history_bytes_min else 0
         # Writes continue while the trimmer is waiting, so the data thread's own limit is higher.
         slack = min(limits.history_trim_steps_max * limits.history_trim_bytes, self.margin_bytes)
         # A protected change must be recorded even if older history has not made room yet.
         expected = (one.byte_count for some in self.points.values() for one in some)
-        room_bytes = max(self._space.room_bytes - self.margin_bytes - self.budget, 0)
+        room_bytes = max(self._unused_bytes - self.budget, 0)
         slack += min(max(expected, default=0), self.budget, room_bytes)
         self._machine.limit_history(self.budget and self.budget + slack)
 
