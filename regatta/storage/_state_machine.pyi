@@ -8,6 +8,7 @@ from regatta.storage._writer_thread import BatchWriter
 copy_of: int  # OR with a group id: the group under which snapshot chunk results are reported
 staged_of: int  # OR with a group id: the transfer of the group's staged table
 stopped: int  # likewise, for an entry with an unknown command and all work after it
+step_key_bytes: int  # a step counts a larger record as several keys
 
 @final
 class StateMachine(BatchWriter):

@@ -52,7 +52,7 @@ from regatta.storage._outcomes cimport (
     DELETED_KEYS, MARKS, MARK_NOTHING, PUT_NOTES, Marks, history_begin, history_remove, marks_add,
     marks_free, marks_reset, marks_set, outcome_store, outcomes_drop,
 )
-from regatta.storage._pairs cimport CommandStatus, pairs_discard
+from regatta.storage._pairs cimport STEP_PAGE_BYTES, CommandStatus, pairs_discard
 from regatta.storage._positions cimport positions_replace
 from regatta.storage._prefetch cimport prefetch_items
 from regatta.storage._pthread_h cimport (
@@ -102,6 +102,7 @@ cdef uint64_t STOPPED = <uint64_t>1 << 63       # OR with a group id: results af
 stopped = STOPPED
 cdef uint64_t TRIMS_OF = <uint64_t>1 << 61      # OR with a group id: the lane that trims its history
 cdef uint64_t CONVERSIONS = <uint64_t>1 << 60   # the lane that converts records
+step_key_bytes = STEP_PAGE_BYTES
 
 cdef int ABORTED = Code.ABORTED
 cdef int INTERNAL = Code.INTERNAL

@@ -80,11 +80,11 @@ class WriteAdmission:
     def setting_aside(self, next_bytes: int, total_bytes: int) -> Iterator[None]:
         """Keep *next_bytes* of the data's space for records that are copied during the block.
 
-        Raises ResourceExhausted unless they fit, and also the *total_bytes* of the remaining copy.
+        Raises ResourceExhausted unless the rest of the copy fits: *total_bytes*, including those.
         """
         data = self.room.data
         self.room.measure(self._backlog.bytes, self._backlog.count, is_urgent=True)
-        if (missing_bytes := max(next_bytes, total_bytes) - data.room_bytes) > 0:
+        if (missing_bytes := total_bytes - data.room_bytes) > 0:
             text = no_room_for_copy.format(f"{missing_bytes // limits.MIB + 1:,}")
             raise ResourceExhausted(text, reason=Reason.DISK_FULL)
         with data.setting_aside(next_bytes):

@@ -26,6 +26,7 @@ from regatta.pb.members_pb2 import REPLACEMENTS, STAGING_PURPOSES
 from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._read_snapshot import RestoreState
+from regatta.storage._state_machine import step_key_bytes
 from regatta.tables.engine import Applied, Engine, KeySelection, Replica
 from regatta.tables.engine.undo_protection import WHOLE_TABLE
 from regatta.tables.engine.write_policy import Creation
@@ -50,7 +51,6 @@ SUPERSEDED = (
     "this restore was cancelled, or superseded by another restore of the table or by a switchover"
 )
 retry_s = 0.1
-step_key_bytes = 4096  # a step counts a larger record as several keys: see `step_weight`
 final_position = 1 << 62  # above any byte offset in a backup, so no restore resumes from here on
 
 

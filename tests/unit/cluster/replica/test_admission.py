@@ -39,9 +39,9 @@ def test_node_lacks_space_until_the_rejected_write_would_fit(disk):
 def test_concurrent_copies_share_the_space(disk):
     admission = WriteAdmission(Backlog(), DiskReserve(disk, disk))
     with (
-        admission.setting_aside(30 * MIB, 0),
+        admission.setting_aside(30 * MIB, 30 * MIB),
         pytest.raises(ResourceExhausted, match="at least 21 MiB more"),
-        admission.setting_aside(30 * MIB, 0),
+        admission.setting_aside(30 * MIB, 30 * MIB),
     ):
         pass
     with admission.setting_aside(30 * MIB, 40 * MIB):
