@@ -1,5 +1,6 @@
 """Helpers that start follower clusters and query their state."""
 
+import json
 import os
 import random
 import signal
@@ -100,6 +101,16 @@ def run(node: Daemon, *words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         node.asking(*words), capture_output=True, text=True, cwd=node.directory, timeout=TIMEOUT_S
     )
+
+
+def rewind(node: Daemon) -> list[dict]:
+    """Rewind a node's cluster, and return the saved records."""
+    done = run(node, "replication", "rewind", "--yes")
+    assert done.returncode == 0, done
+    [path] = node.directory.glob("lost-writes-*.jsonl")
+    records = [json.loads(line) for line in path.read_text().splitlines()]
+    path.unlink()
+    return records
 
 
 @contextmanager

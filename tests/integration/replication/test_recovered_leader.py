@@ -1,6 +1,5 @@
 """Revisions keep rising after a leader cluster's recovery or restore; lost writes are detected."""
 
-import json
 import shutil
 from pathlib import Path
 
@@ -11,7 +10,7 @@ from testing.waiting import wait_until
 from tests.integration.replication.clusters import (
     Site,
     problem_of,
-    run,
+    rewind,
     start_chain,
     state_of,
     wait_for_state,
@@ -86,9 +85,7 @@ def test_followers_keep_tables_that_the_survivor_never_had(site: Site) -> None:
     with pytest.raises(FailedPrecondition, match="rewind"):
         here.switchover()
     for node, names in (eu, ["gone", "recreated"]), (edge, ["gone"]):
-        assert (done := run(node, "replication", "rewind", "--yes")).returncode == 0, done
-        [path] = node.directory.glob("lost-writes-*.jsonl")
-        saved = [json.loads(line) for line in path.read_text().splitlines()]
+        saved = rewind(node)
         assert {(name, "lost") for name in names} <= {(one["table"], one["key"]) for one in saved}
     wait_until_equal(there, below, "recreated")
     there.tables.delete("recreated")  # later deletions are not in doubt

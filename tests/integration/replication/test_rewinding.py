@@ -1,8 +1,6 @@
 """A rewind saves the writes that the leader cluster lacks, and makes the tables follow again."""
 
 import argparse
-import json
-import subprocess
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -20,6 +18,8 @@ from tests.integration.replication.clusters import (
     compact_beyond,
     content,
     problem_of,
+    rewind,
+    run,
     swap,
     wait_for_state,
     wait_until_equal,
@@ -58,17 +58,7 @@ class Split:
         wait_until(lambda: not problem_of(self.there), "the connection to the new leader")
 
     def run(self, node, *words):
-        command = node.asking("replication", "rewind", *words)
-        return subprocess.run(command, capture_output=True, text=True, cwd=node.directory)
-
-    def rewind(self, node):
-        """Rewind a cluster, and return the saved records."""
-        done = self.run(node, "--yes")
-        assert done.returncode == 0, done
-        [path] = node.directory.glob("lost-writes-*.jsonl")
-        records = [json.loads(line) for line in path.read_text().splitlines()]
-        path.unlink()
-        return records
+        return run(node, "replication", "rewind", *words)
 
 
 def summary(records):
@@ -101,8 +91,8 @@ def test_old_leader_and_follower_that_was_ahead_are_rewound_while_reads_continue
         try:
             wait_for_state(split.below, "table", "must be rewound in cluster hub")
             assert "must be rewound in cluster hub" in split.run(split.edge, "--yes").stderr
-            assert summary(split.rewind(split.hub)) == expected
-            assert summary(split.rewind(split.edge)) == expected
+            assert summary(rewind(split.hub)) == expected
+            assert summary(rewind(split.edge)) == expected
         finally:
             done.set()
     assert all(one.result() <= {b"lost too", b"old"} for one in readers)
@@ -123,7 +113,7 @@ def test_rewind_keeps_ttls_and_handles_tables_without_shared_history(site):
     split.there.table("later").put(b"\xff", "only here")
     compact_beyond(split.table, split.shared)
     split.promote()
-    records = split.rewind(split.hub)
+    records = rewind(split.hub)
     saved = [(one["table"], one["event"]) for one in records if one["table"] != "ttls"]
     assert saved == [("later", "present")] + [("table", "present")] * 32
     for name in "table", "ttls":
@@ -147,7 +137,7 @@ def test_follower_keeps_tables_that_were_created_after_the_last_shared_write(sit
     split.here.table("both").put("other", "1")
     for name in "both", "new", "table":
         wait_for_state(split.below, name, "run `regatta replication rewind`")
-    saved = [(one["table"], one["key"]) for one in split.rewind(split.edge)]
+    saved = [(one["table"], one["key"]) for one in rewind(split.edge)]
     assert saved == [("both", "lost"), ("new", "lost"), ("table", "lost")]
     for name in "both", "table":
         wait_until_equal(split.here, split.below, name)
@@ -180,7 +170,7 @@ def test_one_of_two_promoted_clusters_is_rewound_to_the_other(site, winner):
         assert next(watch).key == b"won"
     wait_for_state(clients[loser], "table", "run `regatta replication rewind`")
     wait_until(lambda: not problem_of(clients[loser]), "the connection to the new leader")
-    saved = [one["key"] for one in split.rewind(nodes[loser])]
+    saved = [one["key"] for one in rewind(nodes[loser])]
     assert saved == (["eu"] if loser == "eu" else ["only at edge", "edge"])
     clients[loser].table("table").put("last", "1")
     wait_until_equal(clients[winner], clients[loser], "table")
@@ -279,7 +269,7 @@ def test_swap_after_a_promotion_keeps_the_shared_history(site, retention_s):
     wait_until_equal(split.here, split.below, "table")
     wait_for_state(split.there, "table", "run `regatta replication rewind`")
     wait_until(lambda: not problem_of(split.there), "the connection to the new leader")
-    writes = [one for one in split.rewind(split.hub) if one["key"]]
+    writes = [one for one in rewind(split.hub) if one["key"]]
     assert summary(writes) == [("deleted", "deleted", None)]
     wait_until_equal(split.here, split.there, "table")
 
@@ -298,7 +288,7 @@ def test_old_leader_that_returns_late_saves_only_its_lost_writes(site):
     split.hub.start()
     wait_for_state(split.there, "table", "run `regatta replication rewind`")
     wait_until(lambda: not problem_of(split.there), "the connection to the new leader")
-    writes = [one for one in split.rewind(split.hub) if one["key"]]
+    writes = [one for one in rewind(split.hub) if one["key"]]
     assert summary(writes) == [("deleted", "deleted", None)]
     wait_until_equal(split.here, split.there, "table")
 

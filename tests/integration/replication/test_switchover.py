@@ -1,6 +1,5 @@
 """A switchover moves the writes to a follower cluster without losing or copying any."""
 
-import json
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -19,7 +18,7 @@ from tests.integration.kafka.mock_cluster import MockCluster
 from tests.integration.replication.clusters import (
     content,
     problem_of,
-    run,
+    rewind,
     start_chain,
     wait_for_state,
     wait_until_equal,
@@ -419,9 +418,7 @@ def test_resumed_switchover_keeps_a_table_until_its_lost_writes_are_saved(site):
     with pytest.raises(Unavailable, match=r"table lost is kept, because .* rewind.* unfinished"):
         here.switchover()
     assert content(here, "lost")
-    assert (done := run(eu, "replication", "rewind", "--yes")).returncode == 0, done
-    [saved] = eu.directory.glob("lost-writes-*.jsonl")
-    assert json.loads(saved.read_text())["table"] == "lost"
+    assert [one["table"] for one in rewind(eu)] == ["lost"]
     here.switchover()
     here.table("table").put("key", "2")
     wait_until_equal(here, site.client(hub), "table")
