@@ -23,12 +23,18 @@ no_room = (
     "the disk is nearly full: delete keys or free disk space; "
     "writes resume as soon as there is space"
 )
-no_room_for_copy = (
-    "the disk has no space for a second copy of the table, which needs at least {} MiB more: "
-    "free disk space, or change fewer keys at a time"
-)
 # A node stops leading below full_bytes of free space, and may lead again from roomy_bytes.
 full_bytes, roomy_bytes = 16 * limits.MIB, 32 * limits.MIB
+
+
+def no_room_for_copy(missing_bytes: int, disk: str = "the disk") -> ResourceExhausted:
+    """Return the error for a staged table that does not fit."""
+    return ResourceExhausted(
+        f"{disk} has no space for a second copy of the table, which needs at least "
+        f"{missing_bytes // limits.MIB + 1:,} MiB more: free disk space, or change fewer keys "
+        "at a time",
+        reason=Reason.DISK_FULL,
+    )
 
 
 class WriteAdmission:
@@ -82,13 +88,15 @@ class WriteAdmission:
 
         Raises ResourceExhausted unless the rest of the copy fits: *total_bytes*, including those.
         """
-        data = self.room.data
-        self.room.measure(self._backlog.bytes, self._backlog.count, is_urgent=True)
-        if (missing_bytes := total_bytes - data.room_bytes) > 0:
-            text = no_room_for_copy.format(f"{missing_bytes // limits.MIB + 1:,}")
-            raise ResourceExhausted(text, reason=Reason.DISK_FULL)
-        with data.setting_aside(next_bytes):
+        if (missing_bytes := total_bytes - self.data_room_bytes()) > 0:
+            raise no_room_for_copy(missing_bytes)
+        with self.room.data.setting_aside(next_bytes):
             yield
+
+    def data_room_bytes(self) -> int:
+        """Measure the data's space above its reserve, which may be negative."""
+        self.room.measure(self._backlog.bytes, self._backlog.count, is_urgent=True)
+        return self.room.data.room_bytes
 
     def check_space(self) -> None:
         """Measure the free space, also while there are no writes."""

@@ -121,7 +121,10 @@ class Peers:
         if request == FOR_REPORTS:
             return PieceAnswer(reports=self.reports()).SerializeToString()
         if request == FOR_NODE_STATE:
-            return PieceAnswer(node_state=self.node_state()).SerializeToString()
+            state = self.node_state()
+            with suppress(OSError, RegattaError, StartError):
+                state.room_bytes = max(self._driver.admission.data_room_bytes(), 0)
+            return PieceAnswer(node_state=state).SerializeToString()
         return await self.sender.answer(request)
 
     async def reports_of_others(self) -> dict[int, bytes | None]:
@@ -133,6 +136,12 @@ class Peers:
         """Return the `node_state` of the other nodes that respond, and are new enough."""
         answers = await self._ask_others(FOR_NODE_STATE)
         return [one.node_state for one in answers.values() if one]
+
+    async def room_of_others(self) -> dict[int, int]:
+        """Return the space for data on the other nodes that respond, and are new enough."""
+        answers = await self._ask_others(FOR_NODE_STATE)
+        states = {node: one.node_state for node, one in answers.items() if one}
+        return {node: one.room_bytes for node, one in states.items() if one.HasField("room_bytes")}
 
     async def _ask_others(self, request: bytes) -> dict[int, PieceAnswer | None]:
         nodes = list(self._driver.other_nodes)

@@ -133,6 +133,19 @@ class HistoryTrimmer:
         """The part of the budget that undo points may reserve."""
         return int(self.budget * (1 - spare_share))
 
+    def room_to_keep(self, *, is_all_needed: bool) -> int:
+        """Return the disk space below which the protected history, or else any, is trimmed."""
+        protected = map(self._protected_bytes, self.points.keys() & self._kept.keys())
+        needed_bytes = self.byte_count if is_all_needed else sum(protected)
+        budget = max(math.ceil(needed_bytes / (1 - spare_share)), limits.history_bytes_min)
+        return max(self.margin_bytes + budget - self.byte_count, 0) if needed_bytes else 0
+
+    def _protected_bytes(self, name: bytes) -> int:
+        """Estimate how much of a table's history its undo points need."""
+        kept, expected_bytes = self._kept[name], sum(one.byte_count for one in self.points[name])
+        total_bytes = kept.usage.byte_count
+        return max(total_bytes - kept.plan.spare_bytes, min(expected_bytes, total_bytes))
+
     def hear_points(self, points: Iterable[undo_points.UndoPoint]) -> None:
         """Keep the leader cluster's points from now on, unless they exceed this node's budget."""
         now_ms = self.now_ms()

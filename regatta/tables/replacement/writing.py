@@ -20,12 +20,12 @@ async def write(staged: StagedTable, transaction: bytes) -> None:
     if step.previous:
         if not await staged.resume():
             raise staged.discarded()
-        await staged.append([step])
+        await staged.write([step])
         return
     for attempts_left in reversed(range(len(DRY_RUN_SLOTS) + 1)):
         await staged.begin()
         try:
-            await staged.append([step])
+            await staged.write([step])
         except FailedPrecondition as error:  # another dry run may have just taken the slot
             if error.reason != Reason.OPERATION_IN_PROGRESS or not attempts_left:
                 raise

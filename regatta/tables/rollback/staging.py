@@ -79,7 +79,7 @@ class StagedRollback:
             steps = [staged.step(writes.deletes + DELETES)] if writes.deletes else []
             # Even an empty step shows that the rollback is running.
             steps.append(staged.step(writes.puts + PUTS, self._advance(writes.key_count)))
-            await staged.append(steps, limits.staging_steps_pending_max)
+            await staged.write(steps, limits.staging_steps_pending_max)
             self.created += writes.summary.created
             if writes.changed:
                 self._changed = (self._changed or writes.changed)[0], writes.changed[1]

@@ -33,6 +33,7 @@ class StagingPolicy(NamedTuple):
     retries: bool = False  # the node repeats a step that has failed; otherwise its source does
     is_from_client: bool = False  # each request of a client is one step
     ends_following: bool = False  # it may replace the copy that a former leader cluster has left
+    reads_history: bool = False  # so it must not make the node trim any for lack of disk space
 
 
 _node_s, _client_s = limits.rollback_idle_s_max, limits.replacement_idle_s_max
@@ -42,8 +43,10 @@ POLICIES = {
     Purpose.REFILL: StagingPolicy(
         "refill", 3, limits.refill_idle_s_max, retries=True, ends_following=True
     ),
-    Purpose.UNDELETE: StagingPolicy("undelete", 2, _node_s, retries=True),
-    Purpose.ROLLBACK: StagingPolicy("rollback", 2, _node_s, is_write=True, retries=True),
+    Purpose.UNDELETE: StagingPolicy("undelete", 2, _node_s, retries=True, reads_history=True),
+    Purpose.ROLLBACK: StagingPolicy(
+        "rollback", 2, _node_s, is_write=True, retries=True, reads_history=True
+    ),
     Purpose.SYNC: StagingPolicy("sync", 1, _client_s, is_write=True, is_from_client=True),
     Purpose.REPLACEMENT: StagingPolicy(
         "replacement", 1, _client_s, is_write=True, is_from_client=True

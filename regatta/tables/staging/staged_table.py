@@ -9,7 +9,7 @@ and the replicas decide there whether another one has precedence.
 import asyncio
 import secrets
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 
 from regatta.base import clock, limits
@@ -26,11 +26,11 @@ from regatta.pb.members_pb2 import REPLACEMENTS, STAGING_PURPOSES
 from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._read_snapshot import RestoreState
-from regatta.storage._state_machine import step_key_bytes
 from regatta.tables.engine import Applied, Engine, KeySelection, Replica
 from regatta.tables.engine.undo_protection import WHOLE_TABLE
 from regatta.tables.engine.write_policy import Creation
 from regatta.tables.history.revisions import line_of
+from regatta.tables.staging import space
 from regatta.tables.staging.policy import POLICIES, Purpose, outranks
 from regatta.tables.staging.records import (
     DRY_RUN_SLOTS,
@@ -178,19 +178,13 @@ class StagedTable:
         """Make the replicas copy some more of the table, and return whether any may remain.
 
         From the first step on, writes change both tables, but one to *keys* discards the copy.
-        Raises ResourceExhausted if this node has no space for the rest.
+        Raises ResourceExhausted if there is no space for the rest.
         """
         with self.engine.snapshot() as snapshot:
-            table, record = self.table(snapshot), self._own_record(snapshot)
-        left_bytes = max(table.byte_count - (record.byte_count if record else 0), 0) if table else 0
-        stored_share = table.stored_bytes / max(table.byte_count, 1) if table else 1
-        # The entries are short, so their admission does not cover the records. These are not
-        # compressed at first, and may leave half of their pages empty.
-        next_bytes = 2 * min(left_bytes, step_count * limits.staging_step_keys * step_key_bytes)
-        total_bytes = max(next_bytes, round(left_bytes * stored_share))
-        if total_bytes:  # with less space, the history that a rollback needs would be dropped
-            total_bytes += self.engine.history.margin_bytes
-        with self.engine.setting_aside(next_bytes, total_bytes):
+            need = space.for_copy(self.table(snapshot), self._own_record(snapshot), step_count)
+        if not self.position:
+            await space.check_other_nodes(self.engine, need)
+        with space.setting_aside(self.engine, self.purpose, need):
             return await self._stage_keys(keys, step_count, advance)
 
     async def _stage_keys(
@@ -206,6 +200,13 @@ class StagedTable:
         ).SerializeToString()
         applied = await self.append([self.step(command, advance) for _ in range(step_count)])
         return applied is None or CommandResult.FromString(applied.result).more
+
+    async def write(self, steps: Sequence[StagingStep], pending_max: int = 0) -> None:
+        """Like `append`, but raise ResourceExhausted instead of displacing needed history."""
+        with self.engine.snapshot() as snapshot:
+            need = space.for_steps(self._own_record(snapshot), steps)
+        with space.setting_aside(self.engine, self.purpose, need):
+            await self.append(steps, pending_max)
 
     async def append(self, steps: Iterable[StagingStep], pending_max: int = 0) -> Applied | None:
         """Propose steps, and wait until at most *pending_max* of all steps are not applied.
