@@ -37,7 +37,7 @@ class ForwardResponse(_message.Message):
     def __init__(self, response: _Optional[bytes] = ..., revision: _Optional[int] = ..., code: _Optional[int] = ..., error: _Optional[str] = ..., details: _Optional[bytes] = ...) -> None: ...
 
 class TablePosition(_message.Message):
-    __slots__ = ("table", "incarnation", "revision", "checksum", "last_write", "last_change", "options", "earlier_incarnations")
+    __slots__ = ("table", "incarnation", "revision", "checksum", "last_write", "last_change", "options", "earlier_incarnations", "is_lost")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -46,6 +46,7 @@ class TablePosition(_message.Message):
     LAST_CHANGE_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
     EARLIER_INCARNATIONS_FIELD_NUMBER: _ClassVar[int]
+    IS_LOST_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     incarnation: bytes
     revision: int
@@ -54,7 +55,8 @@ class TablePosition(_message.Message):
     last_change: LastChange
     options: _mvcc_pb2.TableMeta.Options
     earlier_incarnations: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., last_write: _Optional[_Union[LastWrite, _Mapping]] = ..., last_change: _Optional[_Union[LastChange, _Mapping]] = ..., options: _Optional[_Union[_mvcc_pb2.TableMeta.Options, _Mapping]] = ..., earlier_incarnations: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    is_lost: bool
+    def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., last_write: _Optional[_Union[LastWrite, _Mapping]] = ..., last_change: _Optional[_Union[LastChange, _Mapping]] = ..., options: _Optional[_Union[_mvcc_pb2.TableMeta.Options, _Mapping]] = ..., earlier_incarnations: _Optional[_Iterable[bytes]] = ..., is_lost: _Optional[bool] = ...) -> None: ...
 
 class LastChange(_message.Message):
     __slots__ = ("revision", "earliest_ms", "latest_ms")
@@ -323,17 +325,21 @@ class HandOverRequest(_message.Message):
     def __init__(self, cluster: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ..., tables: _Optional[_Iterable[bytes]] = ..., resumes: _Optional[bool] = ...) -> None: ...
 
 class HandOverResponse(_message.Message):
-    __slots__ = ("origin", "positions", "revision_floor", "name", "paused_ms", "generation")
+    __slots__ = ("origin", "positions", "revision_floor", "name", "paused_ms", "generation", "lost_start", "lost_end")
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
     REVISION_FLOOR_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     PAUSED_MS_FIELD_NUMBER: _ClassVar[int]
     GENERATION_FIELD_NUMBER: _ClassVar[int]
+    LOST_START_FIELD_NUMBER: _ClassVar[int]
+    LOST_END_FIELD_NUMBER: _ClassVar[int]
     origin: bytes
     positions: _containers.RepeatedCompositeFieldContainer[TablePosition]
     revision_floor: int
     name: str
     paused_ms: int
     generation: int
-    def __init__(self, origin: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., revision_floor: _Optional[int] = ..., name: _Optional[str] = ..., paused_ms: _Optional[int] = ..., generation: _Optional[int] = ...) -> None: ...
+    lost_start: int
+    lost_end: int
+    def __init__(self, origin: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., revision_floor: _Optional[int] = ..., name: _Optional[str] = ..., paused_ms: _Optional[int] = ..., generation: _Optional[int] = ..., lost_start: _Optional[int] = ..., lost_end: _Optional[int] = ...) -> None: ...

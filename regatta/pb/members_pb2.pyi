@@ -99,16 +99,18 @@ class Member(_message.Message):
 class Members(_message.Message):
     __slots__ = ("members", "removed", "features", "lost_revisions")
     class LostRevisions(_message.Message):
-        __slots__ = ("origin", "generation", "start", "end")
+        __slots__ = ("origin", "generation", "start", "end", "earlier_end")
         ORIGIN_FIELD_NUMBER: _ClassVar[int]
         GENERATION_FIELD_NUMBER: _ClassVar[int]
         START_FIELD_NUMBER: _ClassVar[int]
         END_FIELD_NUMBER: _ClassVar[int]
+        EARLIER_END_FIELD_NUMBER: _ClassVar[int]
         origin: bytes
         generation: int
         start: int
         end: int
-        def __init__(self, origin: _Optional[bytes] = ..., generation: _Optional[int] = ..., start: _Optional[int] = ..., end: _Optional[int] = ...) -> None: ...
+        earlier_end: int
+        def __init__(self, origin: _Optional[bytes] = ..., generation: _Optional[int] = ..., start: _Optional[int] = ..., end: _Optional[int] = ..., earlier_end: _Optional[int] = ...) -> None: ...
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
     FEATURES_FIELD_NUMBER: _ClassVar[int]
@@ -120,7 +122,7 @@ class Members(_message.Message):
     def __init__(self, members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., removed: _Optional[_Iterable[int]] = ..., features: _Optional[int] = ..., lost_revisions: _Optional[_Union[Members.LostRevisions, _Mapping]] = ...) -> None: ...
 
 class ClusterRole(_message.Message):
-    __slots__ = ("kind", "cluster", "identity", "origin", "successor", "addresses", "local_tables", "is_settled", "state", "cause", "generation", "former_addresses", "lost_deletions", "awaits_table_list")
+    __slots__ = ("kind", "cluster", "identity", "origin", "successor", "addresses", "local_tables", "is_settled", "state", "cause", "generation", "former_addresses", "lost_deletions", "awaits_table_list", "lost_start", "lost_end")
     class State(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         STATE_UNSPECIFIED: _ClassVar[ClusterRole.State]
@@ -167,6 +169,8 @@ class ClusterRole(_message.Message):
     FORMER_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     LOST_DELETIONS_FIELD_NUMBER: _ClassVar[int]
     AWAITS_TABLE_LIST_FIELD_NUMBER: _ClassVar[int]
+    LOST_START_FIELD_NUMBER: _ClassVar[int]
+    LOST_END_FIELD_NUMBER: _ClassVar[int]
     kind: ClusterRole.Kind
     cluster: bytes
     identity: bytes
@@ -181,4 +185,6 @@ class ClusterRole(_message.Message):
     former_addresses: _containers.RepeatedScalarFieldContainer[str]
     lost_deletions: _containers.RepeatedScalarFieldContainer[bytes]
     awaits_table_list: bool
-    def __init__(self, kind: _Optional[_Union[ClusterRole.Kind, str]] = ..., cluster: _Optional[bytes] = ..., identity: _Optional[bytes] = ..., origin: _Optional[bytes] = ..., successor: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ..., local_tables: _Optional[_Iterable[bytes]] = ..., is_settled: _Optional[bool] = ..., state: _Optional[_Union[ClusterRole.State, str]] = ..., cause: _Optional[_Union[ClusterRole.Cause, str]] = ..., generation: _Optional[int] = ..., former_addresses: _Optional[_Iterable[str]] = ..., lost_deletions: _Optional[_Iterable[bytes]] = ..., awaits_table_list: _Optional[bool] = ...) -> None: ...
+    lost_start: int
+    lost_end: int
+    def __init__(self, kind: _Optional[_Union[ClusterRole.Kind, str]] = ..., cluster: _Optional[bytes] = ..., identity: _Optional[bytes] = ..., origin: _Optional[bytes] = ..., successor: _Optional[bytes] = ..., addresses: _Optional[_Iterable[str]] = ..., local_tables: _Optional[_Iterable[bytes]] = ..., is_settled: _Optional[bool] = ..., state: _Optional[_Union[ClusterRole.State, str]] = ..., cause: _Optional[_Union[ClusterRole.Cause, str]] = ..., generation: _Optional[int] = ..., former_addresses: _Optional[_Iterable[str]] = ..., lost_deletions: _Optional[_Iterable[bytes]] = ..., awaits_table_list: _Optional[bool] = ..., lost_start: _Optional[int] = ..., lost_end: _Optional[int] = ...) -> None: ...

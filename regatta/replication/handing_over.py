@@ -154,6 +154,8 @@ class HandOvers:
                     )
             with engine.snapshot() as snapshot:
                 response.revision_floor = snapshot.counters()[1]
+            lost = engine.status.lost_revisions
+            response.lost_start, response.lost_end = lost.start, lost.end
             return response
         raise Aborted(OVERTAKEN, reason=Reason.ROLE_CHANGED)
 

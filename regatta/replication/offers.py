@@ -17,10 +17,12 @@ from regatta.replication.roles.role import Generation, RoleCause, RoleState
 from regatta.replication.throttle import Throttle
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.engine import Engine, Replica, Timeline
+from regatta.tables.history.continuation import Diverged, lost_after
 from regatta.tables.history.epochs import replaces
 from regatta.tables.history.revisions import last_promotion, newest_revision
 
 IS_OUTDATED = "its tables come from a cluster that was replaced by a promotion"
+MAY_BE_LOST = "a node was recovered, and may have lost revision {}"
 
 
 class Ancestry(Protocol):
@@ -82,14 +84,6 @@ class Offer(NamedTuple):
     table: TableState
     revision: int
 
-    def may_replace_lost(self, position: TablePosition, lost: range) -> bool:
-        """Return whether a position may belong to a table of this name that a recovery has lost."""
-        meta = self.table.meta
-        # A table that has survived records a gap of its own.
-        is_new = meta.upstream is None and not (meta.promotion and meta.promotion.is_recovery)
-        is_other = position.incarnation != self.table.incarnation
-        return is_new and is_other and position.revision in lost
-
 
 def write_time_ms(engine: Engine) -> int:
     """Return the time by which this cluster stamps its writes; 0 if it does not, or unknown."""
@@ -127,7 +121,23 @@ class Offers:
         """Return whether the origin lacks a revision. Raises RegattaError."""
         if self._upstream is None:
             return False
-        return 0 < (await self._upstream.link.locate(position)).revision < position.revision
+        found = await self._upstream.link.locate(position)
+        return found.is_lost or 0 < found.revision < position.revision
+
+    def loss_at(
+        self, snapshot: ReadSnapshot, offer: Offer, position: TablePosition
+    ) -> Diverged | None:
+        """Return the error for a position that a recovery of the origin may have lost."""
+        table, revision = offer.table, position.revision
+        if table.meta.upstream is not None or position.incarnation == table.incarnation:
+            return None
+        lost, gap = self._engine.status.lost_revisions, last_promotion(snapshot, table)
+        is_in_doubt = revision < lost.earlier_end
+        if gap is None or not gap.is_recovery:  # it may replace a table that the survivor lacked
+            is_in_doubt = is_in_doubt or lost.start <= revision < lost.end
+        elif gap.revision < revision < gap.floor:
+            return lost_after(gap.revision, revision, "a node was recovered")
+        return Diverged(MAY_BE_LOST.format(revision)) if is_in_doubt else None
 
     @property
     def lack(self) -> str:
@@ -205,7 +215,10 @@ class Offers:
     @property
     def lost_revisions(self) -> range:
         """The revisions of the tables that a recovery of the origin may have lost."""
-        return (self._upstream or self._engine.status).lost_revisions
+        if self._upstream is not None:
+            return self._upstream.lost_revisions
+        lost = self._engine.status.lost_revisions
+        return range(lost.start, lost.end)
 
     def oldest_revision(self, snapshot: ReadSnapshot, name: bytes) -> int:
         """Return where the origin's history of an offered table begins; 0 if that is not known."""

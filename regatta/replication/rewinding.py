@@ -30,6 +30,7 @@ from regatta.replication.follower_node import Follower
 from regatta.replication.initial_copy import HistoryMismatch, TableCopy
 from regatta.replication.known_values import PAIRS_FIELD
 from regatta.replication.leader_connection import LeaderConnection
+from regatta.replication.offers import MAY_BE_LOST
 from regatta.replication.throttle import Throttle
 from regatta.storage import ReadSnapshot, TableState, leases
 from regatta.storage.table_meta import Upstream
@@ -93,6 +94,8 @@ async def shared_position(engine: Engine, link: LeaderConnection, name: bytes) -
             theirs = await link.locate(own)
         except Unimplemented:
             break
+        if theirs.is_lost:
+            raise HistoryMismatch(MAY_BE_LOST.format(own.revision))
         replica = engine.tables.intact.get(name)
         if replica is None or not 0 < theirs.revision <= own.revision:
             break

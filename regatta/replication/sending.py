@@ -77,7 +77,6 @@ class ChangeStream:
         self._due: dict[bytes, None] = {}  # requested tables that may have entries to send
         self._points = engine.history.points  # at the last heartbeat
         self._listed_points: set[UndoPoint] = set()
-        self._lost = range(0)  # the revisions that a recovery of the origin may have lost
         self._beat_s = 0.0  # when the next heartbeat is due
         self._table_count = -1  # at the last listing; -1 forces a new listing
         self._wake = asyncio.Event()
@@ -87,7 +86,7 @@ class ChangeStream:
         response = FollowResponse(path=await self._offers.path(self._cluster, self._origin))
         response.names.extend(self._offers.names)
         response.generation = self._offers.generation_number or 0
-        self._lost = lost = self._offers.lost_revisions
+        lost = self._offers.lost_revisions
         response.lost_start, response.lost_end = lost.start, lost.stop
         version, catalogue = self._offers.version, self._engine.tables.catalogue
         catalogue.listeners.append(self._note_catalogue)
@@ -315,8 +314,8 @@ class ChangeStream:
             if self._is_confirmed(wanted) or self._is_lost_upstream(wanted):
                 raise Diverged(f"the leader has only revision {offer.revision}")
             return False
-        if offer.may_replace_lost(position, self._lost):
-            raise Diverged(f"a node was recovered, and may have lost revision {position.revision}")
+        if loss := self._offers.loss_at(snapshot, offer, position):
+            raise loss
         start, clearance = position_in(position), self._clearance(position.table)
         # A table lacks its last write if an older version has logged it. That must not cost a copy.
         if start.last_write.written_ms and offer.table.last_write.revision > start.revision:

@@ -140,7 +140,8 @@ class Switchovers:
             request.addresses.extend(addresses[: limits.successor_addresses_max])
             handed = await self._ask_when_ready(request)
         begun_s = clock.monotonic()
-        grant = Granted(identity, Generation(handed.origin, handed.generation or None))
+        ended = Generation(handed.origin, handed.generation or None)
+        grant = Granted(identity, ended, range(handed.lost_start, handed.lost_end))
         try:
             async with asyncio.timeout(limits.switchover_wait_s):
                 if await self._roles.handle(grant) is RoleAction.CATCH_UP:

@@ -29,7 +29,7 @@ from regatta.storage._catalogue import replace_members
 from regatta.storage._recovery import raise_revisions
 from regatta.storage._snapshot_transfer import copies
 from regatta.storage.opening import Stores
-from regatta.storage.revision_floors import clock_revision, recovered_floor
+from regatta.storage.revision_floors import recovered_floor
 
 piece_bytes = 8 << 20  # bytes of entries applied per batch
 index_end = (1 << 64) - 1  # greater than any index
@@ -134,7 +134,7 @@ def force_new_cluster(stores: Stores, node: int) -> list[bytes]:
     features = before.features | TABLE_META  # nodes without it would ignore the raised revisions
     removed = sorted(others - {node})
     members = Members(members=[own], removed=removed, features=features, lost_revisions=lost)
-    skip_lost_revisions(stores)
+    skip_lost_revisions(stores, lost.end if lost else 0)
     replace_members(
         stores.data,
         encode_conf_state(ConfState(voters=(node,))),
@@ -149,24 +149,35 @@ def force_new_cluster(stores: Stores, node: int) -> list[bytes]:
 
 
 def lost_revisions(
-    snapshot: ReadSnapshot, cluster: bytes, earlier: Members.LostRevisions
+    snapshot: ReadSnapshot, cluster: bytes, recovered: Members.LostRevisions
 ) -> Members.LostRevisions | None:
-    """Return the revisions of any tables that this node lacks, including the *earlier* ones.
+    """Return the revisions of any tables that this node lacks, or that earlier recoveries lost.
 
-    Those tables began above the revision floor that this node knows, and stayed below the clock.
+    Those tables began above the revision floor that this node knows, and stayed below the new one.
     """
     # A cluster gets its ID when a follower first connects. Followed tables keep their revisions.
-    if not any(cluster) or any(table.meta.upstream for table in snapshot.groups(hidden=True)):
+    tables = [one for one in snapshot.groups(hidden=True) if one.name]
+    if not any(cluster) or any(table.meta.upstream for table in tables):
         return None
-    origin, generation = role_record.tenure(role_record.read(snapshot.cluster_role()), cluster)
-    is_repeated = (earlier.origin, earlier.generation) == (origin, generation)
-    start = earlier.start if is_repeated else snapshot.counters()[1] + 1
-    end = clock_revision()
-    return Members.LostRevisions(origin=origin, generation=generation, start=start, end=end)
+    lost = role_record.lost_revisions(role_record.read(snapshot.cluster_role()), cluster, recovered)
+    _, floor = snapshot.counters()
+    if not all(map(is_just_recovered, tables)):
+        lost.earlier_end = lost.end
+    lost.start, lost.end = lost.start or floor + 1, recovered_floor(floor)
+    return lost
 
 
-def skip_lost_revisions(stores: Stores) -> None:
-    """Raise the revisions of all locally writable tables, and of tables created later."""
+def is_just_recovered(table: TableState) -> bool:
+    """Return whether a table is unchanged since a recovery, which may have been interrupted."""
+    gap = table.meta.promotion
+    return gap is not None and gap.is_recovery and gap.floor == table.local_revision
+
+
+def skip_lost_revisions(stores: Stores, lost_end: int) -> None:
+    """Raise the revisions of all locally writable tables, and of tables created later.
+
+    None stays below *lost_end*, where follower clusters would take it for a lost table.
+    """
     with ReadSnapshot(stores.data) as snapshot:
         tables = [
             one for one in snapshot.groups(hidden=True) if one.name and one.meta.upstream is None
@@ -174,13 +185,12 @@ def skip_lost_revisions(stores: Stores) -> None:
         _, deleted_revision = snapshot.counters()
     raised = []
     for table in tables:
-        shared = revision = table.local_revision
-        earlier = table.meta.promotion
-        if earlier is not None and earlier.is_recovery and earlier.floor == revision:
-            shared = earlier.revision  # an interrupted recovery has already raised it
+        shared, gap = table.local_revision, table.meta.promotion
+        if gap is not None and is_just_recovered(table):
+            shared = gap.revision
         shared = max(shared, 1)  # of a missing table; 0 would hide the gap from follower clusters
-        raised.append((table.group, shared, recovered_floor(revision)))
-    raise_revisions(stores.data, raised, recovered_floor(deleted_revision))
+        raised.append((table.group, shared, max(recovered_floor(table.local_revision), lost_end)))
+    raise_revisions(stores.data, raised, max(recovered_floor(deleted_revision), lost_end))
 
 
 def apply_logs(stores: Stores) -> list[bytes]:

@@ -8,7 +8,7 @@ from google.protobuf.message import DecodeError
 
 from regatta.base.errors import DataLoss
 from regatta.cluster.members.members_record import CHECKSUM, INDEX
-from regatta.pb.members_pb2 import ClusterRole
+from regatta.pb.members_pb2 import ClusterRole, Members
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 
 DAMAGED = "the record of the cluster's role is damaged"
@@ -35,10 +35,20 @@ def read(stored: bytes) -> RoleRecord:
         raise DataLoss(DAMAGED) from None
 
 
-def tenure(record: RoleRecord, cluster: bytes) -> tuple[bytes, int]:
-    """Return the identity and the generation of the cluster whose own ID is *cluster*."""
+def lost_revisions(
+    record: RoleRecord, cluster: bytes, recovered: Members.LostRevisions
+) -> Members.LostRevisions:
+    """Return the lost revisions of the present generation, in the cluster with the ID *cluster*.
+
+    *recovered* are those of the cluster's last recovery, which may belong to another generation.
+    """
     role = record.role if record.role.cluster == cluster else ClusterRole()
-    return role.identity or cluster, role.generation or 1
+    identity = role.origin if role.state == ClusterRole.STATE_HANDING_OVER else role.identity
+    lost = Members.LostRevisions(origin=identity or cluster, generation=role.generation or 1)
+    if (recovered.origin, recovered.generation) == (lost.origin, lost.generation):
+        return recovered
+    lost.start, lost.end, lost.earlier_end = role.lost_start, role.lost_end, role.lost_end
+    return lost
 
 
 def replace_command(before: RoleRecord, role: ClusterRole) -> Command:

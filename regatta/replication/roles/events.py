@@ -83,6 +83,7 @@ class Granted:
 
     successor: bytes
     generation: Generation  # that has ended
+    lost_revisions: range = range(0)  # that a recovery may have lost
 
 
 @dataclass(frozen=True, slots=True)

@@ -95,7 +95,8 @@ def step(role: ReplicationRole, event: events.RoleEvent) -> RoleStep:
 
 def enter(role: ReplicationRole, state: RoleState) -> ReplicationRole:
     """Return the role in a state, without the facts that belong to the previous state."""
-    return role._replace(state=state, successor=b"", lost_deletions=())
+    lost = role.lost_revisions if state is RoleState.HANDING_OVER else range(0)
+    return role._replace(state=state, successor=b"", lost_deletions=(), lost_revisions=lost)
 
 
 def begin(
@@ -183,7 +184,8 @@ def on_caught_up(role: ReplicationRole, caught_up: events.CaughtUp) -> RoleStep:
     origin, number = caught_up.grant.generation
     # The time is above every number that an older version may have dropped.
     generation = Generation(origin, caught_up.time_ms if number is None else number + 1)
-    return settle_or(begin(role, RoleState.LEADER, RoleCause.SWITCHOVER, generation))
+    role = begin(role, RoleState.LEADER, RoleCause.SWITCHOVER, generation)
+    return settle_or(role._replace(lost_revisions=caught_up.grant.lost_revisions))
 
 
 def has_taken_over(role: ReplicationRole, stream: events.StreamBegun) -> bool:

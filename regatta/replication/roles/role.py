@@ -56,6 +56,8 @@ class ReplicationRole(NamedTuple):
     former_addresses: tuple[str, ...] = ()  # lead to earlier leaders
     # In REPLACED: the leader's tables that were deleted here; None until it has listed its tables.
     lost_deletions: tuple[bytes, ...] | None = ()
+    # In LEADER and HANDING_OVER: what a recovery before the switchover may have lost.
+    lost_revisions: range = range(0)
 
     @property
     def leads(self) -> bool:

@@ -20,6 +20,8 @@ def encode(role: ReplicationRole, cluster: bytes) -> ClusterRole:
             former_addresses=role.former_addresses,
             lost_deletions=role.lost_deletions,
             awaits_table_list=role.lost_deletions is None,
+            lost_start=role.lost_revisions.start,
+            lost_end=role.lost_revisions.stop,
         )
     )
     return record
@@ -74,6 +76,7 @@ def decode(
             addresses=tuple(record.addresses),
             former_addresses=tuple(record.former_addresses),
             lost_deletions=None if record.awaits_table_list else tuple(record.lost_deletions),
+            lost_revisions=range(record.lost_start, record.lost_end),
         )
     if record.state or role.state is RoleState.REPLACED or not replaces(followed, role.identity):
         return role

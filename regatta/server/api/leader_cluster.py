@@ -174,6 +174,8 @@ class Leader:
             offer = offers.find(snapshot, name)
             if offer and (line := line_for(snapshot, offer.table, request, is_origin=is_origin)):
                 return position_up_to(snapshot, offer.replica, line, request.revision)
+            if offer and offers.loss_at(snapshot, offer, request):
+                return TablePosition(is_lost=True)
         if is_origin or self._follower.accepts_writes:
             return TablePosition()
         return await self._follower.link.locate(request, relay_timeout_s(context))

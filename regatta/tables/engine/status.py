@@ -8,6 +8,7 @@ from regatta.base.printable import table_name
 from regatta.cluster.members import backup_record, members_record, role_record
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.replica import Replica
+from regatta.pb.members_pb2 import Members
 from regatta.storage import META_GROUP, BatchWriter, ReadSnapshot
 from regatta.storage.opening import Stores
 from regatta.tables.engine.local_tables import Tables
@@ -61,13 +62,12 @@ class EngineStatus:
             return backup_record.read(snapshot.last_backup())
 
     @property
-    def lost_revisions(self) -> range:
-        """The revisions of any tables that a recovery has lost since the last change of role."""
+    def lost_revisions(self) -> Members.LostRevisions:
+        """The revisions that recoveries may have lost, as far as they concern this generation."""
         with ReadSnapshot(self._stores.data) as snapshot:
             lost = members_record.read(snapshot.members()).members.lost_revisions
             role = role_record.read(snapshot.cluster_role())
-        tenure = role_record.tenure(role, self._tables.cluster_id)
-        return range(lost.start, lost.end) if tenure == (lost.origin, lost.generation) else range(0)
+        return role_record.lost_revisions(role, self._tables.cluster_id, lost)
 
     @property
     def has_silent_nodes(self) -> bool:

@@ -509,6 +509,7 @@ def description() -> list[str]:
             *schema(StoredKeyValue.DESCRIPTOR, set()),
             *schema(rpc.TxnRequest.DESCRIPTOR, set()),
             *schema(Members.DESCRIPTOR, set()),
+            *schema(ClusterRole.DESCRIPTOR, set()),
             *data_lines(path / "data"),
             *log_lines(path / "log"),
             *file_lines(path),
