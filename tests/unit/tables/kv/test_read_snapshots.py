@@ -267,7 +267,13 @@ def test_snapshot_expires_when_it_pins_too_many_pages(
             with pytest.raises(ResourceExhausted, match="snapshot expired: too much was written"):
                 await begun
             await wait_until_async(lambda: engine.snapshots.figures.open_count == 0)
-            # The pinned pages are reused, so the file stops growing.
+            # After the next checkpoint, the pinned pages are reused, so the file stops growing.
+            await write(engine, put(b"00000", bytes(200)))
+            storage = engine._driver.storage
+            storage.checkpointer.ask(at_once=True)
+            await wait_until_async(
+                lambda: storage.checkpointer.durable == storage.machine.committed
+            )
             for _ in range(2 * rounds):
                 await overwrite(engine)
             assert file_bytes(tmp_path) - before < grown + 2 * limits.MIB
