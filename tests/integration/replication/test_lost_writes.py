@@ -89,7 +89,8 @@ def test_follower_of_another_follower_keeps_lost_writes(site):
     loss.us.stop()
     loss.recover()
     loss.start_eu()
-    loss.us.flags += site.following(loss.eu)
+    both, only = site.following(loss.hub, loss.eu)[0], site.following(loss.eu)[0]
+    loss.us.flags = tuple(only if flag == both else flag for flag in loss.us.flags)
     loss.us.start()
     loss.check_rewind()
 
