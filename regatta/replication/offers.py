@@ -17,7 +17,7 @@ from regatta.replication.roles.role import Generation, RoleCause, RoleState
 from regatta.replication.throttle import Throttle
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.engine import Engine, Replica, Timeline
-from regatta.tables.history.continuation import Diverged, lost_after
+from regatta.tables.history.continuation import Diverged, lost_in_recovery
 from regatta.tables.history.epochs import replaces
 from regatta.tables.history.revisions import last_promotion, newest_revision
 
@@ -135,8 +135,8 @@ class Offers:
         is_in_doubt = revision < lost.earlier_end
         if gap is None or not gap.is_recovery:  # it may replace a table that the survivor lacked
             is_in_doubt = is_in_doubt or lost.start <= revision < lost.end
-        elif gap.revision < revision < gap.floor:
-            return lost_after(gap.revision, revision, "a node was recovered")
+        elif loss := lost_in_recovery(gap, revision):
+            return loss
         return Diverged(MAY_BE_LOST.format(revision)) if is_in_doubt else None
 
     @property

@@ -26,7 +26,7 @@ from regatta.base.errors import OutOfRange, Reason
 from regatta.cluster.replica.replica import Replica
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._history_reads import era_before
-from regatta.storage.table_meta import LastWrite
+from regatta.storage.table_meta import LastWrite, Promotion
 from regatta.tables.history.compacted import Clearance, check_clearance
 from regatta.tables.history.epochs import block_of
 from regatta.tables.history.key_ranges import Keys, Span
@@ -239,9 +239,9 @@ def check_revision(
     snapshot: ReadSnapshot, replica: Replica, table: TableState, position: RevisionPosition
 ) -> None:
     """Raise if a table has not reached a revision, or has skipped it."""
-    revision, gap = position.revision + position.is_partial, table.meta.promotion
-    if gap is not None and gap.is_recovery and gap.revision < revision < gap.floor:
-        raise lost_after(gap.revision, revision, "a node was recovered")
+    revision = position.revision + position.is_partial
+    if loss := lost_in_recovery(table.meta.promotion, revision):
+        raise loss
     if position.incarnation not in (b"", table.incarnation):
         raise TableReplaced
     if revision > (newest := newest_revision(table)):
@@ -338,6 +338,13 @@ def compare_last_changes(
 def is_skipped(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> bool:
     """Return whether a promotion or a recovery has skipped a revision."""
     return last_revision_up_to(snapshot, replica, table, revision, is_exact=False) < revision
+
+
+def lost_in_recovery(gap: Promotion | None, revision: int) -> Diverged | None:
+    """Return the error for a revision if *gap* is a recovery that has skipped it."""
+    if gap is not None and gap.is_recovery and gap.revision < revision < gap.floor:
+        return lost_after(gap.revision, revision, "a node was recovered")
+    return None
 
 
 def lost_after(shared: int, revision: int, cause: str) -> Diverged:

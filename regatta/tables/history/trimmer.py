@@ -99,7 +99,7 @@ class HistoryTrimmer:
         self.evicted_bytes = 0  # trimmed before their time, since the start
         disk_bytes = data.disk_bytes()[1]
         self._bytes_max = min(bounds.bytes_max, int(disk_bytes * limits.history_disk_share))
-        self.margin_bytes = min(
+        self._margin_bytes = min(
             limits.history_disk_margin_bytes_max, int(disk_bytes * limits.history_disk_margin_share)
         )
         machine.keep_history(bounds.retention_s > 0)
@@ -138,7 +138,7 @@ class HistoryTrimmer:
         protected = map(self._protected_bytes, self.points.keys() & self._kept.keys())
         needed_bytes = self.byte_count if is_all_needed else sum(protected)
         budget = max(math.ceil(needed_bytes / (1 - spare_share)), limits.history_bytes_min)
-        return max(self.margin_bytes + budget - self.byte_count, 0) if needed_bytes else 0
+        return max(self._margin_bytes + budget - self.byte_count, 0) if needed_bytes else 0
 
     def _protected_bytes(self, name: bytes) -> int:
         """Estimate how much of a table's history its undo points need."""
@@ -236,12 +236,12 @@ class HistoryTrimmer:
     def _unused_bytes(self) -> int:
         """The disk space above the margin."""
         # A copy of a table is rejected before it reaches the margin, so it never costs history.
-        return self._space.room_bytes + self._space.set_aside_bytes - self.margin_bytes
+        return self._space.room_bytes + self._space.set_aside_bytes - self._margin_bytes
 
     def _set_budget(self, budget: int) -> None:
         self.budget = budget if budget >= limits.history_bytes_min else 0
         # Writes continue while the trimmer is waiting, so the data thread's own limit is higher.
-        slack = min(limits.history_trim_steps_max * limits.history_trim_bytes, self.margin_bytes)
+        slack = min(limits.history_trim_steps_max * limits.history_trim_bytes, self._margin_bytes)
         # A protected change must be recorded even if older history has not made room yet.
         expected = (one.byte_count for some in self.points.values() for one in some)
         room_bytes = max(self._unused_bytes - self.budget, 0)
