@@ -181,6 +181,14 @@ def outcome_of(call: Callable[[], object]) -> str:
     return OK
 
 
+def leave_free(directory: Path, byte_count: int) -> Path:
+    """Let another file take all but *byte_count* of the free space, and return that file."""
+    filler = directory / "filler"
+    with filler.open("ab", buffering=0) as file:
+        file.write(bytes(max(free_bytes(directory) - byte_count, 0)))
+    return filler
+
+
 def fill(directory: Path) -> Path:
     """Fill a file system completely; deleting the returned file frees the space."""
     path = directory / "filler"

@@ -2,16 +2,15 @@
 
 import os
 import random
-from contextlib import ExitStack
 from functools import partial
 
 import pytest
 
 from regatta.base.limits import MIB
 from regatta_client import Client, ResourceExhausted
-from testing.nodes import make_nodes
+from testing.nodes import make_nodes, running
 from testing.waiting import TIMEOUT_S, wait_until
-from tests.faults.disk.faults import free_bytes
+from tests.faults.disk.faults import free_bytes, leave_free
 
 pytestmark = pytest.mark.long
 KEY_COUNT = 20_000
@@ -27,14 +26,6 @@ def load(table):
     chance = random.Random(1)
     for first in range(0, 2 * KEY_COUNT, 500):
         table.put_many({f"{first + n:05}": chance.randbytes(1000) for n in range(500)})
-
-
-def fill(disk, left_bytes):
-    """Return a new file that leaves only *left_bytes* of a disk free."""
-    ballast = disk / "ballast"
-    with ballast.open("wb") as file:
-        os.posix_fallocate(file.fileno(), 0, free_bytes(disk) - left_bytes)
-    return ballast
 
 
 def test_rollback_of_compressed_table_is_rejected_until_its_copy_fits(daemon, mount):
@@ -53,7 +44,7 @@ def test_rollback_of_compressed_table_is_rejected_until_its_copy_fits(daemon, mo
         filler = client.table("filler")
         for first in range(0, 6000, 500):
             filler.put_many({f"{first + n:05}": chance.randbytes(3500) for n in range(500)})
-        ballast = fill(daemon.disk, 36 * MIB)
+        ballast = leave_free(daemon.disk, 36 * MIB)
         with pytest.raises(ResourceExhausted, match="no space for a second copy"):
             table.rollback(revision, force=True)
         assert not daemon.has_logged("writes are stalled")
@@ -86,7 +77,7 @@ def test_staged_table_that_does_not_fit_keeps_the_undo(daemon, mount, deleted, a
                     staging.put_many({f"{number}": os.urandom(MIB)})
                 staging.commit()
 
-        ballast = fill(daemon.disk, 100 * MIB)
+        ballast = leave_free(daemon.disk, 100 * MIB)
         with pytest.raises(ResourceExhausted, match="no space for a second copy"):
             undo() if attempt == "undo" else replace()
         assert not daemon.has_logged("can no longer be rolled back")
@@ -101,14 +92,9 @@ def test_copy_is_rejected_if_another_node_has_no_space(tmp_path, mount):
     disk = tmp_path / "disk"
     mount(disk, "-t", "tmpfs", "-o", "size=400m", "none")
     small.flags += (f"--raft.state-machine-dir={disk / 'state-machine'}",)
-    with ExitStack() as stack:
-        for node in nodes:
-            stack.callback(node.kill_9)
-            node.launch()
-        for node in nodes:
-            node.wait_until_serving()
-        load(table := stack.enter_context(connect(large)).table("table"))
-        ballast = fill(disk, 45 * MIB)
+    with running(nodes), connect(large) as client:
+        load(table := client.table("table"))
+        ballast = leave_free(disk, 45 * MIB)
 
         def change_copy():
             with table.stage(copy=True, prefix="new") as staging:

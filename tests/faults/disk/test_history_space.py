@@ -2,7 +2,6 @@
 
 import os
 from collections.abc import Callable
-from pathlib import Path
 
 import pytest
 
@@ -10,7 +9,7 @@ from regatta.base import limits
 from regatta.pb import regatta_pb2 as pb
 from testing.daemon import unary
 from testing.waiting import TIMEOUT_S, wait_until
-from tests.faults.disk.faults import OK, TABLE, Client, DiskDaemon, Outcome, free_bytes, outcome_of
+from tests.faults.disk.faults import OK, TABLE, Client, DiskDaemon, Outcome, leave_free, outcome_of
 
 pytestmark = pytest.mark.long
 MIB = 1 << 20
@@ -86,22 +85,14 @@ def assert_history_resumes(client: Client) -> None:
     wait_until(keeps_replaced_value, lambda: f"history: {history(client)}")
 
 
-def leave_free(client: Client, byte_count: int) -> Path:
-    """Let another file take all but *byte_count* of the free space, and return that file."""
-    filler = client.daemon.disk / "filler"
-    with filler.open("ab", buffering=0) as file:
-        file.write(bytes(max(free_bytes(filler.parent) - byte_count, 0)))
-    return filler
-
-
 def test_history_is_dropped_before_writes_are_rejected(client: Client, report: Report) -> None:
     first = make_history(client)
     recent = revision_of(client) - 1
-    leave_free(client, RESERVE_BYTES + 5 * MIB // 2)
+    leave_free(client.daemon.disk, RESERVE_BYTES + 5 * MIB // 2)
     wait_until(lambda: is_compacted(client, first))
     assert value_at(client, b"changed", recent)
     assert client.put(b"small", b"value") == OK
-    filler = leave_free(client, RESERVE_BYTES + MIB // 2)
+    filler = leave_free(client.daemon.disk, RESERVE_BYTES + MIB // 2)
     wait_until(lambda: history(client).bytes == 0)
     assert is_compacted(client, recent)
     assert client.put(b"small", b"value") == OK
@@ -121,7 +112,9 @@ def test_history_is_dropped_before_writes_are_rejected(client: Client, report: R
 def test_large_delete_does_not_wait_for_space_for_its_history(client: Client) -> None:
     for number in range(500):
         assert client.put(b"key/%05d" % number, os.urandom(30_000)) == OK
-    filler = leave_free(client, 3 * MIB)  # the delete may arrive before the node notices
+    filler = leave_free(
+        client.daemon.disk, 3 * MIB
+    )  # the delete may arrive before the node notices
     request = pb.DeleteRangeRequest(table=TABLE, key=b"key/", range_end=b"key0", count=True)
     assert client.calls().delete_range(request, timeout=TIMEOUT_S).deleted == 500
     assert client.everything() == {}
