@@ -36,6 +36,7 @@ short_request_bytes_max = 4 * KIB  # for methods whose requests have at most a n
 # Clients that hold numbers as doubles are exact up to 2**53, which is about 9 * 10**15.
 raised_revision_max = 5 * 10**15
 revision_floor_max = 8 * 10**15
+short_revisions_end = 10**14  # Lua prints numbers with 14 digits
 # The most writes that a node is assumed to miss. A promotion or recovery skips more revisions.
 lost_writes_max = 10**10
 
@@ -168,6 +169,13 @@ snapshot_check_interval_s = 0.05  # between checks of these limits while snapsho
 reader_threads = 2  # for long reads, outside the event loop
 read_slice_s = 0.005  # how long a reader thread works on one call before it turns to the next
 grpc_timeout_s_max = 365 * 86400.0  # longer client timeouts are capped at this
+
+workers_max = 256
+# With --api.workers=auto, the node keeps a CPU for itself. With fewer CPUs than the minimum, its
+# storage threads need the others.
+auto_workers_cpus_min = 4
+auto_workers_max = 15
+worker_bytes = 256 * MIB  # of the memory for each process
 
 # Calls that a reader process forwards to the node. One client may have at most as many in flight as
 # are left for all others, and this many bytes queued for the node, plus one message for each call.
@@ -409,13 +417,19 @@ restore_commands_max = 8  # in the log at once
 restore_timeout_s = 30.0  # without progress
 restore_idle_s_max = 60.0  # without progress, while another node needs a snapshot of the table
 
-# etcd's API. The first four are the limits of etcd itself.
-etcd_request_bytes_max = 1536 * KIB  # of a write, and of a fragment of a watch response
-etcd_txn_operations_max = 128  # comparisons, or operations of a branch, along nested transactions
+# etcd's API. The first five are the limits of etcd itself.
+etcd_request_bytes_default = 1536 * KIB  # of a write, and of a watch response that can be divided
+etcd_txn_operations_default = 128  # comparisons, or operations of a branch, along nested ones
+etcd_message_margin_bytes = 512 * KIB  # by which a request that is decoded may exceed a write
 lease_ttl_s_min = 2
 lease_ttl_s_max = 9_000_000_000
+# The highest values of the flags. A log entry, with the values that it keeps, must fit into a frame
+# between nodes, and a transaction into delete_step_pairs_max.
+etcd_request_bytes_max = 10 * MIB
+etcd_txn_operations_max = 20_000
 lease_keys_bytes_max = 2 * MIB  # the keys of one lease, each with 8 bytes more: one entry ends it
-etcd_txn_nested_max = 8_000  # operations and comparisons in all branches of all levels
+etcd_txn_nested_max = 8_000  # operations and comparisons in all branches of all levels, by default
+etcd_nested_txns_max = 8_000  # transactions within one; the log has a bit for the branch of each
 etcd_wait_s_max = 7.0  # for a leader to confirm a read or commit a write
 etcd_no_leader_s_max = 3.0  # until streams that require a leader are ended
 etcd_ping_interval_s_min = 4.5  # clients may send a PING every 5 s
@@ -427,6 +441,11 @@ etcd_unsent_bytes_max = 256 * KIB  # of a stream; then its watches continue from
 etcd_catch_ups_max = 4  # watches of a node that read the log at once
 etcd_counts_max = 1024  # remembered counts of the ranges that paged reads continue with
 etcd_watches_max = 100_000  # of a node; each takes about 1 KB
+# Long-lived streams of a process: watches, renewals and waiting locks. They are refused before they
+# could use up its memory for requests, where they count with less.
+etcd_streams_max = 120_000
+etcd_stream_bytes = 16 * KIB
+etcd_idle_kept_s = 30.0  # after a change, for which a watch can start at the previous one
 etcd_listed_leases_max = 500_000
 etcd_progress_s_default = 5.0  # between progress notifications of an idle watch
 

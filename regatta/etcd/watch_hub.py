@@ -14,7 +14,7 @@ from regatta.storage import TableState
 from regatta.tables.engine import TableWatch, Timeline, newest_revision
 from regatta.tables.history import wait_for_revision
 from regatta.tables.history.continuation import has_line_ended
-from regatta.tables.history.epochs import block_of
+from regatta.storage.revision_floors import is_jump
 from regatta.tables.history.revisions import history_begin, segment_after
 
 log = logging.getLogger("regatta.etcd")
@@ -33,7 +33,7 @@ class EventsLost(Exception):
 def may_be_lost(table: TableState, revision: int) -> bool:
     """Return whether a revision after the last change may be one that a promotion has lost."""
     changed, newest = table.meta.key_space.changed, newest_revision(table)
-    return changed < revision < newest and block_of(changed) < block_of(newest)
+    return changed < revision < newest and is_jump(changed, newest)
 
 
 def is_possible(table: TableState, revision: int) -> bool:
@@ -43,7 +43,7 @@ def is_possible(table: TableState, revision: int) -> bool:
 
 def is_after_jump(table: TableState, revision: int) -> bool:
     """Return whether a table can reach a revision only through a restore or a promotion."""
-    return is_possible(table, revision) and block_of(newest_revision(table)) < block_of(revision)
+    return is_possible(table, revision) and is_jump(newest_revision(table), revision)
 
 
 class WatchHub:
@@ -129,7 +129,7 @@ class WatchHub:
             if watch.complete_index is not None:
                 break
             await asyncio.sleep(0)
-        if is_shared and block_of(previous) < block_of(watch.revision):
+        if is_shared and is_jump(previous, watch.revision):
             raise OutOfRange("a promotion has skipped revisions, at which watchers may wait")
         watchers.seal(watch.revision)
         while True:

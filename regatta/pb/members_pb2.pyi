@@ -34,6 +34,7 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     DEFAULT_OPTIONS: _ClassVar[Feature]
     HOLD_CONDITIONS: _ClassVar[Feature]
     REWIND_ORIGINS: _ClassVar[Feature]
+    SHORT_REVISIONS: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -59,6 +60,7 @@ ORIGIN_CONDITIONS: Feature
 DEFAULT_OPTIONS: Feature
 HOLD_CONDITIONS: Feature
 REWIND_ORIGINS: Feature
+SHORT_REVISIONS: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained", "etcd_url", "etcd_table")

@@ -84,7 +84,7 @@ class ReplicateErrResponse(_message.Message):
     def __init__(self, error: _Optional[_Union[ReplicateError, str]] = ...) -> None: ...
 
 class SnapshotChunk(_message.Message):
-    __slots__ = ("data", "len", "index", "incarnation", "key_count", "taken_ms", "revision", "is_followed", "options", "is_continuation_verified", "awaits_restore", "undo_revision")
+    __slots__ = ("data", "len", "index", "incarnation", "key_count", "taken_ms", "revision", "is_followed", "options", "is_continuation_verified", "awaits_restore", "undo_revision", "highest_revision")
     DATA_FIELD_NUMBER: _ClassVar[int]
     LEN_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
@@ -97,6 +97,7 @@ class SnapshotChunk(_message.Message):
     IS_CONTINUATION_VERIFIED_FIELD_NUMBER: _ClassVar[int]
     AWAITS_RESTORE_FIELD_NUMBER: _ClassVar[int]
     UNDO_REVISION_FIELD_NUMBER: _ClassVar[int]
+    HIGHEST_REVISION_FIELD_NUMBER: _ClassVar[int]
     data: bytes
     len: int
     index: int
@@ -109,4 +110,5 @@ class SnapshotChunk(_message.Message):
     is_continuation_verified: bool
     awaits_restore: bool
     undo_revision: int
-    def __init__(self, data: _Optional[bytes] = ..., len: _Optional[int] = ..., index: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., key_count: _Optional[int] = ..., taken_ms: _Optional[int] = ..., revision: _Optional[int] = ..., is_followed: _Optional[bool] = ..., options: _Optional[_Union[_mvcc_pb2.TableMeta.Options, _Mapping]] = ..., is_continuation_verified: _Optional[bool] = ..., awaits_restore: _Optional[bool] = ..., undo_revision: _Optional[int] = ...) -> None: ...
+    highest_revision: int
+    def __init__(self, data: _Optional[bytes] = ..., len: _Optional[int] = ..., index: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., key_count: _Optional[int] = ..., taken_ms: _Optional[int] = ..., revision: _Optional[int] = ..., is_followed: _Optional[bool] = ..., options: _Optional[_Union[_mvcc_pb2.TableMeta.Options, _Mapping]] = ..., is_continuation_verified: _Optional[bool] = ..., awaits_restore: _Optional[bool] = ..., undo_revision: _Optional[int] = ..., highest_revision: _Optional[int] = ...) -> None: ...

@@ -17,10 +17,11 @@ from regatta.replication.roles.keeper import RoleKeeper, newest_origin
 from regatta.replication.roles.role import RoleCause
 from regatta.replication.roles.settling import floor_of, latest_states, unless_deleted
 from regatta.storage import TableState
+from regatta.storage.revision_floors import next_block
 from regatta.storage.table_meta import Upstream
 from regatta.tables.backups.restored_revisions import raise_new_tables
 from regatta.tables.engine import Engine
-from regatta.tables.history.epochs import block_of, next_id, replaces
+from regatta.tables.history.epochs import next_id, replaces
 
 LEADER_IS_THERE = (
     "the leader cluster has responded within the last 10 s, and may still accept writes: stop it, "
@@ -142,7 +143,7 @@ def check_table(engine: Engine, table: TableState) -> None:
     prefix = f"{UNCHANGED}: table {table_name(table.name)}"
     if not upstream.revision:
         raise FailedPrecondition(f"{prefix} {IS_INCOMPLETE}", reason=Reason.TABLE_NOT_READY)
-    is_low = not upstream.was_own and block_of(table.first_index) <= block_of(upstream.revision)
+    is_low = not upstream.was_own and table.first_index < next_block(upstream.revision)
     if is_low and not engine.has_table_meta:
         raise FailedPrecondition(f"{prefix} {LOG_IS_LOW}", reason=Reason.UPGRADE_REQUIRED)
 

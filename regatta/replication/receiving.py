@@ -25,8 +25,8 @@ from regatta.replication.listing import note_beat, note_stream, undo_points_in
 from regatta.replication.offers import write_time_ms
 from regatta.replication.proposals import Proposals
 from regatta.replication.roles.role import ReplicationRole, RoleCause, RoleState
+from regatta.storage.revision_floors import next_block
 from regatta.tables.engine import Engine
-from regatta.tables.history.epochs import log_base
 
 log = logging.getLogger("regatta.following")
 
@@ -190,7 +190,8 @@ class Receiver:
         )
         # Without revision offsets, the indexes of a promoted log must be above the revisions.
         has_offsets = self._engine.peers.all_have(SWITCHOVERS)
-        base = 0 if has_offsets else log_base(follower.roles.heard.highest, len(follower.path))
+        # Each level has its own block, so that it can still be promoted after a level above it was.
+        base = 0 if has_offsets else next_block(follower.roles.heard.highest, len(follower.path))
         for table in list(follower.tables.values()):
             table.advance(self._copier.copy, may_delete=may_delete, log_base=base)
             if table.gone_s is not None and table.name not in self._engine.tables.followed:

@@ -89,6 +89,7 @@ class SavedTable:
     # earlier chain ends with the same keys; and the incarnation of that chain.
     undo_revision: int = 0
     undo_incarnation: str = ""
+    highest_revision: int = 0  # as of the last run, like that of SnapshotChunk; 0 if unknown
 
     @property
     def files(self) -> list[File]:
@@ -158,12 +159,14 @@ def to_table(found: dict[str, Any]) -> SavedTable:
         *(end.file_name for end in ends),
     ]
     numbers = [table.index, table.key_count or 0, table.taken_ms, table.undo_revision]
-    numbers += astuple(options)
+    numbers += [table.highest_revision, *astuple(options)]
     numbers += [
         number for end in ends for number in (end.revision, end.taken_ms, end.key_count or 0)
     ]
     if {*map(type, texts)} != {str} or {*map(type, numbers)} != {int}:
         raise TypeError(f"in table {table.name!r}: a field has the wrong type")
+    if not 0 <= table.highest_revision < 2**63:
+        raise ValueError(f"in table {table.name!r}: highest_revision is out of range")
     if not all(
         0 <= one < 2**bits for one, bits in zip(astuple(options), (64, 64, 32), strict=True)
     ):

@@ -11,7 +11,7 @@ from regatta_client.backup_files import SavedTable
 from regatta_client.backup_manifest import StoredBackup
 
 incarnation_digits = 32  # that identify a table; the rest identifies a position
-revision_block = 10**13  # a promotion keeps the incarnation, but continues in a later block
+revision_block = 10**10  # a promotion keeps the incarnation, but continues in a later block
 
 Saved = TypeVar("Saved", StoredBackup, SavedTable)
 

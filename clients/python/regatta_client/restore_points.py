@@ -40,6 +40,17 @@ class RestorePoint:
     revision_lead: int = 0  # how far the revisions of any file were ahead of the clock
     may_lag: bool = False  # a follower cluster may have lacked changes from before the time
     options: SavedOptions = NO_OPTIONS
+    highest_revision: int = 0  # at the last run, which was at highest_ms; 0 if unknown
+    highest_ms: int = 0
+
+    def with_state_of(self, table: SavedTable) -> "RestorePoint":
+        """Return the point with what applies to all points of its chain."""
+        return replace(
+            self,
+            options=table.options,
+            highest_revision=table.highest_revision,
+            highest_ms=table.taken_ms,
+        )
 
 
 def points_for(
@@ -51,8 +62,8 @@ def points_for(
     """
     if to is None:
         return [
-            RestorePoint(
-                one.name, one.files, one.index, one.taken_ms, one.key_count, options=one.options
+            RestorePoint(one.name, one.files, one.index, one.taken_ms, one.key_count).with_state_of(
+                one
             )
             for one in tables
         ]
@@ -164,4 +175,4 @@ class Chain:
         lead = max(0, *(end.revision - end.taken_ms * 1000 for end in self._table.ends))
         files = self._files[: number + 1]
         point = RestorePoint(self._table.name, files, revision, time_ms, key_count, cut, lead)
-        return replace(point, options=self._table.options)
+        return point.with_state_of(self._table)

@@ -39,6 +39,8 @@ def messages(
         taken_ms=point.time_ms,
         revision_lead=point.revision_lead,
         options=asdict(point.options),
+        highest_revision=point.highest_revision,
+        highest_ms=point.highest_ms,
     )
     sizes = list(map(size_of, files))
     last_frames: list[bytes] = []

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from itertools import zip_longest
 from typing import TYPE_CHECKING
 
+from regatta.base import limits
 from regatta.base.printable import table_name
 from regatta.cli.backup_files.common import ResultPrinter
 from regatta.cli.backup_files.replaying import Record, replayed
@@ -13,8 +14,8 @@ from regatta.cli.output.progress_bar import shown
 from regatta.cli.output.text import counted
 from regatta.storage import leases
 from regatta.storage._reads import extend_hash
+from regatta.storage.revision_floors import is_jump
 from regatta.tables.engine import is_table_name
-from regatta.tables.history.epochs import REVISION_BLOCK, block_of
 from regatta_client import NotFound, OutOfRange, PermissionDenied, Unavailable, Unimplemented
 from regatta_client.backup_files import Folder, SavedTable, name_of
 from regatta_client.backup_manifest import StoredBackup
@@ -177,13 +178,13 @@ def is_unrelated(client: "Client", table: SavedTable, revision: int) -> bool:
         cluster = prepare(client._nodes).cluster.hex()
         if error.oldest is None or table.cluster not in ("", cluster):
             return True
-        has_jumped = block_of(error.oldest) > block_of(revision)
-        return has_jumped and not has_changed_in_block(client, table, revision)
+        has_jumped = is_jump(revision, error.oldest)
+        return has_jumped and not has_changed_before_jump(client, table, revision)
     return False
 
 
-def has_changed_in_block(client: "Client", table: SavedTable, revision: int) -> bool:
+def has_changed_before_jump(client: "Client", table: SavedTable, revision: int) -> bool:
     """Return whether a table's history has a change from a revision on, before the next jump."""
-    until = (block_of(revision) + 1) * REVISION_BLOCK - 1
+    until = revision + limits.lost_writes_max - 1
     last = client.table(name_of(table.name)).history(until=until, limit=1, keys_only=True)
     return any(change.revision >= revision for change in last)

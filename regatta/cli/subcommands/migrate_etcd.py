@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, suppress
 from typing import TYPE_CHECKING
 
-from regatta.base import clock
+from regatta.base import clock, limits
 from regatta.base.printable import printable
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import target
@@ -34,6 +34,7 @@ DESCRIPTION = """\
 Copy all keys and leases of a running etcd into a table, as of one revision. Keys keep their
 revisions and versions, and each lease starts again with its whole TTL. The copy replaces the table
 atomically once it is complete, so a run that fails or is interrupted leaves its keys unchanged.
+The table is then read back, and compared with the copy.
 
 Stop etcd's clients first: the command fails if they write during the copy. It asks for confirmation
 if the table has keys; without a terminal, it then requires --yes."""
@@ -162,32 +163,80 @@ def may_replace(client: "Client", table: str) -> bool:
     return is_confirmed(f"Replace all keys of {table} with those of etcd?")
 
 
-def check_cluster(options: argparse.Namespace, found: target.Target) -> None:
-    """Raise an error if the cluster would reject the table.
+def check_cluster(options: argparse.Namespace, found: target.Target, copy: "EtcdCopy") -> None:
+    """Raise an error if the cluster would reject the table, and warn of its limits.
 
     It is only a warning if the cluster cannot be asked: a dry run may precede its installation.
     """
     try:
         with connected(options, found) as client:
             check_table(client, options.table)
+            warnings = limit_warnings(client, options.table, copy)
     except CommandError as error:
         if error.exit_code == FAILED:
             raise
         print_dry_run_warning(str(error))
+        warnings = size_warnings(copy, limits.etcd_request_bytes_default)
+    print_warnings(warnings)
+
+
+def print_warnings(warnings: Sequence[str]) -> None:
+    """Print problems that do not prevent the copy."""
+    for warning in warnings:
+        print_notice(f"regatta: warning: {printable(warning)}")
+
+
+def limit_warnings(client: "Client", table: str, copy: "EtcdCopy") -> list[str]:
+    """Return the limits of the cluster that programs would meet when they write again."""
+    from regatta.etcd.migration.upload import write_bytes_max
+    from regatta_client import RegattaError
+
+    bytes_max, warnings = limits.etcd_request_bytes_default, []
+    with suppress(RegattaError):
+        bytes_max = write_bytes_max(client._nodes)
+        for quota in client.tables.quotas(table):
+            for size, most, unit in (
+                (copy.content.byte_count, quota.max_bytes, "byte"),
+                (copy.record_count, quota.max_keys, "key"),
+            ):
+                if most and size > most:
+                    warnings.append(
+                        f"the copy has {counted(size, unit)}, but the table's quota is {most:,}: "
+                        "raise it with `regatta tables set-quota`"
+                    )
+    return [*warnings, *size_warnings(copy, bytes_max)]
+
+
+def size_warnings(copy: "EtcdCopy", bytes_max: int) -> list[str]:
+    """Return a line for each key that can be copied, but not written again."""
+    from regatta.etcd.migration.errors import about_key
+
+    return [
+        about_key(key, f"can only be written again with --etcd.max-request-bytes={size} or more")
+        for key, size in copy.large_puts.items()
+        if size > bytes_max
+    ]
 
 
 def check(source: "EtcdSource", options: argparse.Namespace, found: target.Target) -> None:
     """Check everything in etcd and the cluster, and print what would be copied."""
+    from regatta.etcd.migration.errors import MigrationError
     from regatta.etcd.migration.records import EtcdCopy
 
-    begun_s, copy = clock.monotonic(), EtcdCopy(source)
+    misfits: list[str] = []
+    begun_s, copy = clock.monotonic(), EtcdCopy(source, misfits.append)
     with progress_bar.shown("checking", copy.key_count) as progress:
         for _ in copy.blocks(lambda count: progress(count, count)):
             pass
     took_s = clock.monotonic() - begun_s
     if not options.allow_writes and copy.later_revision():
         print_dry_run_warning("etcd is being written to: stop its clients first")
-    check_cluster(options, found)
+    for problem in misfits:
+        print_notice(f"regatta: {printable(problem)}")
+    check_cluster(options, found, copy)
+    if misfits:
+        problem = f"cannot copy etcd: found {counted(len(misfits), 'problem')}"
+        raise MigrationError(problem, "Change or delete these keys in etcd.")
     print_text(f"can copy {summary(copy)}, read in {took_s:.1f} s")
 
 
@@ -211,6 +260,7 @@ def migrate(source: "EtcdSource", client: "Client", table: str, *, allows_writes
                     f"{warning}, but the copy is of revision {copy.revision}",
                     "Stop etcd's clients and try again, or add --allow-writes.",
                 )
+        yield copy.final_record()
 
     upload = EtcdUpload(client, table.encode(), copy, blocks)
     with progress_bar.shown("copying", copy.key_count) as progress:
@@ -220,6 +270,7 @@ def migrate(source: "EtcdSource", client: "Client", table: str, *, allows_writes
             state = "The table may have been replaced." if upload.is_sent else UNCHANGED
             error.remedy = f"{state} {error.remedy or 'Run the command again.'}"
             raise
+    verify(client, table, revision, copy)
     took_s = clock.monotonic() - begun_s
     print_text(f"copied {summary(copy)} in {took_s:.1f} s")
     print_text(f"table {printable(table)} is now at revision {revision}")
@@ -227,6 +278,30 @@ def migrate(source: "EtcdSource", client: "Client", table: str, *, allows_writes
         print_notice(f"regatta: left out {counted(copy.omitted_count, 'key')} of ended leases")
     if warning:
         print_notice(f"regatta: {warning}; the table lacks the changes after {copy.revision}")
+    print_warnings(limit_warnings(client, table, copy))
+
+
+def verify(client: "Client", table: str, revision: int, copy: "EtcdCopy") -> None:
+    """Read the table back. Raises CommandError if it differs from the copy."""
+    from regatta.etcd.migration.verification import stored_content
+    from regatta_client import RegattaError
+
+    try:
+        with progress_bar.shown("verifying", copy.content.key_count) as progress:
+            stored = stored_content(
+                client.table(table.encode()), revision, lambda count: progress(count, count)
+            )
+    except RegattaError as error:
+        print_notice(
+            f"regatta: only the number of keys and leases is verified: {printable(error.text)}"
+        )
+        return
+    if not stored.equals(copy.content):
+        raise CommandError(
+            f"the table differs from etcd: it has {counted(stored.key_count, 'key')} at revision "
+            f"{revision}, and {copy.content.key_count:,} were copied",
+            "Keep using etcd, and run the command again.",
+        )
 
 
 def summary(copy: "EtcdCopy") -> str:
@@ -253,7 +328,7 @@ def parser() -> Parser:
     found.add_argument(
         "--dry-run",
         action="store_true",
-        help="only read etcd, and check that the table can store all its keys",
+        help="only read etcd, and list all keys that the table cannot store",
     )
     found.add_argument(
         "--allow-writes",

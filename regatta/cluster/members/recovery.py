@@ -5,15 +5,16 @@ one checkpoint, so a crash before that checkpoint undoes them.
 """
 
 import secrets
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from itertools import chain
 
 from regatta.base.errors import Code, StartError
 from regatta.cluster.members import role_record
 from regatta.cluster.members.members_record import encode, find, read
-from regatta.pb.members_pb2 import TABLE_META, Member, Members
+from regatta.pb.members_pb2 import SHORT_REVISIONS, TABLE_META, Member, Members
 from regatta.raft import (
     ChangeKind,
     ConfState,
@@ -29,10 +30,12 @@ from regatta.storage._catalogue import replace_members
 from regatta.storage._recovery import raise_revisions
 from regatta.storage._snapshot_transfer import copies
 from regatta.storage.opening import Stores
-from regatta.storage.revision_floors import recovered_floor
+from regatta.storage.revision_floors import is_short, recovered_floor
 
 piece_bytes = 8 << 20  # bytes of entries applied per batch
 index_end = (1 << 64) - 1  # greater than any index
+
+FloorOf = Callable[[int], int]  # returns the revision at which a table with a revision continues
 
 
 @dataclass(frozen=True)
@@ -125,7 +128,10 @@ def force_new_cluster(stores: Stores, node: int) -> list[bytes]:
     with ReadSnapshot(stores.data) as snapshot:
         (catalogue,) = (table for table in snapshot.groups() if table.group == META_GROUP)
         before = read(snapshot.members()).members
-        lost = lost_revisions(snapshot, catalogue.incarnation, before.lost_revisions)
+        # An older member may have restored a table, or any table may have been created again.
+        may_be_long = not (before.features & SHORT_REVISIONS and is_short(snapshot.counters()[1]))
+        floor_of = partial(recovered_floor, may_be_long=may_be_long)
+        lost = lost_revisions(snapshot, catalogue.incarnation, before.lost_revisions, floor_of)
     others = {*before.removed, *(member.id for member in before.members)}
     others.update(decode_conf_state(catalogue.membership).voters)
     own = Member(id=node, directory_id=stores.node_id)
@@ -134,7 +140,7 @@ def force_new_cluster(stores: Stores, node: int) -> list[bytes]:
     features = before.features | TABLE_META  # nodes without it would ignore the raised revisions
     removed = sorted(others - {node})
     members = Members(members=[own], removed=removed, features=features, lost_revisions=lost)
-    skip_lost_revisions(stores, lost.end if lost else 0)
+    skip_lost_revisions(stores, lost.end if lost else 0, floor_of)
     replace_members(
         stores.data,
         encode_conf_state(ConfState(voters=(node,))),
@@ -149,7 +155,7 @@ def force_new_cluster(stores: Stores, node: int) -> list[bytes]:
 
 
 def lost_revisions(
-    snapshot: ReadSnapshot, cluster: bytes, recovered: Members.LostRevisions
+    snapshot: ReadSnapshot, cluster: bytes, recovered: Members.LostRevisions, floor_of: FloorOf
 ) -> Members.LostRevisions | None:
     """Return the revisions of any tables that this node lacks, or that earlier recoveries lost.
 
@@ -163,7 +169,7 @@ def lost_revisions(
     _, floor = snapshot.counters()
     if not all(map(is_just_recovered, tables)):
         lost.earlier_end = lost.end
-    lost.start, lost.end = lost.start or floor + 1, recovered_floor(floor)
+    lost.start, lost.end = lost.start or floor + 1, floor_of(floor)
     return lost
 
 
@@ -173,7 +179,7 @@ def is_just_recovered(table: TableState) -> bool:
     return gap is not None and gap.is_recovery and gap.floor == table.local_revision
 
 
-def skip_lost_revisions(stores: Stores, lost_end: int) -> None:
+def skip_lost_revisions(stores: Stores, lost_end: int, floor_of: FloorOf) -> None:
     """Raise the revisions of all locally writable tables, and of tables created later.
 
     None stays below *lost_end*, where follower clusters would take it for a lost table.
@@ -189,8 +195,8 @@ def skip_lost_revisions(stores: Stores, lost_end: int) -> None:
         if gap is not None and is_just_recovered(table):
             shared = gap.revision
         shared = max(shared, 1)  # of a missing table; 0 would hide the gap from follower clusters
-        raised.append((table.group, shared, max(recovered_floor(table.local_revision), lost_end)))
-    raise_revisions(stores.data, raised, max(recovered_floor(deleted_revision), lost_end))
+        raised.append((table.group, shared, max(floor_of(table.local_revision), lost_end)))
+    raise_revisions(stores.data, raised, max(floor_of(deleted_revision), lost_end))
 
 
 def apply_logs(stores: Stores) -> list[bytes]:

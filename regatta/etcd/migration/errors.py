@@ -15,7 +15,12 @@ class ResponseTooLarge(MigrationError):
     """A response of etcd exceeds the size that the client accepts."""
 
 
-def key_error(key: bytes, problem: str) -> MigrationError:
-    """Return the error for a key that cannot be copied. A long key is shortened."""
+def about_key(key: bytes, problem: str) -> str:
+    """Return a sentence about a key. A long key is shortened."""
     shown = key[:200].decode(errors="backslashreplace") + ("..." if len(key) > 200 else "")
-    return MigrationError(f'key "{shown}" {problem}', "Change or delete the key in etcd.")
+    return f'key "{shown}" {problem}'
+
+
+def reject_key(problem: str) -> None:
+    """Raise the error for a key that cannot be copied."""
+    raise MigrationError(problem, "Change or delete the key in etcd; --dry-run lists all of them.")

@@ -5,10 +5,10 @@ key space, the time would be quadratic. So a page asks for a window: keys are tr
 and the window is a few times as wide as the last full page. It widens to cross gaps between keys.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from regatta.base import limits
-from regatta.etcd.migration.errors import MigrationError, ResponseTooLarge, key_error
+from regatta.etcd.migration.errors import MigrationError, ResponseTooLarge, about_key, reject_key
 from regatta.etcd.migration.source import EtcdSource
 from regatta.etcd.pb.kv_pb2 import KeyValue
 
@@ -36,8 +36,13 @@ def window_end(start: bytes, width: int) -> bytes:
     return position.to_bytes(position_bytes).rstrip(b"\0")
 
 
-def read_pages(source: EtcdSource, revision: int, key_count: int) -> Iterator[Sequence[KeyValue]]:
-    """Yield the *key_count* keys of *revision* in order. Raises MigrationError."""
+def read_pages(
+    source: EtcdSource, revision: int, key_count: int, on_misfit: Callable[[str], None] = reject_key
+) -> Iterator[Sequence[KeyValue]]:
+    """Yield the *key_count* keys of *revision* in order. Raises MigrationError.
+
+    A value that is too large to be read is reported to *on_misfit*, and left out.
+    """
     start, width = b"\0", 1 << 8 * position_bytes
     limit, left = page_keys_first, key_count
     while left > 0:
@@ -47,12 +52,12 @@ def read_pages(source: EtcdSource, revision: int, key_count: int) -> Iterator[Se
         try:
             page = source.range(**window, limit=limit)
         except ResponseTooLarge:
-            if limit == 1:
-                key = source.range(**window, limit=1, keys_only=True).kvs[0].key
-                problem = f"has a value of more than {limits.value_bytes_max:,} bytes"
-                raise key_error(key, problem) from None
-            limit = max(limit // 16, 1)
-            continue
+            if limit > 1:
+                limit = max(limit // 16, 1)
+                continue
+            page = source.range(**window, limit=1, keys_only=True)
+            problem = f"has a value of more than {limits.value_bytes_max:,} bytes"
+            on_misfit(about_key(page.kvs[0].key, problem))
         if page.kvs:
             left -= len(page.kvs)
             fitting = page_bytes * len(page.kvs) // page.ByteSize()

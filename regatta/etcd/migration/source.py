@@ -1,6 +1,7 @@
 """Calls the etcd that is being copied. Nothing is written to it."""
 
-from collections.abc import Generator
+from collections.abc import Generator, Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
 import grpc
@@ -14,6 +15,7 @@ from regatta_client.blocking.channels import open_channel
 from regatta_client.settings import Settings
 
 retry_s = 0.5
+calls_together_max = 256
 EXPIRED_TOKEN = ("etcdserver: invalid auth token", "etcdserver: revision of auth store is old")
 NO_AUTHENTICATION = "etcdserver: authentication is not enabled"
 # By the text of etcd's error: the gRPC status to report, and the remedy.
@@ -84,6 +86,25 @@ class EtcdSource:
         request = rpc_pb2.LeaseTimeToLiveRequest(ID=lease_id)
         response = self._call("Lease/LeaseTimeToLive", request, rpc_pb2.LeaseTimeToLiveResponse)
         return int(response.grantedTTL)
+
+    def granted_ttls_s(self, lease_ids: Sequence[int]) -> dict[int, int]:
+        """Return `granted_ttl_s` of many leases, before short ones expire."""
+        method = self._channel.unary_unary(
+            "/etcdserverpb.Lease/LeaseTimeToLive",
+            rpc_pb2.LeaseTimeToLiveRequest.SerializeToString,
+            rpc_pb2.LeaseTimeToLiveResponse.FromString,
+        )
+        ask = partial(method.future, timeout=self._timeout_s)
+        found = {}
+        for at in range(0, len(lease_ids), calls_together_max):
+            some = lease_ids[at : at + calls_together_max]
+            calls = [
+                ask(rpc_pb2.LeaseTimeToLiveRequest(ID=one), metadata=self._metadata) for one in some
+            ]
+            for lease, call in zip(some, calls, strict=True):
+                has_failed = call.exception() is not None  # a single call retries, or explains
+                found[lease] = self.granted_ttl_s(lease) if has_failed else call.result().grantedTTL
+        return found
 
     def events(self, revision: int) -> Generator[kv_pb2.Event]:
         """Yield all changes from *revision* on, with the previous values.

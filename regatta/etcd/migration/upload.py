@@ -4,8 +4,10 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 
 from regatta.base import limits
+from regatta.config.numbers import parse_size
 from regatta.etcd.migration.errors import MigrationError
 from regatta.etcd.migration.records import EtcdCopy
+from regatta.storage.revision_floors import LONG_CLOCK
 from regatta.tables.backups import snappy_frames
 from regatta_client import Client, RegattaError
 from regatta_client.blocking.nodes import Nodes
@@ -67,9 +69,9 @@ class EtcdUpload:
     def _messages(self) -> Iterator[RestoreMessage]:
         """Yield the requests, in a thread of gRPC. An exception cancels the call."""
         copy = self._copy
-        lead = max(copy.revision - 1000 * copy.taken_ms, 0)
+        lead = max(copy.revision - LONG_CLOCK.at(copy.taken_ms), 0)  # for nodes of version 0.8
         info = RestoreInfo(table=self._table, taken_ms=copy.taken_ms, revision_lead=lead)
-        info.key_count = copy.record_count
+        info.key_count, info.source_revision = copy.record_count, copy.revision_floor(copy.revision)
         yield RestoreMessage(info=info)
         yield chunk_message(snappy_frames.stream_identifier)
         try:
@@ -97,6 +99,13 @@ def check_support(nodes: Nodes) -> None:
     if status.config.fields and "etcd.table" not in status.config.fields:
         problem = f"node {status.id} does not support etcd's API"
         raise MigrationError(problem, "Upgrade all nodes of the cluster.")
+
+
+def write_bytes_max(nodes: Nodes) -> int:
+    """Return a node's --etcd.max-request-bytes, or the default if it does not tell."""
+    status = nodes.call(STATUS, StatusRequest(config=True), StatusResponse, is_read=True)
+    flag = status.config.fields.get("etcd.max-request-bytes")
+    return parse_size(flag.string_value) if flag else limits.etcd_request_bytes_default
 
 
 def joined(blocks: Iterator[bytes], bytes_min: int) -> Iterator[bytes]:

@@ -24,12 +24,12 @@ from regatta.pb.replication_pb2 import (
 from regatta.replication.chunks import add_pairs
 from regatta.replication.offers import Offer, Offers
 from regatta.storage import ReadSnapshot, leases
+from regatta.storage.revision_floors import is_jump
 from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.taking import chunk_of
 from regatta.tables.engine import Engine
 from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.continuation import PositionAhead, RevisionPosition, open_log
-from regatta.tables.history.epochs import block_of
 from regatta.tables.history.key_ranges import ALL_KEYS
 from regatta.tables.history.log_reader import log_wait_s
 
@@ -90,7 +90,7 @@ class TableServer:
             last = self._begin(after, clearance)
             while self._revision < last:
                 before, changes = self._revision, self._read()
-                if block_of(self._revision) != block_of(before):
+                if is_jump(before, self._revision):
                     raise OutOfRange  # a promotion skipped revisions; Go Regatta allows no gaps
                 converted = responses_of(changes, range(before + 1, self._revision + 1), last)
                 for response in await in_background(list, converted):

@@ -14,14 +14,15 @@ from regatta.base.errors import Aborted, DataLoss, Reason, RegattaError
 from regatta.base.printable import table_name
 from regatta.cluster.replica.format6 import promotion_steps
 from regatta.cluster.replica.table_commands import upstream_command
-from regatta.pb.members_pb2 import REPLACED_PROMOTIONS, ROLE_STATES
+from regatta.pb.members_pb2 import REPLACED_PROMOTIONS, ROLE_STATES, SHORT_REVISIONS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.roles.heard_revisions import HeardRevisions
 from regatta.replication.roles.role import ReplicationRole, RoleCause, RoleState
 from regatta.storage import TableState
+from regatta.storage.revision_floors import next_block, promoted_floor
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine
-from regatta.tables.history.epochs import log_base, replaces
+from regatta.tables.history.epochs import replaces
 from regatta.tables.history.revisions import newest_revision
 
 log = logging.getLogger("regatta.following")
@@ -183,9 +184,10 @@ def floor_of(engine: Engine, table: TableState, heard_revision: int) -> int:
     The leader's *heard_revision* may be far ahead, after a restore or a promotion.
     """
     highest = max(newest_revision(table), heard_revision)
-    block = max(log_base(highest, 1), log_base(table.first_index, 0))
-    # Adding the time separates the revisions of followers that are promoted in succession.
-    return block + engine.time_ms()
+    if (log_block := next_block(table.first_index, 0)) > highest:
+        return log_block + engine.time_ms()
+    needs_block = not engine.peers.all_have(SHORT_REVISIONS)
+    return promoted_floor(highest, engine.time_ms(), needs_block=needs_block)
 
 
 def replaced_by(origin: bytes, shared: int) -> Upstream:

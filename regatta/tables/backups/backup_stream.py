@@ -8,8 +8,7 @@ from regatta.base import limits
 from regatta.base.errors import FailedPrecondition, InvalidArgument, Reason
 from regatta.base.wire._key_values import take_records
 from regatta.pb.mvcc_pb2 import Command
-from regatta.storage.revision_floors import restored_floor
-from regatta.tables.backups.restored_revisions import lead_in
+from regatta.storage.revision_floors import RestoreFloor
 from regatta.tables.backups.snappy_frames import Unpacker
 from regatta.tables.staging.steps import StagingStep
 
@@ -38,17 +37,14 @@ class RecordReader:
         begin: int,
         position: int,
         support: Support = EVERYTHING,
-        taken_ms: int = 0,
-        lead: int = 0,
+        floor: RestoreFloor | None = None,
     ) -> None:
         """Read a stream that starts at *begin*, skipping the restored records before *position*.
 
         Records that the cluster has no *support* for are rejected. Expiry times are left unchanged.
-        *taken_ms* is the time of the backup, if it is known. The revision floor is at least *lead*
-        ahead of the clock.
+        The *floor* is told the revisions that records state.
         """
-        self._support, self._taken_ms = support, taken_ms
-        self._lead = lead  # how far the backup's revision was ahead of the clock
+        self._support, self._floor = support, floor or RestoreFloor()
         self.position = position  # position after the commands that `take` has returned
         self._stream = Unpacker()
         self._skipped = position - begin  # bytes left to skip
@@ -57,7 +53,7 @@ class RecordReader:
 
     def revision_floor(self) -> int:
         """Return the current revision floor for the restored table, or 0 if it is unsupported."""
-        return restored_floor(self._taken_ms, self._lead) if self._support.revision_floors else 0
+        return self._floor.current() if self._support.revision_floors else 0
 
     def add(self, data: bytes) -> None:
         """Add the next bytes of the stream."""
@@ -103,7 +99,8 @@ class RecordReader:
             self._seen += end - self._at
             self._at = end
             if kind == Command.DUMMY and fields:
-                self._lead = max(self._lead, lead_in(fields))
+                stated = Command.FromString(fields)
+                self._floor.note(stated.revision_floor, stated.time_ms)
         if kind == Command.ADD_TTL and not self._support.added_ttls:
             raise FailedPrecondition(NO_ADDED_TTLS, reason=Reason.UPGRADE_REQUIRED)
         previous, self.position = self.position, self._seen

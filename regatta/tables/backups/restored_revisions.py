@@ -1,17 +1,18 @@
 """Keeps the revisions of a restored table above all revisions issued by the backup's cluster.
 
-The floor is derived from the clock (`regatta.storage.revision_floors`), so it normally needs
-nothing from the backup. Only if a table's revision is ahead of the clock does its backup begin with
-a record that states the revision.
+The floor is derived from a clock (`regatta.storage.revision_floors`). Each file of a backup begins
+with a record that states the highest revision, which selects that clock. A backup without one may
+have been restored by version 0.8 before, and so needs the long clock.
 """
 
 import asyncio
 from contextlib import suppress
 
-from regatta.pb.members_pb2 import REVISION_FLOORS
+from regatta.pb.maintenance_pb2 import RestoreInfo
+from regatta.pb.members_pb2 import REVISION_FLOORS, SHORT_REVISIONS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage import TableState
-from regatta.storage.revision_floors import clock_revision
+from regatta.storage.revision_floors import MigrationFloor, RestoreFloor, is_short, now_ms
 from regatta.tables.backups.retries import change_with_retries
 from regatta.tables.engine import Engine, newest_revision
 
@@ -19,19 +20,30 @@ versions_wait_s = 10.0  # time allowed for the members of a new cluster to recor
 poll_s = 0.05
 
 
-def revision_record(table: TableState) -> bytes:
-    """Return the record that states a table's revision, or b"" if the backup needs none."""
-    revision, now_ms = newest_revision(table), clock_revision() // 1000
-    if revision <= now_ms * 1000 + 1000:
-        return b""
-    record = Command(type=Command.DUMMY, revision_floor=revision, time_ms=now_ms)
+def highest_revision(engine: Engine, table: TableState) -> int:
+    """Return the highest revision of a table, even if it is deleted and created again.
+
+    Returns 0 if an older member may give the table long revisions, unless it has them already.
+    """
+    with engine.snapshot() as snapshot:
+        revision = max(newest_revision(table), snapshot.counters()[1], 1)
+    return revision if engine.peers.all_have(SHORT_REVISIONS) or not is_short(revision) else 0
+
+
+def revision_record(revision: int) -> bytes:
+    """Return the record that states the highest revision at this moment."""
+    record = Command(type=Command.DUMMY, revision_floor=revision, time_ms=now_ms())
     return record.ByteSize().to_bytes(8, "little") + record.SerializeToString()
 
 
-def lead_in(record: bytes) -> int:
-    """Return how far the revision in a record's command was ahead of the clock."""
-    command = Command.FromString(record)
-    return max(command.revision_floor - command.time_ms * 1000, 0)
+def floor_for(info: RestoreInfo) -> RestoreFloor:
+    """Return the floor of a restore, as far as its first message determines it."""
+    if info.source_revision:
+        return MigrationFloor(info.source_revision)
+    floor = RestoreFloor(info.taken_ms, info.revision_lead)
+    if info.highest_revision:
+        floor.note(info.highest_revision, info.highest_ms)
+    return floor
 
 
 async def raise_new_tables(engine: Engine, floor: int) -> None:

@@ -22,10 +22,11 @@ from regatta.base.threads import in_background
 from regatta.pb.maintenance_pb2 import RestoreInfo, RestoreMessage, RestoreResponse
 from regatta.pb.members_pb2 import ADDED_TTLS, KEY_SPACES
 from regatta.pb.mvcc_pb2 import Command
+from regatta.storage.revision_floors import is_short
 from regatta.storage.table_meta import TableOptions
 from regatta.tables.backups.backup_stream import RecordReader, Support
 from regatta.tables.backups.lost_locks import held_locks, revoke_lost_locks
-from regatta.tables.backups.restored_revisions import raise_new_tables, supports_floors
+from regatta.tables.backups.restored_revisions import floor_for, raise_new_tables, supports_floors
 from regatta.tables.backups.shifting import ExpiryShift, is_shift_position
 from regatta.tables.engine import Engine, Replica
 from regatta.tables.staging.options import drops_history, restore_options
@@ -88,10 +89,10 @@ async def restore_into(
         await cancel_any(engine, group)
         return RestoreResponse()
     staged = StagedTable(engine, group, Purpose.RESTORE, stored_id_of(info))
-    stored = (await staged.stored()).position
+    stored = await staged.stored()
     # An interrupted shift cannot resume: only its RPC knew which keys it moved, and how far.
-    starts_over = is_shift_position(stored)
-    position = 0 if starts_over else stored
+    starts_over = is_shift_position(stored.position)
+    position = 0 if starts_over else stored.position
     if info.asks:
         return RestoreResponse(position=position)
     if info.position > position:
@@ -102,7 +103,10 @@ async def restore_into(
     has_floors = await supports_floors(engine)
     all_have = engine.peers.all_have
     support = Support(supports_ttl(engine), all_have(ADDED_TTLS), has_floors, all_have(KEY_SPACES))
-    records = RecordReader(info.position, position, support, info.taken_ms, info.revision_lead)
+    floor = floor_for(info)
+    if position:  # the stream may lack the first record
+        floor.resume(stored.revision_floor)
+    records = RecordReader(info.position, position, support, floor)
     supports_options = await restore_options(staged, options_in(info))
     if starts_over:
         await staged.cancel()
@@ -119,6 +123,12 @@ async def restore_into(
         raise
     answer.supports_options = supports_options
     log.info("restored table %s for %s", table_name(info.table), client_name(client))
+    if not is_short(answer.index):
+        log.warning(
+            "table %s continues at revision %d, since it may have had such revisions before: "
+            'clients in Lua print only 14 digits; see "Long revisions" in docs/backup.md',
+            *(table_name(info.table), answer.index),
+        )
     if not has_floors:
         log.warning(
             "the revisions of table %s may be lower than before its backup, since some members run "

@@ -28,7 +28,7 @@ from regatta.storage import TableState
 from regatta.storage._backup import records_of
 from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.positions import Unverifiable, end_of, position_in, undo_revision
-from regatta.tables.backups.restored_revisions import revision_record
+from regatta.tables.backups.restored_revisions import highest_revision, revision_record
 from regatta.tables.engine import Engine, ReadSnapshot, Replica, newest_revision, readable
 from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.continuation import Diverged, TableReplaced, open_log
@@ -51,9 +51,10 @@ async def take(
     if the earlier backup cannot be continued, and Aborted if the backup must be restarted.
     """
     piece_request, table = await begin(engine, request, clearance)
-    record, was_restoring = revision_record(table), awaits_restore(engine, table)
+    highest, was_restoring = highest_revision(engine, table), awaits_restore(engine, table)
+    record = snappy_frames.pack(revision_record(highest), limits.backup_chunk_bytes)
     yield chunk_of(snappy_frames.stream_identifier)
-    for data in snappy_frames.pack(record, limits.backup_chunk_bytes) if record else ():
+    for data in record if highest else ():
         yield chunk_of(data)
     end = None
     while end is None:
@@ -82,6 +83,7 @@ async def take(
         is_continuation_verified=bool(request.since_index),
         awaits_restore=was_restoring or awaits_restore(engine, end),
         undo_revision=undo,
+        highest_revision=highest_revision(engine, end),
     )
 
 

@@ -26,9 +26,9 @@ from regatta.base.errors import OutOfRange, Reason
 from regatta.cluster.replica.replica import Replica
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._history_reads import era_before
+from regatta.storage.revision_floors import is_jump
 from regatta.storage.table_meta import LastWrite, Promotion
 from regatta.tables.history.compacted import Clearance, check_clearance
-from regatta.tables.history.epochs import block_of
 from regatta.tables.history.key_ranges import Keys, Span
 from regatta.tables.history.lineage import (
     Fingerprint,
@@ -181,7 +181,7 @@ def is_within_swap(position: RevisionPosition, swap: Swap) -> bool:
     return (
         (swap.was_followed or position.last_write.revision <= swap.last_revision)
         and position.incarnation in (b"", swap.old_incarnation, swap.incarnation)
-        and block_of(swap.last_revision) == block_of(swap.revision)  # no promotion has lost it
+        and not is_jump(swap.last_revision, swap.revision)  # no promotion has lost it
         and not (position.needs_proof or position.checksum)
     )
 

@@ -1,4 +1,4 @@
-"""Cluster ids, and the blocks of revisions that clusters use after a promotion.
+"""Cluster ids.
 
 A promoted cluster takes the id of the one that it replaces, with the next epoch.
 """
@@ -8,9 +8,6 @@ import struct
 
 # A prefix shared by all epochs, the epoch, and random bytes that distinguish promotions to it.
 CLUSTER_ID = struct.Struct(">12sH2s")
-# A follower cluster's log begins at a multiple of this, above the leader cluster's revisions. After
-# a promotion its log indexes become revisions, so revisions keep increasing.
-REVISION_BLOCK = 10**13
 
 
 def first_id() -> bytes:
@@ -42,16 +39,3 @@ def replaces(new: bytes, old: bytes) -> bool:
 def are_rivals(one: bytes, other: bytes) -> bool:
     """Return whether two clusters were promoted, but neither replaces the other."""
     return one != other and are_related(one, other) and epoch_of(one) == epoch_of(other) > 0
-
-
-def block_of(revision: int) -> int:
-    """Return the block of a revision or an index."""
-    return revision // REVISION_BLOCK
-
-
-def log_base(revision: int, depth: int) -> int:
-    """Return the index after which a follower cluster's log begins, *depth* levels below the root.
-
-    Each level has its own block, so that it can still be promoted after a level above it was.
-    """
-    return (block_of(revision) + depth) * REVISION_BLOCK

@@ -16,9 +16,9 @@ from regatta.pb.mvcc_pb2 import Command
 from regatta.raft import DamagedLog, Entry
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._history_reads import change_before, reordered_ms_max
+from regatta.storage.revision_floors import is_jump
 from regatta.storage.table_meta import LastWrite
 from regatta.tables.history._entry_batches import write_time
-from regatta.tables.history.epochs import block_of
 from regatta.tables.history.log_reader import LogReader
 from regatta.tables.history.revisions import (
     history_begin,
@@ -59,8 +59,8 @@ def last_revision_up_to(
 ) -> int:
     """Return *revision*, or the last one before it if a promotion or a recovery has skipped it.
 
-    Unless *is_exact* is set, upstream batches are only searched for a jump to another block of
-    revisions. Raises OutOfRange if the log no longer has the entries that are needed.
+    Unless *is_exact* is set, upstream batches are only searched for a jump of the revisions.
+    Raises OutOfRange if the log no longer has the entries that are needed.
     """
     for segment in segments(snapshot, table):
         if revision >= segment.floor:
@@ -71,12 +71,12 @@ def last_revision_up_to(
         return revision
     if not segment.is_followed or revision >= segment.last_revision:
         return revision
-    if is_exact or block_of(revision) < block_of(segment.last_revision):
+    if is_exact or is_jump(revision, segment.last_revision):
         return last_received_up_to(snapshot, replica, table, revision)
-    if block_of(revision):  # another promoted cluster may have jumped to the same block
+    if is_jump(0, revision):  # another promoted cluster may have jumped almost as far
         with suppress(OutOfRange):
             received = last_received_up_to(snapshot, replica, table, revision)
-            return received if block_of(received) < block_of(revision) else revision
+            return received if is_jump(received, revision) else revision
     return revision
 
 

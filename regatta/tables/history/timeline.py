@@ -18,7 +18,7 @@ from regatta.pb.regatta_pb2 import HistoryChange
 from regatta.storage import ReadSnapshot
 from regatta.storage._history_reads import era_before, era_from, history_usage, revision_at
 from regatta.storage.eras import EndedEra, Era
-from regatta.tables.history.epochs import block_of
+from regatta.storage.revision_floors import is_jump
 from regatta.tables.history.revisions import newest_revision, readable, readable_revision
 
 clock_error_ms_max = 60_000  # a later time than the present is accepted by this much
@@ -206,11 +206,7 @@ class Timeline:
 
     def _check_not_lost(self, revision: int) -> None:
         gap = self.current and self.current.meta.promotion
-        if (
-            gap
-            and gap.revision < revision < gap.floor
-            and block_of(gap.revision) < block_of(gap.floor)
-        ):
+        if gap and gap.revision < revision < gap.floor and is_jump(gap.revision, gap.floor):
             raise OutOfRange(
                 f"revision {revision} was skipped by a promotion or a recovery: the table has no "
                 f"writes between revisions {gap.revision} and {gap.floor}, so use one of those",

@@ -35,13 +35,13 @@ READS = {
     "etcdserverpb.Watch": "Watch",
     "etcdserverpb.Lease": "LeaseTimeToLive LeaseLeases",
     "etcdserverpb.Cluster": "MemberList",
-    "etcdserverpb.Maintenance": "Status",
+    "etcdserverpb.Maintenance": "Status Defragment Snapshot",
     "etcdserverpb.Auth": "AuthStatus",
     "v3electionpb.Election": "Leader Observe",
 }
 EXCLUDED = {
-    "etcdserverpb.Auth/Authenticate": "returns the password as the token, and stores nothing",
-    "etcdserverpb.Maintenance/Alarm": "only lists alarms; its other actions are not implemented",
+    "etcdserverpb.Auth/Authenticate": "derives the token from the password, and stores nothing",
+    "etcdserverpb.Maintenance/Alarm": "lists or disarms a node's alarms, and stores nothing",
 }
 
 

@@ -7,7 +7,7 @@ from dataclasses import asdict
 
 import pytest
 
-from regatta.tables.history.epochs import REVISION_BLOCK
+from regatta.storage.revision_floors import REVISION_BLOCK
 from regatta_client import FailedPrecondition
 from regatta_client.backup_files import md5
 from tests.integration.backups.sites import BackupSite, needs_weed

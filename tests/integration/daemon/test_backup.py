@@ -190,7 +190,7 @@ def test_restore_stops_at_a_revision_beside_the_original(daemon: Daemon, tmp_pat
     code, said = run("restore", daemon, directory, *flags, "--json")
     facts = json.loads(said.splitlines()[0])
     assert (facts["table"], facts["to_revision"]) == ("copy", revision)
-    assert facts["index"] > 10**15
+    assert 10**13 < facts["index"] < 10**14
 
 
 def loaded_by_upstream(path: Path) -> Pairs:

@@ -201,7 +201,7 @@ def test_survivor_forms_new_cluster_and_new_nodes_join(nodes: list[Daemon], tmp_
         with added[1].channel() as channel:
             for table in TABLES[0], b"created later":
                 request = PutRequest(table=table, key=b"later", value=b"later")
-                assert 10**15 < KV(channel).put(request, timeout=TIMEOUT_S).header.revision < 2**53
+                assert 10**13 < KV(channel).put(request, timeout=TIMEOUT_S).header.revision < 10**14
         wait_until(lambda: len({hash_of(node) for node in (survivor, *added)}) == 1, "equal hashes")
         # As in any cluster, two of the three nodes continue without the survivor.
         survivor.kill_9()

@@ -484,3 +484,70 @@ def test_wrong_usage(tmp_path: Path, flag: str, problem: str) -> None:
     done = User(tmp_path, {}).run("migrate-etcd", f"unixs://{tmp_path}/missing", flag)
     assert failure(done) == (WRONG_USAGE, problem)
     assert "sesame" not in done.err
+
+
+def test_revision_continues_just_above_etcd(etcd: Etcd, source: Client, tmp_path: Path) -> None:
+    source.lease_grant(ID=1, TTL=600)
+    for _ in range(200):
+        last = source.put(key=b"a").header.revision
+    with etcd_daemon(tmp_path) as node, etcd_client(node) as client:
+        done = User(tmp_path, variables_of(node)).run("migrate-etcd", url_of(etcd))
+        assert (done.code, notices(done)) == (SUCCESS, [])
+        assert last + 2 < client.range(key=b"a").header.revision < last + 10
+        with client.watch() as stream:
+            stream.create(key=b"a", start_revision=last + 2)  # after the lease has expired in etcd
+            assert (stream.receive().created, stream.receive().canceled) == (True, True)
+
+
+def test_revision_is_above_the_writes_during_the_copy(
+    source: Client, target: Client, migrate_during: Callable[..., Done]
+) -> None:
+    fill(source, 10)
+    goal = min(target.range(key=b"a").header.revision, 5000) + 100
+    done = migrate_during(lambda: [source.put(key=b"a") for _ in range(goal)], "--allow-writes")
+    assert done.code == SUCCESS
+    assert target.range(key=b"a").header.revision > source.range(key=b"a").header.revision
+
+
+def test_dry_run_lists_everything_that_does_not_fit(
+    etcd: Etcd, source: Client, target: Client, user: User
+) -> None:
+    sizes = {b"a" * 1025: 0, b"b": 33 * limits.MIB, b"c": 1_900_000, b"d" * 2000: 3 * limits.MIB}
+    for key, size in sizes.items():
+        source.put(key=key, value=bytes(size))
+    assert user.run("tables", "set-quota", "etcd", "--max-keys=2").code == SUCCESS
+    done = user.run("migrate-etcd", url_of(etcd), "--dry-run")
+    user.run("tables", "set-quota", "etcd", "--max-keys=0")
+    assert done.code == FAILED
+    for text in (
+        'a..." has 1,025 bytes',
+        '"b" has a value of more than',
+        '"c" can only be written again with --etcd.max-request-bytes=1900033',
+        'd..." has 2,000 bytes',
+        'd..." has a value of 3,145,728 bytes',
+        "the copy has 4 keys, but the table's quota is 2",
+        "found 4 problems",
+    ):
+        assert text in done.err
+
+
+def test_value_that_the_node_can_write_again_needs_no_warning(
+    etcd: Etcd, source: Client, tmp_path: Path
+) -> None:
+    source.put(key=b"a", value=bytes(1_900_000))
+    with etcd_daemon(tmp_path, "--etcd.max-request-bytes=2MiB") as node:
+        done = User(tmp_path, variables_of(node)).run("migrate-etcd", url_of(etcd))
+        assert (done.code, notices(done)) == (SUCCESS, [])
+        with etcd_client(node) as client:
+            assert client.put(key=b"a", value=bytes(1_900_000), prev_kv=True).prev_kv.version == 1
+
+
+@pytest.mark.parametrize("field", [{"value": b"other"}, {"create_revision": 1}])
+def test_table_that_differs_from_etcd_is_reported(
+    source: Client, target: Client, migrate_during, monkeypatch: pytest.MonkeyPatch, field
+) -> None:
+    fill(source, 3)
+    put = records.put_record
+    monkeypatch.setattr(records, "put_record", lambda **one: put(**one | field))
+    done = migrate_during(lambda: None)
+    assert (done.code, "the table differs from etcd" in done.err) == (FAILED, True)

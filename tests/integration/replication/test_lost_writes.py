@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from regatta.storage.revision_floors import clock_revision
+from regatta.storage.revision_floors import SHORT_CLOCK
 from testing.waiting import wait_until
 from tests.integration.replication.clusters import (
     problem_of,
@@ -132,6 +132,6 @@ def test_follower_keeps_lost_writes_whose_revisions_are_ahead_of_the_clock(site,
     wait_until(lambda: problem_of(promoted), "the loss of the connection")
     promoted.promote()
     loss = Loss(site, hub)
-    assert loss.here.table("gone").get("lost").mod_revision > clock_revision()
+    assert loss.here.table("gone").get("lost").mod_revision > SHORT_CLOCK.now()
     loss.recover()
     loss.check_rewind()

@@ -165,3 +165,27 @@ def test_backup_is_recorded_only_once_all_nodes_are_upgraded(site: Site, release
     upgrade(old)
     run(NEW, "backup", old, directory)
     assert metrics(old)[LAST_BACKUP] > 0
+
+
+@for_releases(Feature.REVISION_FLOORS)
+def test_tokens_stay_above_those_of_a_restore_by_the_release(site: Site, release: str) -> None:
+    def restored_token(name: str, version: str, directory) -> int:
+        run(version, "restore", node := start_node(site, name, version), directory)
+        return site.client(node).table("table").put("lock", "").revision
+
+    first, second = site.directory / "first", site.directory / "second"
+    first.mkdir()
+    old = start_node(site, "old", release)
+    site.client(old).table("table").put("key", "1")
+    run(release, "backup", old, first)
+    assert 10**15 < restored_token("a", release, first) < restored_token("b", NEW, first)
+    upgrade(old)
+    run(NEW, "backup", old, first, "--incremental")
+    assert restored_token("c", NEW, first) < 10**14
+
+    long = start_node(site, "long", release)
+    run(release, "restore", long, first)
+    upgrade(long)
+    run(NEW, "backup", long, second)
+    last = site.client(long).table("table").put("lock", "").revision
+    assert 10**15 < last < restored_token("d", NEW, second)

@@ -20,9 +20,10 @@ from regatta.replication.proposals import Proposals
 from regatta.replication.rewinding import begin_rewind, require_copy
 from regatta.replication.table_states import Availability, FollowState
 from regatta.replication.throttle import Throttle
+from regatta.storage.revision_floors import next_block
 from regatta.storage.table_meta import TableOptions, Upstream
 from regatta.tables.engine import HISTORY_OFF, Engine
-from regatta.tables.history.epochs import log_base, next_id
+from regatta.tables.history.epochs import next_id
 from testing import virtual_time
 from testing.waiting import wait_until_async
 from tests.unit.cluster.replica.nodes import engine_in
@@ -56,7 +57,7 @@ class Leader:
         return position
 
     def advance(self) -> FollowState:
-        self.table.advance(self._copy, may_delete=True, log_base=log_base(REVISION, 1))
+        self.table.advance(self._copy, may_delete=True, log_base=next_block(REVISION))
         return self.table.state
 
     async def run(self, state: FollowState) -> FollowState:

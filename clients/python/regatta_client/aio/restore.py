@@ -33,7 +33,7 @@ GIVEN_UP = "An earlier attempt may still replace the table. Run the restore agai
 retry_s = 1.0
 dry_run_timeout_s = 10.0
 patience_s = 60.0  # give up after this long without progress
-raised_revision_min = 10**15  # a restore raises revisions to the Unix time in microseconds
+raised_revision_min = 10**13  # a restore raises revisions to a clock that has passed this
 
 
 class AsyncRestore:

@@ -218,6 +218,7 @@ class Backup:
                 "incarnation": last.incarnation.hex(),
                 "taken_ms": taken_ms,
                 "is_followed": is_followed,
+                "highest_revision": last.highest_revision,
                 "options": SavedOptions(
                     options.history_retention_ms, options.quota_bytes, options.quota_keys
                 ),

@@ -64,7 +64,7 @@ class RestoreMessage(_message.Message):
     def __init__(self, info: _Optional[_Union[RestoreInfo, _Mapping]] = ..., chunk: _Optional[_Union[_replication_pb2.SnapshotChunk, _Mapping]] = ...) -> None: ...
 
 class RestoreInfo(_message.Message):
-    __slots__ = ("table", "id", "position", "asks", "key_count", "gives_up", "taken_ms", "end", "revision_lead", "options", "dry_run")
+    __slots__ = ("table", "id", "position", "asks", "key_count", "gives_up", "taken_ms", "end", "revision_lead", "options", "dry_run", "highest_revision", "highest_ms", "source_revision")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
@@ -76,6 +76,9 @@ class RestoreInfo(_message.Message):
     REVISION_LEAD_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    HIGHEST_REVISION_FIELD_NUMBER: _ClassVar[int]
+    HIGHEST_MS_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_REVISION_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     id: bytes
     position: int
@@ -87,7 +90,10 @@ class RestoreInfo(_message.Message):
     revision_lead: int
     options: _mvcc_pb2.TableMeta.Options
     dry_run: bool
-    def __init__(self, table: _Optional[bytes] = ..., id: _Optional[bytes] = ..., position: _Optional[int] = ..., asks: _Optional[bool] = ..., key_count: _Optional[int] = ..., gives_up: _Optional[bool] = ..., taken_ms: _Optional[int] = ..., end: _Optional[int] = ..., revision_lead: _Optional[int] = ..., options: _Optional[_Union[_mvcc_pb2.TableMeta.Options, _Mapping]] = ..., dry_run: _Optional[bool] = ...) -> None: ...
+    highest_revision: int
+    highest_ms: int
+    source_revision: int
+    def __init__(self, table: _Optional[bytes] = ..., id: _Optional[bytes] = ..., position: _Optional[int] = ..., asks: _Optional[bool] = ..., key_count: _Optional[int] = ..., gives_up: _Optional[bool] = ..., taken_ms: _Optional[int] = ..., end: _Optional[int] = ..., revision_lead: _Optional[int] = ..., options: _Optional[_Union[_mvcc_pb2.TableMeta.Options, _Mapping]] = ..., dry_run: _Optional[bool] = ..., highest_revision: _Optional[int] = ..., highest_ms: _Optional[int] = ..., source_revision: _Optional[int] = ...) -> None: ...
 
 class RestoreResponse(_message.Message):
     __slots__ = ("position", "index", "key_count", "supports_options", "drops_history")

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from regatta_client.pb import mvcc_pb2 as regatta_dot_pb_dot_mvcc__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cregatta/pb/replication.proto\x12\x0ereplication.v1\x1a\x15regatta/pb/mvcc.proto\"\x11\n\x0fMetadataRequest\"9\n\x10MetadataResponse\x12%\n\x06tables\x18\x01 \x03(\x0b\x32\x15.replication.v1.Table\"b\n\x05Table\x12\x0c\n\x04name\x18\x01 \x01(\t\x12(\n\x04type\x18\x02 \x01(\x0e\x32\x1a.replication.v1.Table.Type\"!\n\x04Type\x12\x0e\n\nREPLICATED\x10\x00\x12\t\n\x05LOCAL\x10\x01\" \n\x0fSnapshotRequest\x12\r\n\x05table\x18\x01 \x01(\x0c\"7\n\x10ReplicateRequest\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x14\n\x0cleader_index\x18\x02 \x01(\x04\"\xbd\x01\n\x11ReplicateResponse\x12\x46\n\x11\x63ommands_response\x18\x01 \x01(\x0b\x32).replication.v1.ReplicateCommandsResponseH\x00\x12>\n\x0e\x65rror_response\x18\x02 \x01(\x0b\x32$.replication.v1.ReplicateErrResponseH\x00\x12\x14\n\x0cleader_index\x18\x08 \x01(\x04\x42\n\n\x08response\"O\n\x19ReplicateCommandsResponse\x12\x32\n\x08\x63ommands\x18\x01 \x03(\x0b\x32 .replication.v1.ReplicateCommand\"K\n\x10ReplicateCommand\x12\x14\n\x0cleader_index\x18\x01 \x01(\x04\x12!\n\x07\x63ommand\x18\x02 \x01(\x0b\x32\x10.mvcc.v1.Command\"E\n\x14ReplicateErrResponse\x12-\n\x05\x65rror\x18\x01 \x01(\x0e\x32\x1e.replication.v1.ReplicateError\"\x98\x02\n\rSnapshotChunk\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\x12\x0b\n\x03len\x18\x02 \x01(\x04\x12\r\n\x05index\x18\x03 \x01(\x04\x12\x13\n\x0bincarnation\x18\x64 \x01(\x0c\x12\x11\n\tkey_count\x18\x65 \x01(\x04\x12\x10\n\x08taken_ms\x18\x66 \x01(\x03\x12\x10\n\x08revision\x18g \x01(\x04\x12\x13\n\x0bis_followed\x18h \x01(\x08\x12+\n\x07options\x18i \x01(\x0b\x32\x1a.mvcc.v1.TableMeta.Options\x12 \n\x18is_continuation_verified\x18j \x01(\x08\x12\x16\n\x0e\x61waits_restore\x18k \x01(\x08\x12\x15\n\rundo_revision\x18l \x01(\x04*5\n\x0eReplicateError\x12\x10\n\x0cUSE_SNAPSHOT\x10\x00\x12\x11\n\rLEADER_BEHIND\x10\x01\x32T\n\x08Metadata\x12H\n\x03Get\x12\x1f.replication.v1.MetadataRequest\x1a .replication.v1.MetadataResponse2V\n\x08Snapshot\x12J\n\x06Stream\x12\x1f.replication.v1.SnapshotRequest\x1a\x1d.replication.v1.SnapshotChunk0\x01\x32Y\n\x03Log\x12R\n\tReplicate\x12 .replication.v1.ReplicateRequest\x1a!.replication.v1.ReplicateResponse0\x01\x42\x1aP\x01Z\x16regatta/pb/replicationb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cregatta/pb/replication.proto\x12\x0ereplication.v1\x1a\x15regatta/pb/mvcc.proto\"\x11\n\x0fMetadataRequest\"9\n\x10MetadataResponse\x12%\n\x06tables\x18\x01 \x03(\x0b\x32\x15.replication.v1.Table\"b\n\x05Table\x12\x0c\n\x04name\x18\x01 \x01(\t\x12(\n\x04type\x18\x02 \x01(\x0e\x32\x1a.replication.v1.Table.Type\"!\n\x04Type\x12\x0e\n\nREPLICATED\x10\x00\x12\t\n\x05LOCAL\x10\x01\" \n\x0fSnapshotRequest\x12\r\n\x05table\x18\x01 \x01(\x0c\"7\n\x10ReplicateRequest\x12\r\n\x05table\x18\x01 \x01(\x0c\x12\x14\n\x0cleader_index\x18\x02 \x01(\x04\"\xbd\x01\n\x11ReplicateResponse\x12\x46\n\x11\x63ommands_response\x18\x01 \x01(\x0b\x32).replication.v1.ReplicateCommandsResponseH\x00\x12>\n\x0e\x65rror_response\x18\x02 \x01(\x0b\x32$.replication.v1.ReplicateErrResponseH\x00\x12\x14\n\x0cleader_index\x18\x08 \x01(\x04\x42\n\n\x08response\"O\n\x19ReplicateCommandsResponse\x12\x32\n\x08\x63ommands\x18\x01 \x03(\x0b\x32 .replication.v1.ReplicateCommand\"K\n\x10ReplicateCommand\x12\x14\n\x0cleader_index\x18\x01 \x01(\x04\x12!\n\x07\x63ommand\x18\x02 \x01(\x0b\x32\x10.mvcc.v1.Command\"E\n\x14ReplicateErrResponse\x12-\n\x05\x65rror\x18\x01 \x01(\x0e\x32\x1e.replication.v1.ReplicateError\"\xb2\x02\n\rSnapshotChunk\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\x12\x0b\n\x03len\x18\x02 \x01(\x04\x12\r\n\x05index\x18\x03 \x01(\x04\x12\x13\n\x0bincarnation\x18\x64 \x01(\x0c\x12\x11\n\tkey_count\x18\x65 \x01(\x04\x12\x10\n\x08taken_ms\x18\x66 \x01(\x03\x12\x10\n\x08revision\x18g \x01(\x04\x12\x13\n\x0bis_followed\x18h \x01(\x08\x12+\n\x07options\x18i \x01(\x0b\x32\x1a.mvcc.v1.TableMeta.Options\x12 \n\x18is_continuation_verified\x18j \x01(\x08\x12\x16\n\x0e\x61waits_restore\x18k \x01(\x08\x12\x15\n\rundo_revision\x18l \x01(\x04\x12\x18\n\x10highest_revision\x18m \x01(\x04*5\n\x0eReplicateError\x12\x10\n\x0cUSE_SNAPSHOT\x10\x00\x12\x11\n\rLEADER_BEHIND\x10\x01\x32T\n\x08Metadata\x12H\n\x03Get\x12\x1f.replication.v1.MetadataRequest\x1a .replication.v1.MetadataResponse2V\n\x08Snapshot\x12J\n\x06Stream\x12\x1f.replication.v1.SnapshotRequest\x1a\x1d.replication.v1.SnapshotChunk0\x01\x32Y\n\x03Log\x12R\n\tReplicate\x12 .replication.v1.ReplicateRequest\x1a!.replication.v1.ReplicateResponse0\x01\x42\x1aP\x01Z\x16regatta/pb/replicationb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,8 +33,8 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'regatta_client.pb.replicati
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'P\001Z\026regatta/pb/replication'
-  _globals['_REPLICATEERROR']._serialized_start=1044
-  _globals['_REPLICATEERROR']._serialized_end=1097
+  _globals['_REPLICATEERROR']._serialized_start=1070
+  _globals['_REPLICATEERROR']._serialized_end=1123
   _globals['_METADATAREQUEST']._serialized_start=71
   _globals['_METADATAREQUEST']._serialized_end=88
   _globals['_METADATARESPONSE']._serialized_start=90
@@ -56,11 +56,11 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_REPLICATEERRRESPONSE']._serialized_start=690
   _globals['_REPLICATEERRRESPONSE']._serialized_end=759
   _globals['_SNAPSHOTCHUNK']._serialized_start=762
-  _globals['_SNAPSHOTCHUNK']._serialized_end=1042
-  _globals['_METADATA']._serialized_start=1099
-  _globals['_METADATA']._serialized_end=1183
-  _globals['_SNAPSHOT']._serialized_start=1185
-  _globals['_SNAPSHOT']._serialized_end=1271
-  _globals['_LOG']._serialized_start=1273
-  _globals['_LOG']._serialized_end=1362
+  _globals['_SNAPSHOTCHUNK']._serialized_end=1068
+  _globals['_METADATA']._serialized_start=1125
+  _globals['_METADATA']._serialized_end=1209
+  _globals['_SNAPSHOT']._serialized_start=1211
+  _globals['_SNAPSHOT']._serialized_end=1297
+  _globals['_LOG']._serialized_start=1299
+  _globals['_LOG']._serialized_end=1388
 # @@protoc_insertion_point(module_scope)

@@ -8,6 +8,7 @@ import asyncio
 import base64
 from collections import deque
 from collections.abc import AsyncIterator, Callable
+from concurrent.futures import Future
 from functools import cache, partialmethod
 from typing import Any, Self
 from urllib.parse import unquote
@@ -239,6 +240,15 @@ class Channel:
             call = Call(self, headers, requests, decode, timeout)
             return call if downloads else self._single_response(call)
 
+        def future(*arguments: Any, **options: Any) -> Future:
+            done: Future = Future()
+            try:
+                done.set_result(begin(*arguments, **options))
+            except grpc.RpcError as error:
+                done.set_exception(error)
+            return done
+
+        begin.future = future
         return begin
 
     unary_unary = partialmethod(_method, False, False)

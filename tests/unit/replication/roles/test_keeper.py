@@ -10,7 +10,8 @@ from regatta.replication.roles.locality import LocalFlags
 from regatta.replication.roles.machine import step
 from regatta.replication.roles.role import Generation
 from regatta.replication.roles.settling import latest_states, settle_tables
-from regatta.tables.history.epochs import block_of, next_id
+from regatta.storage.revision_floors import is_jump
+from regatta.tables.history.epochs import next_id
 from regatta.tables.history.revisions import newest_revision
 from testing import virtual_time
 from testing.waiting import wait_until_async
@@ -45,7 +46,7 @@ def test_promotion_during_a_step_down_continues_above_the_other_cluster(tmp_path
             [table] = await latest_states(engine, [TABLE])
             assert keeper.role.leads
             assert table.meta.upstream is None
-            assert block_of(newest_revision(table)) > 0
+            assert is_jump(0, newest_revision(table))
 
     virtual_time.run(run())
 

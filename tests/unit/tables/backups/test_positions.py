@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from regatta.base import limits
 from regatta.base.errors import FailedPrecondition
 from regatta.cluster.replica.retention import LogBounds
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.tables.engine import Engine
-from regatta.tables.history.epochs import REVISION_BLOCK
 from regatta_client import backup_retention
 from testing.waiting import wait_until_async
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, put, write
@@ -111,4 +111,4 @@ def test_position_without_fingerprint_is_not_continued(tmp_path: Path) -> None:
 
 
 def test_client_and_node_agree_on_the_revisions_that_a_promotion_skips() -> None:
-    assert backup_retention.revision_block == REVISION_BLOCK
+    assert backup_retention.revision_block == limits.lost_writes_max

@@ -8,11 +8,11 @@ import pytest
 from regatta.base import limits
 from regatta.base.errors import FailedPrecondition, InvalidArgument
 from regatta.pb.maintenance_pb2 import RestoreInfo, RestoreMessage
-from regatta.pb.members_pb2 import ADDED_TTLS, REVISION_FLOORS
-from regatta.storage.revision_floors import clock_revision, recovered_floor
+from regatta.pb.members_pb2 import ADDED_TTLS, REVISION_FLOORS, SHORT_REVISIONS
+from regatta.storage.revision_floors import LONG_CLOCK, REVISION_BLOCK, SHORT_CLOCK
+from regatta.tables.backups.restored_revisions import raise_new_tables
 from regatta.tables.backups.restoring import restore
 from regatta.tables.engine import Engine
-from regatta.tables.history.epochs import REVISION_BLOCK
 from regatta.tables.history.revisions import newest_revision
 from testing import virtual_time
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, propose, put
@@ -34,7 +34,9 @@ def revision_of(engine: Engine) -> int:
         return newest_revision(snapshot.find(TABLE, hidden=True))
 
 
-@pytest.mark.parametrize("begin", [1, 3 * REVISION_BLOCK, AHEAD], ids=["new", "promoted", "ahead"])
+@pytest.mark.parametrize(
+    "begin", [1, 3 * REVISION_BLOCK, 10**14, AHEAD], ids=["new", "promoted", "long", "ahead"]
+)
 @pytest.mark.parametrize("target", ["missing", "lower", "deleted"])
 @pytest.mark.quick_cases(2)
 def test_each_restore_continues_above_all_earlier_clusters(
@@ -64,7 +66,7 @@ def test_each_restore_continues_above_all_earlier_clusters(
                     assert last < pair.create_revision <= pair.mod_revision <= answer.index
                 assert await token(engine, b"not in the backup") > last
                 last = max([await token(engine) for _ in range(20)])
-                assert answer.index + 20 == last < 2**53
+                assert answer.index + 20 == last < (10**14 if begin < 10**14 else 2**53)
 
     virtual_time.run(run())
 
@@ -80,7 +82,7 @@ def test_repeated_restores_do_not_run_ahead_of_clock(tmp_path: Path) -> None:
                 before = await token(engine)
                 await asyncio.sleep(1)
                 await put_back(engine, await backup(engine))
-                assert before < revision_of(engine) <= clock_revision()
+                assert before < revision_of(engine) <= SHORT_CLOCK.now()
 
     virtual_time.run(run())
 
@@ -104,11 +106,12 @@ def test_backups_of_restored_table_use_its_revisions(tmp_path: Path) -> None:
     virtual_time.run(run())
 
 
-def test_resumed_restore_keeps_floor_from_start_of_backup(tmp_path: Path) -> None:
+@pytest.mark.parametrize("begin", [1, 3 * REVISION_BLOCK, AHEAD])
+def test_resumed_restore_keeps_floor_from_start_of_backup(tmp_path: Path, begin: int) -> None:
     async def run() -> None:
         async with engine_in(tmp_path / "lost") as lost:
             await token(lost)
-            await lost.tables.raise_revision(TABLE, AHEAD)
+            await lost.tables.raise_revision(TABLE, begin)
             chunks = await backup(lost)
         info = RestoreInfo(table=TABLE, id=bytes(16))
         async with engine_in(tmp_path / "new") as engine:
@@ -120,8 +123,9 @@ def test_resumed_restore_keeps_floor_from_start_of_backup(tmp_path: Path) -> Non
             info.position = (await restore(engine, asked, messages([]), "")).position
             answer = await restore(engine, info, messages([]), "")
             assert (answer.key_count, answer.index) == (1, revision_of(engine))
-            assert await token(engine) > AHEAD
-            assert await token(engine, b"not in the backup") > AHEAD
+            assert await token(engine) > max(begin, REVISION_BLOCK)
+            assert await token(engine, b"not in the backup") > max(begin, REVISION_BLOCK)
+            assert (answer.index < 10**14) == (begin < 10**14)
 
     virtual_time.run(run())
 
@@ -133,7 +137,7 @@ def test_backup_with_future_timestamp_sets_bounded_floor(tmp_path: Path, ahead_m
             await token(engine)
             taken_ms = engine.time_ms() + ahead_ms
             await put_back(engine, await backup(engine), taken_ms=taken_ms)
-            assert revision_of(engine) == min(taken_ms * 1000, limits.revision_floor_max)
+            assert revision_of(engine) == min(SHORT_CLOCK.at(taken_ms), limits.revision_floor_max)
 
     virtual_time.run(run())
 
@@ -158,6 +162,41 @@ def test_older_members_get_neither_floors_nor_added_ttls(
     virtual_time.run(run())
 
 
-@pytest.mark.parametrize("revision", [0, 3 * REVISION_BLOCK, AHEAD])
-def test_recovery_skips_billions_of_revisions(revision: int) -> None:
-    assert revision + 10**9 < recovered_floor(revision) < 2**53
+def test_backup_that_version_0_8_may_have_restored_keeps_long_revisions(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path / "lost") as lost:
+            await token(lost)
+            with monkeypatch.context() as patched:
+                patched.setattr(lost.peers, "all_have", lambda one: one != SHORT_REVISIONS)
+                chunks = await backup(lost)
+            assert chunks[-1].highest_revision == 0
+            chain = chunks + await backup(lost, **moment_of(chunks))
+        async with engine_in(tmp_path / "first") as engine:
+            issued = LONG_CLOCK.now()
+            await put_back(engine, chunks)
+            assert await token(engine) > issued
+        # A later run has shown that the cluster never got them.
+        async with engine_in(tmp_path / "second") as engine:
+            stated = {"highest_revision": chain[-1].highest_revision}
+            await put_back(engine, chain, **stated, highest_ms=chain[-1].taken_ms)
+            assert REVISION_BLOCK < await token(engine) < 10**14
+
+    virtual_time.run(run())
+
+
+def test_table_that_may_have_been_created_again_keeps_long_revisions(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path / "lost") as lost:
+            await token(lost)
+            await raise_new_tables(lost, LONG_CLOCK.now())
+            chunks = await backup(lost)
+            await lost.tables.delete(TABLE)
+            last = await token(lost)
+        async with engine_in(tmp_path / "new") as engine:
+            await asyncio.sleep(1)
+            await put_back(engine, chunks)
+            assert await token(engine) > last > 10**15
+
+    virtual_time.run(run())

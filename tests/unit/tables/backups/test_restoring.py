@@ -12,7 +12,7 @@ from regatta.pb.maintenance_pb2 import RestoreInfo, RestoreMessage
 from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.storage.disk_reserve import DiskReserve
-from regatta.storage.revision_floors import clock_revision
+from regatta.storage.revision_floors import LONG_CLOCK
 from regatta.tables.backups.restoring import restore
 from regatta.tables.engine import Engine
 from testing import virtual_time
@@ -79,7 +79,7 @@ def test_restore_keeps_the_lead_of_files_that_are_not_sent(tmp_path: Path) -> No
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"key"))
-            expected = clock_revision() + 10**12
+            expected = LONG_CLOCK.now() + 10**12
             await put_back(engine, await backup(engine), revision_lead=10**12)
             assert (await backup(engine))[-1].revision > expected
 
