@@ -53,9 +53,9 @@ class Call:
     def trust_authority(self) -> None:
         """Mark the call's host as verified for all further calls of the connection."""
     def allow_silence(self) -> None:
-        """Remove the time limit for pauses between the peer's messages."""
+        """Remove the time limit for pauses in the request, and report each part of a body."""
     def set_endless(self) -> None:
-        """Exempt the call from busy_calls_max, since it is a long-lived stream."""
+        """Exempt a long-lived stream from its connection's limits on busy calls and on requests."""
     def next_message(self) -> bytes | None:
         """Take and decompress the next complete gRPC message; return None if there is none yet.
 
@@ -70,7 +70,7 @@ class Call:
     def take_messages(self) -> bytes:
         """Take all complete gRPC messages unchanged, with their prefixes and compression."""
     def take_body(self) -> bytes:
-        """Take the whole body of a plain HTTP request, once it has ended."""
+        """Take what has arrived of the body of a plain HTTP request."""
     def send_data(self, data: bytes, *, encoded: bool) -> None:
         """Send a part of the response: gRPC messages with their prefixes, or a part of a body.
 

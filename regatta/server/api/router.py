@@ -169,10 +169,14 @@ class Exchange:
         self._changed = asyncio.get_running_loop().create_future()
         await self._changed
 
+    def cancel(self) -> None:
+        """Cancel the task."""
+        self.task.cancel()
+
     def _on_change(self) -> None:
         if self.call.cancelled:
             self.call.listener = None  # cancel the task only once
-            self.task.cancel()
+            self.cancel()
         elif self._changed is not None and not self._changed.done():
             self._changed.set_result(None)
 
@@ -325,7 +329,8 @@ class GrpcExchange(Exchange):
         # which counts their memory.
         async with self.connection.decompressing, self.connection.router.decompressing:
             packed = self.call.take_compressed()
-            return await asyncio.to_thread(decompress, self.call.encoding, packed)
+            bytes_max = self.method.policy.request_bytes_max
+            return await asyncio.to_thread(decompress, self.call.encoding, packed, bytes_max)
 
     async def _send(self, answer: Message | bytes) -> None:
         message = answer if isinstance(answer, bytes) else answer.SerializeToString()

@@ -2,7 +2,7 @@
 from libc.stdint cimport uint8_t
 
 from regatta.base.http1._framing cimport Framing
-from regatta.base.http1._parser cimport Parser
+from regatta.base.http1._parser cimport Parsed, Parser
 from regatta.base.http2._call cimport Call
 from regatta.base.http2._handler cimport NativeHandler, Reply, Responder
 from regatta.base.http2._stream cimport Stream
@@ -36,7 +36,8 @@ cdef class Http1Session(Responder):
     cdef bytes trusted_host             # the last host that was accepted
     cdef Http1Call call                 # the request that Python handles, or None
 
-    cdef readonly bint is_busy          # a complete request has no complete response yet
+    cdef readonly bint is_busy          # a request is being served, and has no complete response yet
+    cdef bint is_streaming              # *call* has begun, although its body is incomplete
     cdef bint is_running                # the session is running, and will process new output itself
     cdef bint is_notified               # on_output was called, and output() was not called since
     cdef bint is_draining               # the next response closes the connection
@@ -62,6 +63,8 @@ cdef class Http1Session(Responder):
 
     cdef bint may_parse(self) noexcept
     cdef int parse(self, Slice *rest) except -1
+    cdef bint is_streamed(self) except -1
+    cdef int pass_body(self, Parsed parsed) except -1
     cdef int end_batch(self) except -1
     cdef int parse_buffered(self) except -1
     cdef int serve(self) except -1

@@ -53,7 +53,7 @@ logger = logging.getLogger("server")
 
 @cython.final
 cdef class Http1Call(Call):
-    """A complete request that Python handles. The stub of Call describes its members."""
+    """A request that Python handles. The stub of Call describes its members."""
 
     @property
     def connection(self):
@@ -83,7 +83,9 @@ cdef class Http1Call(Call):
     def take_body(self):
         cdef bytes body = self.body
         self.body = b""
-        if self.session is not None:
+        if self.session is not None and self.session.is_streaming and self.session.input_.size:
+            self.session.wake()
+        elif self.session is not None:
             self.session.count_memory()
         return body
 
@@ -266,6 +268,8 @@ cdef class Http1Session(Responder):
     # -- requests --------------------------------------------------------------------------------
 
     cdef bint may_parse(self) noexcept:
+        if self.is_streaming:
+            return len(self.call.body) < <Py_ssize_t>buffered_bytes_max and not self.is_closed and not self.is_broken
         return (not self.is_busy and not self.is_closed and not self.is_broken
                 and self.requests_left > 0 and self.unsent.size < unsent_bytes_max)
 
@@ -276,6 +280,9 @@ cdef class Http1Session(Responder):
         try:
             while rest.size and self.may_parse():
                 parsed = parser_run(&self.parser, rest)
+                if self.is_streaming:
+                    self.pass_body(parsed)
+                    continue
                 if parsed == PARSED_FAULT:
                     self.refuse(self.parser.fault_status)
                     break
@@ -286,9 +293,33 @@ cdef class Http1Session(Responder):
                 if parsed == PARSED_REQUEST:
                     self.requests_left -= 1
                     self.serve()
+                elif self.is_streamed():
+                    self.is_busy = self.is_streaming = True
+                    self.leave_to_python(self.parser.stream.needs_check or not self.is_host_accepted(self.parser.stream))
         finally:
             self.end_batch()
         return 0
+
+    cdef bint is_streamed(self) except -1:
+        """Return whether Python gets the current request before its body is complete."""
+        cdef const Stream *stream = self.parser.stream
+        if stream == NULL or not self.parser.has_headers or self.handler is None or not self.handler.streamed_paths:
+            return False
+        return stream_text(stream, stream.path)[:stream.path.size].partition(b"?")[0] in self.handler.streamed_paths
+
+    cdef int pass_body(self, Parsed parsed) except -1:
+        """Pass the next part of a streamed body to its call."""
+        cdef Stream *stream = self.parser.stream
+        cdef Http1Call call = self.call
+        if parsed == PARSED_FAULT:
+            self.is_broken = True
+            return 0
+        call.body += PyBytes_FromStringAndSize(<const char *>stream.body.data, stream.body.size)
+        buffer_recycle(&stream.body)
+        if parsed == PARSED_REQUEST:
+            call.ended_before, self.is_streaming = True, False
+            self.drop_request()
+        return self.call_back(call.listener, ())
 
     cdef int end_batch(self) except -1:
         self.is_running = False
@@ -361,14 +392,17 @@ cdef class Http1Session(Responder):
         cdef Stream *stream = self.parser.stream
         cdef const char *text = <const char *>stream.headers.data
         cdef Http1Call call = Http1Call.__new__(Http1Call)
-        call.session, call.ended_before, call.needs_check = self, True, needs_check
+        call.session, call.ended_before, call.needs_check = self, not self.is_streaming, needs_check
         call.path = (text + stream.path.offset)[:stream.path.size]
         call.method = (text + stream.method.offset)[:stream.method.size]
         call.authority = (text + stream.authority.offset)[:stream.authority.size]
         call.headers = list_headers(&stream.headers)
         call.body = PyBytes_FromStringAndSize(<const char *>stream.body.data, stream.body.size)
         self.call = call
-        self.drop_request()
+        if self.is_streaming:
+            buffer_recycle(&stream.body)
+        else:
+            self.drop_request()
         if self.scheduler is None or self.scheduler.admit(self):
             self.resume()
         return 0
@@ -381,7 +415,7 @@ cdef class Http1Session(Responder):
 
     cdef int cancel_call(self) except -1:
         cdef Http1Call call = self.call
-        self.call, self.is_busy = None, False
+        self.call, self.is_busy, self.is_streaming = None, False, False
         if call is not None:
             call.session, call.failed_before = None, True
             self.call_back(call.listener, ())
@@ -451,7 +485,7 @@ cdef class Http1Session(Responder):
 
     cdef int send_head(self, const Buffer *pairs, Py_ssize_t body_size) noexcept:
         self.framing.is_head, self.framing.is_old = self.parser.is_head, self.parser.is_old
-        self.framing.closes = self.is_draining or not self.parser.keeps_alive
+        self.framing.closes = self.is_draining or not self.parser.keeps_alive or self.is_streaming and body_size != UNKNOWN_SIZE
         if write_head(&self.unsent, &self.framing, pairs, body_size) < 0:
             self.is_broken = True
         return 0
@@ -461,8 +495,9 @@ cdef class Http1Session(Responder):
             self.call.session = None
             self.call = None
         self.drop_request()
-        self.is_busy = self.parser.is_head = False
-        self.is_closed |= self.framing.closes
+        self.is_closed |= self.framing.closes or self.is_streaming     # the rest of the body is not read
+        self.was_cut_short |= self.is_streaming
+        self.is_busy = self.is_streaming = self.parser.is_head = False
         self.idle_since_s = coarse_ns() / 1e9
 
     cdef int wake(self) except -1:

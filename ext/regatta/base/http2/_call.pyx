@@ -4,8 +4,6 @@ from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.stdint cimport uint8_t
 from libc.stdio cimport snprintf
 
-from regatta.base.limits import request_bytes_max
-
 from regatta.base.http2._coding cimport UNPACK_TEXT_BYTES, coding_name, decompression_error
 from regatta.base.http2._grpc cimport NO_TIMEOUT
 from regatta.base.http2._header_pairs cimport pairs_append
@@ -28,8 +26,6 @@ from regatta.base.wire._buffer cimport buffer_append, buffer_recycle, buffer_res
 cdef enum:
     CALL_BYTES = 8192           # estimated memory of a call's Python objects
     HEADER_COPIES = 5           # memory of headers as Python objects, in multiples of their size
-
-cdef size_t message_bytes_max = request_bytes_max
 
 
 cdef class Call:
@@ -98,6 +94,9 @@ cdef class Call:
 
     def set_endless(self):
         self.leave_busy()
+        if self.stream != NULL and not self.stream.closed:
+            self.stream.is_endless = True
+            count_memory(self.streams, self.stream)
 
     cdef void leave_busy(self) noexcept:
         if self.is_busy:
@@ -121,7 +120,7 @@ cdef class Call:
             return None
         if message.compressed:
             code = work_decompress(
-                &self.streams.work_limit, stream, &message, message_bytes_max, text)
+                &self.streams.work_limit, stream, &message, stream.message_bytes_max, text)
             if code:
                 drop_decompressed()
                 raise decompression_error(code, text)
@@ -347,7 +346,7 @@ cdef Stream *release_stream(Call call) noexcept:
     call.detach()
     link_remove(&stream.changed)
     stream.call, stream.call_bytes = NULL, 0
-    stream.dispatched = stream.is_blocked = False
+    stream.dispatched = stream.is_blocked = stream.is_endless = False
     count_memory(call.streams, stream)
     Py_DECREF(call)
     return stream

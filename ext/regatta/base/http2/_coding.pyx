@@ -255,7 +255,7 @@ cdef object compressed_or_none(int coding, object message, Py_ssize_t size):
     return compressed_message if len(compressed_message) <= size - size // 8 else None
 
 
-def decompress(str encoding not None, bytes message not None):
+def decompress(str encoding not None, bytes message not None, size_t bytes_max=0):
     cdef bytes name = encoding.encode()
     cdef int coding = coding_of(<const uint8_t *>PyBytes_AS_STRING(name), len(name))
     cdef Message compressed_message
@@ -267,7 +267,7 @@ def decompress(str encoding not None, bytes message not None):
     compressed_message.size = len(message)
     try:
         with nogil:
-            code = decompress_message(coding, &compressed_message, request_bytes_max, &target, text)
+            code = decompress_message(coding, &compressed_message, max(bytes_max, request_bytes_max), &target, text)
         if code:
             raise decompression_error(code, text)
         return PyBytes_FromStringAndSize(<const char *>target.data, target.size)

@@ -68,7 +68,11 @@ cdef class Responder:
     cdef void serve_again(self, Stream *stream) noexcept
 
 cdef class NativeHandler:
-    cdef double ping_interval_s_min     # for the connections of its port; 0 for the default
+    # Settings for the connections of its port. The stub describes the last three.
+    cdef double ping_interval_s_min     # 0 for the default
+    cdef bytes large_prefix             # None unless some methods take larger messages
+    cdef size_t large_bytes_max
+    cdef public frozenset streamed_paths
 
     # Return whether on_call may serve calls of this path. Called once the headers are received.
     # Only such calls wait until their message is complete; all others go to the Python router at

@@ -76,6 +76,9 @@ cdef class Responder:
 cdef class NativeHandler:
     """A handler that declines all calls; subclasses serve some. The .pxd describes its methods."""
 
+    def allow_large_messages(self, bytes prefix not None, size_t bytes_max):
+        self.large_prefix, self.large_bytes_max = prefix, bytes_max
+
     cdef bint wants(self, const char *path, size_t path_size) noexcept nogil:
         return False
 

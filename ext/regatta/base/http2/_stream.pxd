@@ -90,6 +90,7 @@ cdef struct Stream:
     size_t taken                # processed bytes
     size_t scanned              # gRPC: the beginning of the first incomplete message
     size_t partial_bytes        # gRPC: size of that message, 0 while its prefix is incomplete
+    size_t message_bytes_max    # gRPC: the limit on one message
     uint32_t message_count      # gRPC: total number of complete messages
     size_t discarded_bytes      # received after the response was complete
     size_t reserved_bytes       # reserved from the connection's memory for large requests
@@ -103,6 +104,8 @@ cdef struct Stream:
     # Memory accounting, by the full capacity of buffers, and progress.
     size_t call_bytes           # estimated memory of its Python objects
     size_t counted_bytes        # its part of Streams.held_bytes
+    bint is_endless             # a long-lived stream
+    size_t endless_bytes        # its part of Streams.endless_bytes
     size_t marked_bytes         # moved_bytes at the time marked_s
     double marked_s             # time of the last progress or change of phase; 0.0 for never
     int phase                   # what the stream waited for at that time, see _timeouts
@@ -165,11 +168,10 @@ cdef inline int stream_header(Stream *stream, const uint8_t *name, size_t name_s
 # Add received bytes to the body and find the messages in them.
 # Returns -1 when there is no memory.
 cdef int stream_receive(Stream *stream, const uint8_t *data, size_t size) noexcept nogil
-cdef Scan stream_scan(Stream *stream, size_t message_bytes_max) noexcept nogil
+cdef Scan stream_scan(Stream *stream) noexcept nogil
 # Return the gRPC code for a failed scan, and write the reason to *text*, which has
 # FAULT_TEXT_BYTES.
-cdef int stream_fault(const Stream *stream, int scan, size_t message_bytes_max,
-                      char *text) noexcept nogil
+cdef int stream_fault(const Stream *stream, int scan, char *text) noexcept nogil
 
 # Point *message* at the next complete message, without prefix, and count it as taken.
 # Returns False if there is none. The bytes stay until the next call on this stream's body.

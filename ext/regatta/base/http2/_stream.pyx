@@ -122,7 +122,7 @@ cdef uint32_t message_bytes(const uint8_t *prefix) noexcept nogil:
             | <uint32_t>prefix[3] << 8 | prefix[4])
 
 
-cdef Scan stream_scan(Stream *stream, size_t message_bytes_max) noexcept nogil:
+cdef Scan stream_scan(Stream *stream) noexcept nogil:
     cdef const uint8_t *prefix
     while True:
         if stream.partial_bytes == 0:
@@ -132,7 +132,7 @@ cdef Scan stream_scan(Stream *stream, size_t message_bytes_max) noexcept nogil:
             stream.partial_bytes = PREFIX_BYTES + <size_t>message_bytes(prefix)
             if prefix[0] > 1:
                 return SCAN_BAD_FLAG
-            if stream.partial_bytes - PREFIX_BYTES > message_bytes_max:
+            if stream.partial_bytes - PREFIX_BYTES > stream.message_bytes_max:
                 return SCAN_TOO_LARGE
             if prefix[0] == 1 and stream.coding == 0:
                 return SCAN_COMPRESSED
@@ -143,14 +143,13 @@ cdef Scan stream_scan(Stream *stream, size_t message_bytes_max) noexcept nogil:
         stream.message_count += 1
 
 
-cdef int stream_fault(const Stream *stream, int scan, size_t message_bytes_max,
-                      char *text) noexcept nogil:
+cdef int stream_fault(const Stream *stream, int scan, char *text) noexcept nogil:
     if scan == SCAN_COMPRESSED:
         snprintf(text, FAULT_TEXT_BYTES, "a message is marked as compressed, but there is no grpc-encoding")
         return INTERNAL
     if scan == SCAN_TOO_LARGE:
         snprintf(text, FAULT_TEXT_BYTES, "grpc: received message larger than max (%zu vs. %zu)",
-                 stream.partial_bytes - PREFIX_BYTES, message_bytes_max)
+                 stream.partial_bytes - PREFIX_BYTES, stream.message_bytes_max)
         return REQUEST_TOO_LARGE
     snprintf(text, FAULT_TEXT_BYTES, "invalid message flags: must be 0 or 1")
     return INTERNAL

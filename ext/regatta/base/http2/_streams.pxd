@@ -54,6 +54,7 @@ cdef class Streams(Responder):
     cdef Py_ssize_t unanswered_count    # streams with a complete request
     cdef int busy_calls                 # calls that Python is handling, except long-lived streams
     cdef size_t held_bytes              # counting the full capacity of their buffers
+    cdef size_t endless_bytes           # the part that long-lived streams hold, except for unread requests
     cdef size_t budgeted_received, budgeted_unsent      # as counted in the process's budget
 
     # The client, and the handler.
@@ -168,6 +169,10 @@ cdef inline void count_memory(Streams streams, Stream *stream) noexcept nogil:
                         + stream.answer.capacity + stream.trailers.capacity + stream.call_bytes)
     streams.held_bytes += size - stream.counted_bytes
     stream.counted_bytes = size
+    if stream.is_endless or stream.endless_bytes:
+        size = size - (stream.body.capacity if stream.body.size else 0) if stream.is_endless else 0
+        streams.endless_bytes += size - stream.endless_bytes
+        stream.endless_bytes = size
 
 
 cdef inline void update_budget(Streams streams, Budget *budget) noexcept nogil:

@@ -64,6 +64,10 @@ cdef enum:
     IDLE_BYTES = 512                            # memory of an idle stream, including libnghttp2's
     NARROW_BYTES = 16384                        # smaller windows count as closed if much is unsent
 
+cdef extern from "Python.h" nogil:
+    Py_ssize_t bytes_size "PyBytes_GET_SIZE"(void *)
+    const char *bytes_data "PyBytes_AS_STRING"(void *)
+
 cdef size_t message_bytes_max = limits.request_bytes_max
 cdef size_t body_bytes_max = limits.rest_body_bytes_max
 cdef size_t received_bytes_max = limits.connection_received_bytes_max
@@ -86,6 +90,15 @@ cdef Budget *budget = process_budget()
 
 cdef nghttp2_session_callbacks *CALLBACKS
 cdef nghttp2_option *OPTIONS
+
+
+cdef inline size_t message_limit(NativeHandler handler, const Stream *stream) noexcept nogil:
+    if handler is None or handler.large_prefix is None:
+        return message_bytes_max
+    cdef size_t size = bytes_size(<void *>handler.large_prefix)
+    if stream.path.size < size or memcmp(stream_text(stream, stream.path), bytes_data(<void *>handler.large_prefix), size):
+        return message_bytes_max
+    return max(handler.large_bytes_max, message_bytes_max)
 
 
 @cython.final
@@ -311,7 +324,7 @@ cdef class Streams(Responder):
             return NGHTTP2_ERR_CALLBACK_FAILURE
         stream.moved_bytes += size
         count_memory(self, stream)
-        if (self.held_bytes > self.output_limit.unsent_bytes + received_bytes_max
+        if (self.held_bytes > self.output_limit.unsent_bytes + self.endless_bytes + received_bytes_max
                 and not stream.reserved_bytes):
             return send_error(self, stream, 429, with_outcome(stream, CONNECTION_OVERLOADED), TOO_MUCH_RECEIVED)
         if stream.grpc:
@@ -319,6 +332,8 @@ cdef class Streams(Responder):
                 return NGHTTP2_ERR_CALLBACK_FAILURE
         elif stream.body.size > body_bytes_max:
             return send_http_error(self, stream, 413)
+        elif stream.may_be_silent:
+            self.notify(stream)
         if not last:
             self.update_window(stream)
         return 0
@@ -387,6 +402,7 @@ cdef class Streams(Responder):
         self.call_count -= 1
         self.unanswered_count -= stream.ended
         self.held_bytes -= stream.counted_bytes
+        self.endless_bytes -= stream.endless_bytes
         if flow_reserve(&self.flow_control, self.h2, stream, 0):
             self.output_due = True
         if stream.slot != NULL:
@@ -428,6 +444,7 @@ cdef class Streams(Responder):
         cdef Fault fault
         if not check_grpc(stream, kind, &fault):
             return send_grpc_error(self, stream, fault.http_status, with_outcome(stream, fault.code), fault.text)
+        stream.message_bytes_max = message_limit(self.handler, stream)
         if self.handler is not None and not stream.needs_check and self.handler.wants(
                 <const char *>stream_text(stream, stream.path), stream.path.size):
             stream.native = True
@@ -454,10 +471,10 @@ cdef class Streams(Responder):
     cdef int messages_received(self, Stream *stream) noexcept nogil:
         cdef char[FAULT_TEXT_BYTES] text
         cdef uint32_t count_before = stream.message_count
-        cdef int scan = stream_scan(stream, message_bytes_max)
+        cdef int scan = stream_scan(stream)
         if scan != SCAN_FINE:
             return send_grpc_error(
-                self, stream, 200, with_outcome(stream, stream_fault(stream, scan, message_bytes_max, text)), text)
+                self, stream, 200, with_outcome(stream, stream_fault(stream, scan, text)), text)
         if stream.native and stream.message_count and stream.scanned < stream.body.size:
             # A call with more than one message is not unary.
             stream.native = False
