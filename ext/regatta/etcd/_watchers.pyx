@@ -46,9 +46,13 @@ cdef struct Change:
     bint is_delete
     Slice previous              # an encoded KeyValue; empty for none
 
+cdef struct Header:
+    Slice encoded               # with the revision of the last change
+    uint64_t cluster, member, term
+
 cdef size_t held_bytes_max = limits.etcd_held_bytes_max
 cdef size_t unsent_bytes_max = limits.etcd_unsent_bytes_max
-cdef size_t fragment_bytes_max = limits.etcd_request_bytes_max
+cdef size_t fragment_bytes_max = limits.etcd_request_bytes_default
 
 
 cdef inline Slice slice_of(bytes content) noexcept:
@@ -225,7 +229,8 @@ cdef class EtcdWatchers:
 
     def send(self, uint64_t cluster, uint64_t member, uint64_t term, size_t count_max):
         cdef uint8_t[HEADER_SIZE_MAX] room
-        cdef Slice header = Slice(&room[0], header_write(room, cluster, member, self.changed, term) - room)
+        cdef Slice encoded = Slice(&room[0], header_write(room, cluster, member, self.changed, term) - room)
+        cdef Header header = Header(encoded, cluster, member, term)
         cdef size_t sent_count = 0
         cdef EtcdWatcher watcher
         cdef Feed *feed
@@ -244,7 +249,7 @@ cdef class EtcdWatchers:
             if feed.change_count or self.is_shared and watcher.outlet.is_full(self.round):
                 self.fall_behind(feed)
                 continue
-            send_events(watcher, header, Slice(feed.messages.data, feed.messages.size), self.sent_revision)
+            send_events(watcher, &header, Slice(feed.messages.data, feed.messages.size), self.sent_revision)
             watcher.round, watcher.revision = self.round, max(watcher.revision, self.revision)
             link_remove(&watcher.link)
             link_append(&feed.watchers, &watcher.link)
@@ -291,18 +296,41 @@ cdef int event_encode(Buffer *out, const Change *change, bint with_previous) noe
     return message_end(out, event)
 
 
+cdef uint64_t revision_of(Slice event) noexcept:
+    cdef Slice kv
+    cdef Field field
+    next_message(&event, KV_FIELD, &kv)
+    while field_next(&kv, &field) > 0 and field.number != 3:
+        pass
+    return field.value
+
+
 cdef Slice events_after(Slice events, uint64_t revision) noexcept:
     """Return the encoded events that are later than *revision*."""
-    cdef Slice rest = events, event, kv
-    cdef Field field
-    while next_message(&rest, EVENTS_FIELD, &event) > 0:
-        next_message(&event, KV_FIELD, &kv)
-        while field_next(&kv, &field) > 0 and field.number != 3:
-            pass
-        if field.value > revision:
-            break
+    cdef Slice rest = events, event
+    while next_message(&rest, EVENTS_FIELD, &event) > 0 and revision_of(event) <= revision:
         events = rest
     return events
+
+
+cdef size_t response_size(Slice events, uint64_t *last) noexcept:
+    """Return the size of as many whole revisions as fit into a response, and at least of one.
+
+    Unless that is all events, set *last* to the last of these revisions.
+    """
+    cdef Slice rest = events, event
+    cdef size_t size = 0, begin = 0
+    cdef uint64_t revision = 0, end = 0
+    if events.size + HEAD_SIZE_MAX <= fragment_bytes_max:
+        return events.size
+    while next_message(&rest, EVENTS_FIELD, &event) > 0:
+        if revision_of(event) != revision:
+            size, end, revision = begin, revision, revision_of(event)
+        begin = events.size - rest.size
+        if size and begin + HEAD_SIZE_MAX > fragment_bytes_max:
+            last[0] = end
+            return size
+    return events.size
 
 
 cdef size_t fragment_size(Slice events) noexcept:
@@ -315,14 +343,29 @@ cdef size_t fragment_size(Slice events) noexcept:
     return size
 
 
-cdef int send_events(EtcdWatcher watcher, Slice header, Slice events, uint64_t before) except -1:
+cdef int send_events(EtcdWatcher watcher, const Header *header, Slice events, uint64_t before) except -1:
     """Send a watcher those of the *events* that it lacks; all of them are later than *before*."""
+    cdef uint8_t[HEADER_SIZE_MAX] room
+    cdef uint64_t last = 0
+    cdef size_t size
+    cdef Slice encoded
+    if watcher.revision > before:
+        events = events_after(events, watcher.revision)
+    while events.size:
+        size, encoded = response_size(events, &last), header.encoded
+        if size < events.size:      # some clients resume after the header's revision
+            encoded = Slice(&room[0], header_write(room, header.cluster, header.member, last, header.term) - room)
+        send_response(watcher, encoded, Slice(events.data, size))
+        events = Slice(events.data + size, events.size - size)
+    return 0
+
+
+cdef int send_response(EtcdWatcher watcher, Slice header, Slice events) except -1:
+    """Send events as one response, in fragments if the watcher asks for them."""
     cdef uint8_t[HEAD_SIZE_MAX] head
     cdef uint8_t *start = <uint8_t *>memcpy(head + PREFIX_BYTES, header.data, header.size)
     cdef uint8_t *end = number_write(start + header.size, WATCH_ID_FIELD, <uint64_t>watcher.id)
     cdef size_t size, head_size
-    if watcher.revision > before:
-        events = events_after(events, watcher.revision)
     while events.size:
         size = fragment_size(events) if watcher.fragment else events.size
         head_size = number_write(end, FRAGMENT_FIELD, size < events.size) - head

@@ -1,9 +1,11 @@
 """Deletes the expired keys of one table through its log."""
 
 from collections.abc import Iterator
+from itertools import pairwise
 from typing import Protocol
 
 from regatta.pb.mvcc_pb2 import Command, KeyValue
+from regatta.storage import leases
 from regatta.tables.expiry.decisions import Decisions, ExpiryJob
 from regatta.tables.expiry.outages import Outage
 
@@ -26,8 +28,8 @@ class LedTable(Protocol):
     def steps(self, outage: Outage) -> Iterator[Due]:
         """Yield, in batches, the keys that an outage extends, with their current expiry times."""
 
-    async def propose(self, command: Command) -> None:
-        """Propose a command, and wait until it is applied."""
+    async def propose(self, *commands: Command) -> None:
+        """Propose commands in order, and wait until they are applied."""
 
 
 async def expire(log: LedTable, decisions: Decisions, job: ExpiryJob) -> bool:
@@ -40,9 +42,15 @@ async def expire(log: LedTable, decisions: Decisions, job: ExpiryJob) -> bool:
         for due in log.steps(job.outage):
             await log.propose(renewal(due, job.outage))
     while due := log.due(job.until_ms):
-        time_ms, key = due[-1]
-        await log.propose(Command(type=Command.EXPIRE, time_ms=time_ms, kv=KeyValue(key=key)))
+        await log.propose(*deletions(due))
     return True
+
+
+def deletions(due: Due) -> Iterator[Command]:
+    """Yield the commands that delete keys. As in etcd, each lease ends in a revision of its own."""
+    for (time_ms, key), (_, following) in pairwise([*due, (0, leases.PREFIX)]):
+        if key.startswith(leases.PREFIX) or following.startswith(leases.PREFIX):
+            yield Command(type=Command.EXPIRE, time_ms=time_ms, kv=KeyValue(key=key))
 
 
 def renewal(due: Due, outage: Outage) -> Command:

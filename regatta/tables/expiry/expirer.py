@@ -66,15 +66,20 @@ class TableLog:
                 yield due
                 after = due[-1]
 
-    async def propose(self, command: Command) -> None:
-        """Propose a command, wait until it is applied, then pause for the rate limit."""
-        encoded = command.SerializeToString()
+    async def propose(self, *commands: Command) -> None:
+        """Propose commands, wait until they are applied, then pause for the rate limit."""
+        self._pace.add_entries(len(commands) - 1)
         async with asyncio.timeout(limits.write_timeout_s):
-            applied = await self._driver.propose(
-                self._replica, encoded, work_us=0, adds_data=False, is_own=True
-            )
-        self.counts[command.type] += CommandResult.FromString(applied.result).number
+            results = await asyncio.gather(*map(self._apply, commands), return_exceptions=True)
+        for error in filter(None, results):
+            raise error
         await asyncio.sleep(self._pace.wait_s())
+
+    async def _apply(self, command: Command) -> None:
+        applied = await self._driver.propose(
+            self._replica, command.SerializeToString(), work_us=0, adds_data=False, is_own=True
+        )
+        self.counts[command.type] += CommandResult.FromString(applied.result).number
 
 
 class Expirer:

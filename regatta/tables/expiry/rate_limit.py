@@ -31,6 +31,10 @@ class Pace:
         self._allowed -= pairs
         self._entries += pairs > 0
 
+    def add_entries(self, count: int) -> None:
+        """Record that a step takes further entries."""
+        self._entries += count
+
     def wait_s(self) -> float:
         """Return how long to wait before the next step."""
         self._note()

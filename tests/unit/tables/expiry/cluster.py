@@ -90,7 +90,8 @@ class Log:
         due = [one for one in due if one[0] <= outage.last_ms]
         yield from (due[begin : begin + 2] for begin in range(0, len(due), 2))
 
-    async def propose(self, command: Command) -> None:
+    async def propose(self, *commands: Command) -> None:
+        (command,) = commands  # only leases take several
         await Waiting(lambda done: self._group.ask(self._node, command, done))
 
 
