@@ -143,6 +143,7 @@ class Client:
         self.member_list = Method(self, "Cluster", "MemberList")
         self.status = Method(self, "Maintenance", "Status")
         self.alarm = Method(self, "Maintenance", "Alarm")
+        self.snapshot = Method(self, "Maintenance", "Snapshot")
         self.authenticate = Method(self, "Auth", "Authenticate")
         self.auth_status = Method(self, "Auth", "AuthStatus")
 

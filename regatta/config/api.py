@@ -5,6 +5,7 @@ import re
 from pathlib import Path
 
 from regatta.base import limits
+from regatta.base.resources import cpu_count, memory_bytes
 from regatta.config.endpoint import Endpoint
 from regatta.config.flags import Address, Values, quoted
 from regatta.config.kafka_topics import topic_tables
@@ -20,7 +21,6 @@ from regatta.config.token import token_of
 from regatta.config.usage import required, usage_error
 
 socket_path_bytes_max = 107  # the operating system's limit
-workers_max = 256
 drain_s_max = 600.0
 pod_drain_s = 5.0  # time for all machines of a Kubernetes cluster to learn that a pod is stopping
 ORIGIN = re.compile(
@@ -49,8 +49,9 @@ def api_settings(values: Values) -> ApiSettings:
     if values["api.max-read-age"] < 0:
         problem = f"{values.place('api.max-read-age')} must not be negative"
         raise usage_error(problem, "Use a duration such as 10s, or 0s for no limit.")
-    if values["api.workers"] > workers_max:
-        problem = f"{values.place('api.workers')} must be at most {workers_max}"
+    workers = auto_workers() if values["api.workers"] is None else values["api.workers"]
+    if workers > limits.workers_max:
+        problem = f"{values.place('api.workers')} must be at most {limits.workers_max}"
         raise usage_error(problem, "Use one worker for each core that is free to serve reads.")
     if values["api.max-concurrent-streams"] > limits.streams_flag_max:
         place = values.place("api.max-concurrent-streams")
@@ -74,8 +75,16 @@ def api_settings(values: Values) -> ApiSettings:
         access_filename=Path(name) if (name := values["api.access-filename"]) else None,
         reflection_api=values["api.reflection-api"],
         max_read_age_s=values["api.max-read-age"],
-        workers=values["api.workers"],
+        workers=workers,
     )
+
+
+def auto_workers() -> int:
+    """Return the number of reader processes for the CPUs and the memory of this process."""
+    if (cpus := cpu_count()) < limits.auto_workers_cpus_min:
+        return 0
+    processes = min(cpus, memory_bytes() // limits.worker_bytes)
+    return max(min(processes - 1, limits.auto_workers_max), 0)
 
 
 def origin_of(values: Values, text: str) -> str:

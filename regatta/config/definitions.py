@@ -22,6 +22,7 @@ from regatta.config.flags import (
     TOPIC_SETTINGS,
     TTLS,
     UINT,
+    UINT_OR_AUTO,
     Address,
     Flag,
     Flags,
@@ -181,9 +182,10 @@ FLAGS = Flags(
         ),
         Flag(
             "api.workers",
-            UINT,
+            UINT_OR_AUTO,
             "0",
-            "number of additional reader processes, each serving reads on its own core",
+            "number of additional reader processes, each serving reads on its own core; auto "
+            "follows the CPU limit",
         ),
         Flag(
             "api.reflection-api",
@@ -315,6 +317,18 @@ FLAGS = Flags(
             BOOL,
             "false",
             "at a follower cluster, answer linearizable reads locally; they may then be stale",
+        ),
+        Flag(
+            "etcd.max-txn-ops",
+            UINT,
+            str(limits.etcd_txn_operations_default),
+            "maximum number of comparisons, or of operations in a branch, of an etcd transaction",
+        ),
+        Flag(
+            "etcd.max-request-bytes",
+            SIZE,
+            f"{limits.etcd_request_bytes_default // limits.KIB}KiB",
+            "maximum size of an etcd request that writes",
         ),
         Flag(
             "etcd.progress-interval",

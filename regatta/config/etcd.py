@@ -10,6 +10,8 @@ from regatta.config.settings import EtcdSettings
 from regatta.config.usage import usage_error
 
 progress_interval_s_min = 0.1
+# The native handler accepts requests up to these limits without looking at the flags.
+txn_operations_min, request_bytes_min = 16, limits.slice_bytes_max
 
 
 def etcd_settings(values: Values) -> EtcdSettings | None:
@@ -30,6 +32,15 @@ def etcd_settings(values: Values) -> EtcdSettings | None:
             f"{values.place('etcd.progress-interval')} must be at least 100ms",
             "Use a duration such as 5s.",
         )
+    for flag, lowest, highest in (
+        ("etcd.max-txn-ops", txn_operations_min, limits.etcd_txn_operations_max),
+        ("etcd.max-request-bytes", request_bytes_min, limits.etcd_request_bytes_max),
+    ):
+        if not lowest <= values[flag] <= highest:
+            raise usage_error(
+                f"{values.place(flag)} must be from {lowest} to {highest}",
+                "Use the nearest value, and divide larger writes into several transactions.",
+            )
     if address.encrypted and not values["api.address"].encrypted:
         raise usage_error(
             f"{values.place('etcd.address')} uses TLS with the certificate of the API port, but "
@@ -43,6 +54,8 @@ def etcd_settings(values: Values) -> EtcdSettings | None:
         is_topic=values["etcd.table"] in topic_tables(values),
         has_local_reads=values["etcd.local-reads"],
         progress_interval_s=values["etcd.progress-interval"],
+        txn_operations_max=values["etcd.max-txn-ops"],
+        request_bytes_max=values["etcd.max-request-bytes"],
     )
 
 

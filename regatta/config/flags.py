@@ -151,6 +151,11 @@ def parse_bool(text: str) -> bool:
     return text in TRUE
 
 
+def parse_uint_or_auto(text: str) -> int | None:
+    """Parse an unsigned integer; return None for auto."""
+    return None if text == "auto" else parse_uint(text)
+
+
 def parse_address(text: str) -> Address:
     """Parse host:port. An IPv6 host must be in brackets."""
     host, colon, port = text.rpartition(":")
@@ -211,6 +216,7 @@ SECRET = Kind("string", "a printable ASCII string", parse_secret, "YFsOsHSMm4PvN
 PATH = Kind("path", "a path", parse_path, "/var/lib/regatta")
 BOOL = Kind("bool", "true or false", parse_bool, "true or false")
 UINT = Kind("uint", "an unsigned 64-bit integer", parse_uint, "1")
+UINT_OR_AUTO = Kind("count", "an unsigned integer or auto", parse_uint_or_auto, "1")
 SIZE = Kind("uint", "a size in bytes", parse_size, "512MiB")
 DURATION = Kind("duration", "a duration", parse_duration, "300ms, 10s or 1m30s")
 ADDRESS = Kind("host:port", "host:port", parse_address, "10.0.0.1:5012", has_empty=True, empty=None)

@@ -231,6 +231,8 @@ class EtcdSettings:
     is_topic: bool  # this node fills the table from Kafka
     has_local_reads: bool  # a follower cluster serves linearizable reads without its leader cluster
     progress_interval_s: float
+    txn_operations_max: int
+    request_bytes_max: int
 
 
 @dataclass(frozen=True, slots=True)

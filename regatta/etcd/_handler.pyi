@@ -1,9 +1,15 @@
-from typing import Self, final
+from collections.abc import Callable
+from typing import Any, Self, TypeAlias, final
 
 from regatta.base.http2 import NativeHandler
 from regatta.base.measure import NativeCalls
+from regatta.cluster.replica._leaders import Leaders
+from regatta.storage import BatchReader
 from regatta.tables.engine import NativeParts, Replica
 from regatta.tables.kv._permissions import Access
+
+# NativeParts without those for writes.
+_ReaderParts: TypeAlias = tuple[BatchReader, Leaders, None, None, None, Callable[[int, Any], None]]
 
 @final
 class EtcdHandler(NativeHandler):
@@ -18,12 +24,16 @@ class EtcdHandler(NativeHandler):
         cls,
         name: bytes,
         node: int,
-        parts: NativeParts,
+        parts: NativeParts | _ReaderParts,
         access: Access | None,
         *,
         is_read_only: bool,
         has_local_reads: bool,
-    ) -> Self: ...
+        range_counts: memoryview | None = None,
+    ) -> Self:
+        """*range_counts* is memory for the NativeCalls of Range."""
+    def share(self, served: memoryview) -> None:
+        """Keep what is served in two shared numbers, which only the node's handler sets."""
     def serve(self, replica: Replica, cluster_id: int) -> None:
         """Serve the table from now on, for as long as it belongs to *replica*."""
     @property

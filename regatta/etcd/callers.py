@@ -15,6 +15,7 @@ from regatta.base.errors import (
 )
 from regatta.base.paced_log import PacedLog
 from regatta.base.printable import client_name
+from regatta.base.tokens import token_for
 from regatta.etcd import errors
 from regatta.etcd.pb.rpc_pb2 import (
     Compare,
@@ -103,9 +104,8 @@ class Authenticator:
         """Set the permissions in *context*. Raises an error for a client that has none here."""
         if self._access is None:
             return
-        token = context.metadata("token") or context.metadata("authorization") or ""
-        name = context.peer.common_name
-        context.rights = self._find(name, token.removeprefix("Bearer ").encode("latin-1"))
+        token, name = token_of(context), context.peer.common_name
+        context.rights = self._find(name, token)
         if context.rights is None and token:
             raise Unauthenticated(errors.INVALID_TOKEN)
         if context.rights is None and not name:
@@ -114,11 +114,12 @@ class Authenticator:
             raise PermissionDenied(errors.PERMISSION_DENIED)
 
     def log_in(self, name: str, password: str) -> str:
-        """Return the token for a subject's name and token. Raises InvalidArgument."""
-        rights = self._find("", password.encode())
+        """Return the token for a subject's name and secret. Raises InvalidArgument."""
+        token = token_for(password.encode())
+        rights = self._find("", token)
         if rights is None or rights.subject != name:
             raise InvalidArgument(errors.AUTHENTICATION_FAILED, reason=Reason.UNAUTHENTICATED)
-        return password
+        return token.decode()
 
     def note(self, error: RegattaError, method: str, context: Context) -> None:
         """Log an error if it says that the client was denied."""
@@ -129,3 +130,9 @@ class Authenticator:
     def _find(self, name: str, token: bytes) -> Rights | None:
         assert self._access is not None
         return self._access.find(name.encode(), b"Bearer " + token if token else b"")
+
+
+def token_of(context: Context) -> bytes:
+    """Return the token of a request, or b""."""
+    token = context.metadata("token") or context.metadata("authorization") or ""
+    return token.removeprefix("Bearer ").encode("latin-1")

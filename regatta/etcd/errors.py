@@ -39,6 +39,7 @@ DUPLICATE_WATCH_ID = "mvcc: duplicate watch ID provided on the WatchStream"
 BY_REASON: dict[str, tuple[Code, str]] = {
     Reason.DATA_LOSS: (Code.DATA_LOSS, CORRUPT),
     Reason.DISK_FULL: (Code.RESOURCE_EXHAUSTED, NO_SPACE),
+    Reason.QUOTA_EXCEEDED: (Code.RESOURCE_EXHAUSTED, NO_SPACE),
     Reason.TOO_MANY_WRITES: (Code.RESOURCE_EXHAUSTED, TOO_MANY_REQUESTS),
     Reason.NODE_STOPPING: (Code.UNAVAILABLE, STOPPED),
     Reason.NO_LEADER: (Code.UNAVAILABLE, TIMED_OUT),

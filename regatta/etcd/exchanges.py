@@ -60,6 +60,8 @@ class EtcdExchange(Exchange):
     context: Context
     duplex: Duplex | None = None
     ending = errors.STOPPED  # the error if the node cancels the call
+    _gate: Gate
+    _is_cancelled = False
 
     @property
     def is_given_up(self) -> bool:
@@ -69,7 +71,17 @@ class EtcdExchange(Exchange):
     def end_with(self, text: str) -> None:
         """End the call with UNAVAILABLE."""
         self.ending = text
-        self.task.cancel()
+        self.cancel()
+
+    def cancel(self) -> None:
+        """Cancel the task once; that of a long-lived stream in its turn."""
+        if self._is_cancelled:
+            return
+        self._is_cancelled = True
+        if self.endless:
+            self._gate.cancellations.add(self.task)
+        else:
+            self.task.cancel()
 
     def stop_error(self) -> RegattaError:
         """Return the error for a call that the node has ended."""
@@ -109,7 +121,8 @@ class EtcdGrpcExchange(EtcdExchange, GrpcExchange):
         """Run the handler, and send its responses or its error."""
         try:
             async with self.connection.router.wheel.limit(self.timeout_s, self._expired):
-                await self._serve()
+                with self._gate.counted(self.method):
+                    await self._serve()
         except Exception as error:
             self.refuse(self._gate.explain(error, self.method, self.context))
         else:
@@ -138,7 +151,7 @@ class EtcdGrpcExchange(EtcdExchange, GrpcExchange):
         message = await self._next_message()
         if message is None or await self._next_message() is not None:
             raise Unimplemented(f"{method.path} takes one request message")
-        check_size(message)
+        check_size(method, message)
         request = method.decode(message)
         del message
         if method.streams_answers:

@@ -20,6 +20,7 @@ from regatta.etcd.leases import EtcdLease
 from regatta.etcd.origin import LeaderCluster
 from regatta.etcd.pb.forwarding_pb2 import Renewals
 from regatta.etcd.pb.rpc_pb2 import CompactionRequest, LeaseGrantRequest, LeaseRevokeRequest
+from regatta.etcd.request_limits import HIGHEST_LIMITS
 from regatta.etcd.validation import decoded
 from regatta.pb.following_pb2 import ForwardRequest, ForwardResponse
 from regatta.server.api.call_context import Context
@@ -75,7 +76,9 @@ class ForwardedRequests:
                 if follower is None
                 else LeaderCluster(engine, follower, name, batches_reads=False)
             )
-            space = KeySpace(engine, name, origin, is_topic=name in self._topics)
+            space = KeySpace(
+                engine, name, origin, is_topic=name in self._topics, request_limits=HIGHEST_LIMITS
+            )
             self._tables[name] = ServedTable(space, EtcdKV(space), EtcdLease(space))
         return self._tables[name]
 
@@ -98,7 +101,7 @@ async def run(table: ServedTable, request: ForwardRequest, caller: Caller) -> Fo
             return ForwardResponse(response=response.SerializeToString())
         case "Txn":
             try:
-                txn = decode_txn(message)
+                txn = decode_txn(HIGHEST_LIMITS, message)
             except DecodeError:
                 raise InvalidArgument("request: cannot decode the transaction") from None
             response = await table.kv.txn(txn, caller)

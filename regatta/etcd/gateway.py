@@ -1,7 +1,10 @@
-"""etcd's JSON gateway and health checks, over HTTP/1.1 or HTTP/2."""
+"""etcd's JSON gateway, health checks and metrics, over HTTP/1.1 or HTTP/2."""
 
 import asyncio
 from collections.abc import Mapping
+from contextlib import closing
+from functools import partial
+from typing import Any
 from urllib.parse import parse_qs
 
 from google.protobuf.message import Message
@@ -11,7 +14,6 @@ from regatta.base.errors import (
     HTTP_STATUS,
     Code,
     DeadlineExceeded,
-    InvalidArgument,
     NotFound,
     RegattaError,
     Unimplemented,
@@ -19,12 +21,16 @@ from regatta.base.errors import (
 from regatta.base.http2 import Call
 from regatta.base.wire._json import etcd_pairs_encode
 from regatta.etcd import errors
-from regatta.etcd.duplex import Duplex, messages_in
+from regatta.etcd.connections import JSON, error_body, is_websocket, no_websockets
+from regatta.etcd.duplex import messages_in
 from regatta.etcd.exchanges import EtcdExchange
-from regatta.etcd.json_form import KVS, dumped, parse_requests, printed, printed_range
+from regatta.etcd.health import CHECKS
+from regatta.etcd.json_form import KVS, dumped, parse_request, printed, printed_range
+from regatta.etcd.json_stream import JsonDuplex
 from regatta.etcd.methods import Gate, check_size
 from regatta.etcd.pb.rpc_pb2 import RangeResponse
 from regatta.etcd.ranges import LongResponse
+from regatta.etcd.routes import PREFIXES, ROUTES
 from regatta.etcd.status import VERSION, EtcdStatus, not_served
 from regatta.etcd.transactions import sized
 from regatta.server.api.call_context import Context
@@ -32,42 +38,7 @@ from regatta.server.api.responses import text_of
 from regatta.server.api.router import CallDispatcher
 from regatta.server.api.service import Method
 
-JSON = [(b"content-type", b"application/json")]
 TEXT = [(b"content-type", b"text/plain; charset=utf-8")]
-PREFIXES = "/v3/", "/v3beta/"
-
-# The gRPC method of each path after a prefix.
-ROUTES = {
-    "kv/range": "/etcdserverpb.KV/Range",
-    "kv/put": "/etcdserverpb.KV/Put",
-    "kv/deleterange": "/etcdserverpb.KV/DeleteRange",
-    "kv/txn": "/etcdserverpb.KV/Txn",
-    "kv/compaction": "/etcdserverpb.KV/Compact",
-    "watch": "/etcdserverpb.Watch/Watch",
-    "lease/grant": "/etcdserverpb.Lease/LeaseGrant",
-    "lease/keepalive": "/etcdserverpb.Lease/LeaseKeepAlive",
-    **{
-        f"{above}lease/{name.lower()}": f"/etcdserverpb.Lease/Lease{name}"
-        for above in ("", "kv/")
-        for name in ("Revoke", "TimeToLive", "Leases")
-    },
-    **{
-        f"cluster/member/{name.lower()}": f"/etcdserverpb.Cluster/Member{name}"
-        for name in ("List", "Add", "Remove", "Update", "Promote")
-    },
-    **{
-        f"maintenance/{name.lower()}": f"/etcdserverpb.Maintenance/{name}"
-        for name in ("Status", "Alarm", "Defragment", "Hash", "HashKV", "Snapshot", "Downgrade")
-    },
-    "maintenance/transfer-leadership": "/etcdserverpb.Maintenance/MoveLeader",
-    "auth/authenticate": "/etcdserverpb.Auth/Authenticate",
-    "auth/status": "/etcdserverpb.Auth/AuthStatus",
-    **{f"lock/{name.lower()}": f"/v3lockpb.Lock/{name}" for name in ("Lock", "Unlock")},
-    **{
-        f"election/{name.lower()}": f"/v3electionpb.Election/{name}"
-        for name in ("Campaign", "Proclaim", "Leader", "Observe", "Resign")
-    },
-}
 
 
 class JsonOutlet:
@@ -125,8 +96,13 @@ class GatewayExchange(EtcdExchange):
         target = ROUTES.get(route) or (
             route.startswith("auth/") and "/etcdserverpb.Auth/" + route[5:].title().replace("/", "")
         )
-        if path in ("/version", "/health", "/readyz", "/livez"):
-            await self._report(path, parse_qs(query).get("serializable") == ["true"])
+        if is_websocket(self.call):
+            self.refuse(no_websockets())
+        elif path in ("/version", "/health") or path in CHECKS:
+            await self._report(path, parse_qs(query, keep_blank_values=True))
+        elif path == "/metrics":
+            body, kind = await self._status.metrics(self.context.metadata("accept") or "")
+            self._respond(200, body, [(b"content-type", kind.encode())])
         elif not target:
             self.refuse(NotFound("Not Found"))
         elif self.call.method != b"POST":
@@ -136,24 +112,27 @@ class GatewayExchange(EtcdExchange):
         else:
             await self._count(method)
 
-    async def _report(self, path: str, serializable: bool) -> None:
+    async def _report(self, path: str, query: Mapping[str, list[str]]) -> None:
+        health = self._status.health
         if path == "/version":
             versions = dict.fromkeys(("etcdserver", "etcdcluster", "storage"), VERSION)
             self._respond(200, dumped(versions))
-            return
-        problem = await self._status.problem(serializable=serializable or path == "/livez")
-        if path == "/health":
+        elif path == "/health":
+            problem = await health.read_problem(serializable=query.get("serializable") == ["true"])
             body = dumped({"health": "false" if problem else "true", "reason": problem})
             self._respond(503 if problem else 200, body)
         else:
-            self._respond(503 if problem else 200, f"{problem or 'ok'}\n".encode(), TEXT)
+            excluded = query.get("exclude", ())
+            passes, text = await health.probe(path, excluded, is_verbose="verbose" in query)
+            self._respond(200 if passes else 503, text.encode(), TEXT)
 
     async def _count(self, method: Method) -> None:
         """Call a method, and count the call as a gRPC call of it."""
         code = Code.CANCELLED
         method.counts.started += 1
         try:
-            await self._call(method)
+            with self._gate.counted(method):
+                await self._call(method)
             code = Code.OK
         except Exception as error:
             explained = self._gate.explain(error, method, self.context)
@@ -165,32 +144,45 @@ class GatewayExchange(EtcdExchange):
 
     async def _call(self, method: Method) -> None:
         caller = self._gate.caller_of(method, self.context, self)
-        async with self.connection.router.wheel.limit(limits.write_timeout_s, too_slow):
-            await self.until_complete()
-        body = self.call.take_body()
-        requests = await sized(len(body), lambda: encoded_requests(method, body))
-        body = b""
-        if method.policy.timeout_s is None:
-            self.endless = True
-            self.call.set_endless()
-        if method.streams_answers:
+        if method.streams_requests:
+            self._set_endless()
+            self.call.allow_silence()
             self._lines = JsonOutlet(self.call, method.response_class)
-        if self._lines is not None and method.streams_requests:
-            self.duplex = Duplex(self._lines, requests)
-            await method.handler(self.duplex, caller)
-        elif len(requests) > 1:
-            raise InvalidArgument("the body must have one JSON object")
-        elif self._lines is not None:
-            await self.send_each(
-                method.handler(method.decode(b"".join(requests)), caller), self._send_line
-            )
+            check = partial(self._gate.check_again, method, self.context)
+            with closing(JsonDuplex(self._lines, self.call, method.request_class, check)) as duplex:
+                self.duplex = duplex
+                await method.handler(duplex, caller)
+        elif method.streams_answers:
+            request = await self._request(method)
+            self._lines = JsonOutlet(self.call, method.response_class)
+            await self.send_each(method.handler(request, caller), self._send_line)
         else:
-            await self._send(await method.handler(method.decode(b"".join(requests)), caller))
+            await self._send(await method.handler(await self._request(method), caller))
             return
         if self._lines.has_begun:
             self.call.end_response()
         else:
             self._respond(200, b"")
+
+    async def _request(self, method: Method) -> Any:
+        """Return the only request of a call."""
+        async with self.connection.router.wheel.limit(limits.write_timeout_s, too_slow):
+            await self.until_complete()
+        body = self.call.take_body()
+        values_max = 8 * self._gate.request_limits.txn_parts  # each part has a few values
+
+        def encode() -> bytes:
+            return parse_request(method.request_class, body, values_max).SerializeToString()
+
+        message = await sized(len(body), encode)
+        check_size(method, message)
+        if method.policy.timeout_s is None:
+            self._set_endless()
+        return method.decode(message)
+
+    def _set_endless(self) -> None:
+        self.endless = True
+        self.call.set_endless()
 
     async def _send_line(self, response: Message) -> None:
         assert self._lines is not None
@@ -238,19 +230,6 @@ class GatewayExchange(EtcdExchange):
 
     def _respond(self, status: int, body: bytes, kind: list[tuple[bytes, bytes]] = JSON) -> None:
         self.call.respond(status, [*kind, (b"content-length", b"%d" % len(body))], body)
-
-
-def error_body(code: Code, text: str) -> bytes:
-    """Return an error in the form of etcd's gateway."""
-    return dumped({"error": text, "code": int(code), "message": text})
-
-
-def encoded_requests(method: Method, body: bytes) -> list[bytes]:
-    """Convert a body to encoded requests. Raises InvalidArgument."""
-    requests = [one.SerializeToString() for one in parse_requests(method.request_class, body)]
-    for request in requests:
-        check_size(request)
-    return requests
 
 
 def too_slow() -> DeadlineExceeded:

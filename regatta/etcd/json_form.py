@@ -10,7 +10,6 @@ from typing import Any
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.message import Message
 
-from regatta.base import limits
 from regatta.base.errors import InvalidArgument
 from regatta.base.wire._json import etcd_pairs_encode, has_field, without_field
 from regatta.etcd import errors
@@ -18,31 +17,28 @@ from regatta.etcd.pb.rpc_pb2 import RangeResponse
 
 KVS = RangeResponse.KVS_FIELD_NUMBER
 INTEGER = re.compile(r"-?[0-9]{1,20}")
-SPACE = re.compile(r"[ \t\r\n]*")
 URL_SAFE = str.maketrans("-_", "+/", "\r\n")
-# Each comparison or operation has a few values. The parser holds the GIL until it is done.
-values_max = 8 * limits.etcd_txn_nested_max
 depth_max = 96  # of messages; protobuf decodes 100 levels
-requests_max = 1000  # in the body of a stream
 
 
-def parse_requests(message_class: type[Message], body: bytes) -> list[Message]:
-    """Return the requests in a body, which are JSON objects in a row. Raises InvalidArgument."""
+def parse_request(message_class: type[Message], body: bytes, values_max: int) -> Message:
+    """Return the request in a body, which may be empty. Raises InvalidArgument.
+
+    The parser holds the GIL until it is done, so *values_max* limits the number of JSON values.
+    """
     if sum(map(body.count, b"{[,")) > values_max:
         raise InvalidArgument(errors.REQUEST_TOO_LARGE)
-    requests: list[Message] = []
+    request = message_class()
     try:
-        text, at, decoder = body.decode("utf-8-sig"), 0, json.JSONDecoder()
-        while (space := SPACE.match(text, at)) and space.end() < len(text):
-            value, at = decoder.raw_decode(text, space.end())
-            if len(requests) == requests_max:
-                raise InvalidArgument(f"the body has more than {requests_max} requests")
-            requests.append(message_class())
-            _fill(requests[-1], value, "the request", 0)
+        if text := body.decode("utf-8-sig").strip(" \t\r\n"):
+            value, end = json.JSONDecoder().raw_decode(text)
+            _fill(request, value, "the request", 0)
+            if end < len(text):
+                raise InvalidArgument("the body must have one JSON object")
     except (ValueError, RecursionError) as error:
         cause = error if isinstance(error, ValueError) else "it is nested too deeply"
         raise InvalidArgument(f"the body is not valid JSON: {cause}") from None
-    return requests
+    return request
 
 
 def _fill(message: Message, value: Any, place: str, depth: int) -> None:

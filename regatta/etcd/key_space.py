@@ -21,6 +21,7 @@ from regatta.base.printable import table_name
 from regatta.etcd import errors
 from regatta.etcd.callers import Caller
 from regatta.etcd.pb.rpc_pb2 import ResponseHeader
+from regatta.etcd.request_limits import DEFAULT_LIMITS, RequestLimits
 from regatta.pb.members_pb2 import KEY_SPACES
 from regatta.pb.mvcc_pb2 import Command, CommandResult
 from regatta.storage import TableState
@@ -68,11 +69,12 @@ class KeySpace:
         is_topic: bool = False,
         has_local_reads: bool = False,
         age_s_max: float = 0.0,
+        request_limits: RequestLimits = DEFAULT_LIMITS,
     ) -> None:
         """A table that *is_topic* is read-only; *age_s_max* limits serializable reads."""
         self.engine, self.name, self._origin = engine, name, origin
         self._is_topic, self._has_local_reads = is_topic, has_local_reads
-        self._age_s_max = age_s_max
+        self._age_s_max, self.request_limits = age_s_max, request_limits
         self.replica: Replica | None = None  # as of the last time that the table was opened
         self.cluster_id = 0
         self.on_opened: Callable[[Replica, int], None] | None = None

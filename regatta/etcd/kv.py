@@ -4,7 +4,6 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from functools import partial
 
-from regatta.base import limits
 from regatta.base.errors import InvalidArgument, OutOfRange, Reason, Unimplemented
 from regatta.etcd import errors
 from regatta.etcd._requests import has_few_operations
@@ -25,6 +24,7 @@ from regatta.etcd.pb.rpc_pb2 import (
     TxnResponse,
 )
 from regatta.etcd.ranges import LongResponse, Ranges, has_filters
+from regatta.etcd.request_limits import RequestLimits
 from regatta.etcd.transactions import Transactions
 from regatta.etcd.validation import NO_END, check_request, make_storable
 from regatta.pb.mvcc_pb2 import Command
@@ -111,8 +111,8 @@ class EtcdKV:
         return CompactionResponse(header=self._space.header(result.number))
 
 
-def decode_txn(message: bytes) -> TxnRequest:
+def decode_txn(allowed: RequestLimits, message: bytes) -> TxnRequest:
     """Decode a request, unless it has so many operations that this would take long."""
-    if not has_few_operations(message, limits.etcd_txn_nested_max):
+    if not has_few_operations(message, allowed.txn_parts):
         raise InvalidArgument(errors.TOO_MANY_OPERATIONS)
     return TxnRequest.FromString(message)

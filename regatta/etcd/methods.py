@@ -1,7 +1,9 @@
 """The methods of the etcd port: their handlers, and the checks that precede each call."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from google.protobuf.descriptor import ServiceDescriptor
@@ -12,18 +14,20 @@ from regatta.etcd import errors
 from regatta.etcd.callers import Authenticator, Caller
 from regatta.etcd.key_space import KeySpace
 from regatta.etcd.kv import decode_txn
+from regatta.etcd.request_limits import RequestLimits
+from regatta.etcd.routes import ENDLESS
+from regatta.etcd.stream_limit import Cancellations, StreamLimit
 from regatta.server.api.call_context import Context
 from regatta.server.api.responses import explain
 from regatta.server.api.service import Method, Policy, method_of
 
-# These wait for as long as the client wants.
-ENDLESS = "Watch", "LeaseKeepAlive", "Lock", "Campaign", "Observe"
 # Any client may call these; each watch is checked when it is created.
-OPEN = "Authenticate", "Watch"
-request_bytes_max = 2 * limits.MIB  # as in etcd
+OPEN = "Authenticate", "AuthStatus", "Watch"
 
 
-def etcd_methods(services: Iterable[tuple[ServiceDescriptor, object]]) -> dict[str, Method]:
+def etcd_methods(
+    services: Iterable[tuple[ServiceDescriptor, object]], allowed: RequestLimits
+) -> dict[str, Method]:
     """Return the methods of services by their paths; each comes with the object of its handlers.
 
     A handler takes a Caller in place of the context, and a Duplex in place of a request stream.
@@ -31,9 +35,12 @@ def etcd_methods(services: Iterable[tuple[ServiceDescriptor, object]]) -> dict[s
     methods = {}
     for service, handlers in services:
         for description in service.methods:
-            policy = Policy(None if description.name in ENDLESS else limits.call_s_max)
+            is_endless = f"/{service.full_name}/{description.name}" in ENDLESS
+            policy = Policy(
+                None if is_endless else limits.call_s_max, request_bytes_max=allowed.message_bytes
+            )
             if description.name == "Txn":
-                policy = replace(policy, decode=decode_txn)
+                policy = replace(policy, decode=partial(decode_txn, allowed))
             method = method_of(handlers, description, policy)
             methods[method.path] = method
     return methods
@@ -44,6 +51,8 @@ class Gate:
 
     def __init__(self, space: KeySpace, authenticator: Authenticator) -> None:
         self._space, self._authenticator = space, authenticator
+        self.request_limits, self._streams = space.request_limits, StreamLimit()
+        self.cancellations = Cancellations()
 
     def caller_of(self, method: Method, context: Context, exchange: Any) -> Caller:
         """Return the client of a call. Raises an error if it is not admitted."""
@@ -56,6 +65,18 @@ class Gate:
             lambda size: exchange.reserve(size, 0),
             lambda: exchange.is_given_up,
         )
+
+    @contextmanager
+    def counted(self, method: Method) -> Iterator[None]:
+        """Count a call during the block if it is long-lived. Raises ResourceExhausted."""
+        if method.policy.timeout_s is not None:
+            yield
+            return
+        self._streams.add()
+        try:
+            yield
+        finally:
+            self._streams.remove()
 
     def check_again(self, method: Method, context: Context) -> None:
         """Update the permissions of a stream's client. Raises an error if it has none left."""
@@ -74,7 +95,7 @@ def needs_leader(context: Context) -> bool:
     return "true" in (context.metadata("hasleader"), context.metadata("grpc-metadata-hasleader"))
 
 
-def check_size(message: bytes) -> None:
+def check_size(method: Method, message: bytes) -> None:
     """Raise InvalidArgument for a request that is too large to be decoded."""
-    if len(message) > request_bytes_max:
+    if len(message) > method.policy.request_bytes_max:
         raise InvalidArgument(errors.REQUEST_TOO_LARGE)

@@ -12,6 +12,7 @@ from regatta.config.settings import EtcdSettings
 from regatta.etcd import errors
 from regatta.etcd._handler import EtcdHandler
 from regatta.etcd.callers import Authenticator
+from regatta.etcd.connections import configure
 from regatta.etcd.exchanges import EtcdExchange, EtcdGrpcExchange
 from regatta.etcd.gateway import GatewayExchange
 from regatta.etcd.key_space import KeySpace, waiting
@@ -21,12 +22,14 @@ from regatta.etcd.locks import EtcdElection, EtcdLock, KeyQueues
 from regatta.etcd.methods import Gate, etcd_methods, needs_leader
 from regatta.etcd.origin import LeaderCluster
 from regatta.etcd.pb import election_pb2, lock_pb2, rpc_pb2
+from regatta.etcd.request_limits import RequestLimits
+from regatta.etcd.routes import HEALTH_SERVICE
 from regatta.etcd.status import EtcdStatus, not_served
 from regatta.etcd.watch import EtcdWatch
 from regatta.pb.members_pb2 import Member
 from regatta.server.api.call_context import NOBODY
 from regatta.server.api.responses import text_of, why_unknown
-from regatta.server.api.router import CallDispatcher, Router
+from regatta.server.api.router import CallDispatcher, GrpcExchange, Router
 from regatta.server.net.client_identity import Peer
 from regatta.tables.engine import Engine
 from regatta.tables.kv._permissions import Access
@@ -60,15 +63,21 @@ class EtcdServer(Router):
             is_topic=is_topic,
             has_local_reads=settings.has_local_reads,
             age_s_max=engine.leaders.age_ns_max / 1e9,
+            request_limits=RequestLimits(settings.txn_operations_max, settings.request_bytes_max),
         )
         self.handler = EtcdHandler(
             *(name, engine.node, engine.native_parts(), access),
             is_read_only=is_topic,
             has_local_reads=settings.has_local_reads,
         )
+        configure(self.handler, space.request_limits)
         space.on_opened = self.handler.serve
         authenticator = Authenticator(access, name)
-        self.gate, self.status = Gate(space, authenticator), EtcdStatus(space, own, authenticator)
+        self.gate = Gate(space, authenticator)
+        self.status = EtcdStatus(space, own, authenticator, api.methods)
+        self.health_methods = {
+            path: method for path, method in api.methods.items() if path.startswith(HEALTH_SERVICE)
+        }
         self.watch = EtcdWatch(space, authenticator, settings.progress_interval_s)
         self._lease = EtcdLease(space)
         queues = KeyQueues(EtcdKV(space), self._lease, self.watch)
@@ -81,7 +90,8 @@ class EtcdServer(Router):
                 ),
                 (lock_pb2.DESCRIPTOR.services_by_name["Lock"], EtcdLock(queues)),
                 (election_pb2.DESCRIPTOR.services_by_name["Election"], EtcdElection(queues)),
-            ]
+            ],
+            space.request_limits,
         )
         super().__init__(self.by_path, api.wheel, api.rest)
         self.scheduler, self.decompressing = api.scheduler, api.decompressing
@@ -127,6 +137,8 @@ class EtcdServer(Router):
         """Open the table unless it is open. Returns the error, if any."""
         try:
             replica = await self.space.open()
+            self.status.space_alarm.is_raised(self.space.state())
+            self.watch.hub.note_idle()
             # A sleeping group does not notice that its leader has lost the majority.
             if replica.leads and self.space.engine.status.has_silent_nodes:
                 async with waiting():
@@ -137,7 +149,8 @@ class EtcdServer(Router):
 
     def _end_leaderless(self) -> None:
         for exchange in list(self.exchanges):
-            assert isinstance(exchange, EtcdExchange)
+            if not isinstance(exchange, EtcdExchange):  # a health check
+                continue
             if exchange.endless and needs_leader(exchange.context):
                 exchange.end_with(errors.NO_LEADER)
 
@@ -152,6 +165,9 @@ class EtcdDispatcher(CallDispatcher):
         server = self.router
         if not call.is_grpc:
             GatewayExchange(self, call, server.by_path, server.gate, server.status).start()
+        elif (method := server.health_methods.get(call.path)) is not None:
+            method.counts.started += 1
+            GrpcExchange(self, call, method).start()
         elif (method := server.methods.get(call.path)) is None:
             reason = not_served(text_of(call.path)) or why_unknown(call.path, server.methods)
             call.finish(Code.UNIMPLEMENTED, reason)

@@ -30,6 +30,7 @@ from regatta.etcd.pb.rpc_pb2 import (
     TxnResponse,
 )
 from regatta.etcd.ranges import TOO_MUCH_TO_HOLD, Ranges, needs_sorting, sort_response, unsorted
+from regatta.etcd.request_limits import RequestLimits
 from regatta.etcd.validation import NOTHING, check_request, make_storable, parts_of, request_of
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.tables.engine import ReadSnapshot
@@ -43,14 +44,15 @@ inline_bytes_max = 4 * limits.KIB  # larger messages are walked in a thread
 class Plan:
     """A validated request, rewritten to the form that replicas run."""
 
-    def __init__(self, request: TxnRequest, caller: Caller) -> None:
+    def __init__(self, request: TxnRequest, caller: Caller, allowed: RequestLimits) -> None:
         """Raise InvalidArgument or PermissionDenied. Thread-safe."""
-        check_request(request)
+        check_request(request, allowed.txn_operations)
         caller.check(request)
         self.request = copy(request)
         self.request.DiscardUnknownFields()
         self.writes = self.adds_data = self.has_ranges = False
         self.is_serializable = True
+        self.value_bytes = 0  # of the largest value
         # The ranges that are completed here, as they were requested.
         self.sorted: dict[Place, RangeRequest] = {}
         self.earlier: dict[Place, tuple[RangeRequest, RangeRequest]] = {}  # and in the request
@@ -64,6 +66,7 @@ class Plan:
     def _note(self, part: Compare | RangeRequest | PutRequest | DeleteRangeRequest) -> None:
         if isinstance(part, PutRequest):
             self.writes = self.adds_data = True
+            self.value_bytes = max(self.value_bytes, len(part.value))
             if part.lease:
                 self.leases.add(part.lease)
             if part.ignore_value:
@@ -92,10 +95,15 @@ class Transactions:
 
     async def run(self, request: TxnRequest, caller: Caller) -> TxnResponse:
         """Return the response to a request."""
-        size = request.ByteSize()
-        plan = await sized(size, lambda: Plan(request, caller))
-        if plan.writes and size > limits.etcd_request_bytes_max:
+        size, allowed = request.ByteSize(), self._space.request_limits
+        plan = await sized(size, lambda: Plan(request, caller, allowed))
+        if plan.writes and size > allowed.write_bytes:
             raise InvalidArgument(errors.REQUEST_TOO_LARGE)
+        if plan.value_bytes > limits.value_bytes_max:
+            raise InvalidArgument(
+                f"value has {plan.value_bytes} bytes, but Regatta stores at most "
+                f"{limits.value_bytes_max}: divide it among several keys"
+            )
         if plan.leases:
             await require_use(self._space, plan.leases, caller)
         if plan.writes:

@@ -61,32 +61,37 @@ def parts_of(txn: TxnRequest) -> Iterator[Compare | RangeRequest | PutRequest | 
             yield request
 
 
-def check_request(request: Request) -> None:
-    """Raise InvalidArgument if a request is invalid."""
-    _check(request, limits.etcd_txn_operations_max)
+def check_request(
+    request: Request, operations_max: int = limits.etcd_txn_operations_default
+) -> None:
+    """Raise InvalidArgument if a request is invalid. *operations_max* limits a transaction."""
+    if _check(request, operations_max) > limits.etcd_nested_txns_max:
+        raise InvalidArgument(errors.TOO_MANY_OPERATIONS)
     if isinstance(request, TxnRequest):
         _writes_of(request.success)
         _writes_of(request.failure)
 
 
-def _check(request: Request, operations_max: int) -> None:
+def _check(request: Request, operations_max: int) -> int:
+    """Return the number of transactions in a request."""
     if isinstance(request, TxnRequest):
         count = max(len(request.compare), len(request.success), len(request.failure))
         if count > operations_max:
             raise InvalidArgument(errors.TOO_MANY_OPERATIONS)
         if not all(compare.key for compare in request.compare):
             raise InvalidArgument(errors.NO_KEY)
-        for operation in (*request.success, *request.failure):
-            _check(request_of(operation), operations_max - count)
-    elif not request.key:
+        operations = *request.success, *request.failure
+        return 1 + sum(_check(request_of(one), operations_max - count) for one in operations)
+    if not request.key:
         raise InvalidArgument(errors.NO_KEY)
-    elif isinstance(request, PutRequest):
+    if isinstance(request, PutRequest):
         _check_put(request)
     elif isinstance(request, RangeRequest) and not (
         RangeRequest.NONE <= request.sort_order <= RangeRequest.DESCEND
         and RangeRequest.KEY <= request.sort_target <= RangeRequest.VALUE
     ):
         raise InvalidArgument(errors.INVALID_SORT)
+    return 0
 
 
 def _check_put(put: PutRequest) -> None:

@@ -155,6 +155,8 @@ class WatchStream:
         if 0 < start < compacted:
             self._cancel_lost(watcher, compacted)
             return
+        if start == changed:
+            self._hub.note_idle()
         if is_behind or not self._hub.join(watcher, newest):
             self._behind[watch_id] = watcher
         if is_after_jump(table, start - 1):
@@ -244,7 +246,7 @@ class WatchStream:
 
     async def _catch_up(self, watcher: LaggingWatcher) -> None:
         try:
-            has_joined = await self._hub.catch_up(watcher)
+            has_joined = await self._hub.catch_up(watcher, self._caller)
         except EventsLost as lost:
             self._cancel_lost(watcher, lost.revision)
             return

@@ -3,18 +3,22 @@
 import asyncio
 import logging
 from collections.abc import Callable
+from contextlib import aclosing
 
 from regatta.base import limits
 from regatta.base.errors import OutOfRange, RegattaError
 from regatta.etcd._watchers import EtcdWatcher, EtcdWatchers
+from regatta.etcd.callers import Caller
+from regatta.etcd.first_events import FirstEvents
 from regatta.etcd.key_space import KeySpace
+from regatta.etcd.pb.rpc_pb2 import RangeRequest
 from regatta.etcd.validation import NO_END
 from regatta.pb.regatta_pb2 import WatchRequest
 from regatta.storage import TableState
+from regatta.storage.revision_floors import is_jump
 from regatta.tables.engine import TableWatch, Timeline, newest_revision
 from regatta.tables.history import wait_for_revision
 from regatta.tables.history.continuation import has_line_ended
-from regatta.storage.revision_floors import is_jump
 from regatta.tables.history.revisions import history_begin, segment_after
 
 log = logging.getLogger("regatta.etcd")
@@ -55,6 +59,8 @@ class WatchHub:
         self._task: asyncio.Task[None] | None = None
         self._on_sent: set[Callable[[], None]] = set()
         self._catching_up = asyncio.Semaphore(limits.etcd_catch_ups_max)
+        self._first_events = FirstEvents(space, self._watch)
+        self.note_idle = self._first_events.note_idle
 
     def join(self, watcher: "LaggingWatcher", newest: int) -> bool:
         """Add a watcher unless it is behind; *newest* is a revision that the table has reached."""
@@ -144,11 +150,48 @@ class WatchHub:
 
     # Watchers that are behind.
 
-    async def catch_up(self, watcher: "LaggingWatcher") -> bool:
+    async def catch_up(self, watcher: "LaggingWatcher", caller: Caller) -> bool:
         """Send a watcher some of the events that it lacks. Returns whether it has joined.
 
         Raises EventsLost.
         """
+        is_new = not watcher.is_running and watcher.revision == watcher.start - 1
+        try:
+            return await self._catch_up(watcher)
+        except EventsLost:
+            if not (is_new and watcher.revision == watcher.start - 1):
+                raise
+            async with self._catching_up:
+                if not await self._send_first(watcher, caller):
+                    raise
+            return False
+
+    async def _send_first(self, watcher: "LaggingWatcher", caller: Caller) -> bool:
+        """Send the events of a watcher's first revision, if a read may have just returned that."""
+        space = self._space
+        end = self._first_events.idle_end(watcher.group, watcher.start)
+        if not end:
+            return False
+        keys = RangeRequest(key=watcher.key, range_end=watcher.range_end, revision=watcher.start)
+        for source in self._first_events.sources(keys, end, caller, prev_kv=watcher.prev_kv):
+            alone = EtcdWatchers(watcher.revision, compacted=watcher.compacted, is_shared=False)
+            alone.add(watcher)
+            try:
+                async with aclosing(source):
+                    is_held = all([alone.take(changes) async for changes in source])
+                if is_held:
+                    alone.seal(end)
+                    alone.send(space.cluster_id, space.engine.node, space.term, count_max=2)
+            except OutOfRange:
+                continue
+            finally:
+                alone.remove(watcher)
+            if is_held:
+                watcher.revision, watcher.watch = end, None
+                return True
+        return False
+
+    async def _catch_up(self, watcher: "LaggingWatcher") -> bool:
         await self._space.open()
         with self._space.engine.snapshot() as snapshot:
             table = self._space.state(snapshot)
@@ -198,7 +241,7 @@ class WatchHub:
         changed, compacted = table.meta.key_space
         # The indexes of a followed table are not its revisions.
         logged = changed if segment.is_followed else begin + segment.offset
-        return max(min(max(logged, floor), changed) + 1, compacted)
+        return max(min(max(logged, floor) + 1, changed), compacted)
 
 
 class LaggingWatcher(EtcdWatcher):

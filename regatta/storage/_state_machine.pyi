@@ -110,6 +110,15 @@ class StateMachine(BatchWriter):
     def take_touched(self) -> set[bytes]:
         """Return the names of the tables whose history may have changed since the last call."""
 
+    quota_group: int
+    """The group for which `last_quota_rejection` is recorded."""
+
+    def last_quota_rejection(self) -> tuple[int, int, int, int, tuple[int, int]]:
+        """Return the group and index of the last entry that a quota has rejected, or zeroes.
+
+        They are followed by the table's key count, size and quotas at that time.
+        """
+
     def take_results(self) -> list[tuple[int, bool, bytes]]:
         """Return a list of (gRPC code, failure branch, result or error text), oldest first."""
     def take_group_results(self) -> list[tuple[int, list[tuple[int, bool, bytes]]]]:

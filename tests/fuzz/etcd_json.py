@@ -11,7 +11,8 @@ from google.protobuf import json_format, message_factory
 from google.protobuf.message import Message
 
 from regatta.base.errors import InvalidArgument
-from regatta.etcd.json_form import parse_requests, printed
+from regatta.etcd.json_form import parse_request, printed
+from regatta.etcd.json_stream import ObjectSplitter
 from regatta.etcd.pb import election_pb2, lock_pb2, rpc_pb2
 from tests.fuzz import documents, etcd_messages, messages
 from tests.fuzz.mutation import below, mutate_bytes, pick
@@ -70,6 +71,18 @@ def rows(chance: Random, value: Any) -> bytes:
     return mutate_bytes(chance, body) if chance.random() < 0.3 else body
 
 
+def parse_requests(kind: type[Message], body: bytes, chance: Random) -> list[Message]:
+    """Parse a body as that of a stream, which arrives in random parts."""
+    splitter, requests, at = ObjectSplitter(), [], 0
+    while at < len(body):
+        size = pick(chance, (1, 7, len(body)))
+        splitter.pending += body[at : at + size]
+        at += size
+        while (text := splitter.take(has_ended=at >= len(body))) is not None:
+            requests.append(parse_request(kind, text, len(text)))
+    return requests
+
+
 def check(chance: Random) -> None:
     """Check one valid body against the protobuf package, and then one mutation of it."""
     if chance.random() < 0.3:
@@ -82,16 +95,25 @@ def check(chance: Random) -> None:
         preserving_proto_field_name=chance.random() < 0.5,
         use_integers_for_enums=chance.random() < 0.5,
     )
-    assert parse_requests(kind, json.dumps(value).encode()) == [message]
+    body = json.dumps(value).encode()
+    assert parse_request(kind, body, len(body)) == message
+    if len(body) < 2000:  # the requests of a stream are short
+        assert parse_requests(kind, b" " + 2 * body, chance) == [message, message]
     assert json_format.Parse(printed(message), kind()) == message
     try:
-        requests = parse_requests(kind, mutated(chance, value))
+        body = mutated(chance, value)
+        is_stream = chance.random() < 0.5
+        requests = (
+            parse_requests(kind, body, chance)
+            if is_stream
+            else [parse_request(kind, body, len(body))]
+        )
     except InvalidArgument as error:
         message_text = str(error)
     else:
         for request in requests:
             assert kind.FromString(request.SerializeToString()) == request
-            assert parse_requests(kind, printed(request)) == [request]
+            assert parse_request(kind, printed(request), 10**6) == request
         return
     assert message_text.encode()
 

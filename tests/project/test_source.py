@@ -55,13 +55,14 @@ ALLOWED: dict[str, str] = {
     "tables.kv._txn_request tables.engine tables.backups tables.rollback "
     "tables.replacement tables.staging replication server.net",
     "server.auth": "config tables.kv._permissions server.api",
-    "server.workers": "base storage cluster.replica tables.kv server",
-    "server.admin": "base cluster.peer tables.engine kafka server.net server.api server.workers",
-    "server.console": "base pb config tables.engine kafka server.net server.api server.admin",
     "etcd.pb": "",
     "etcd": "base pb config.settings storage cluster.replica tables replication server.net "
     "server.api etcd.pb",
-    "etcd.migration": "base pb storage etcd tables.backups",
+    "etcd.migration": "base pb config.numbers storage etcd tables.backups",
+    "server.workers": "base storage cluster.replica tables.kv server etcd",
+    "server.admin": "base cluster.peer tables.engine kafka server.net server.api server.workers "
+    "etcd.figures",
+    "server.console": "base pb config tables.engine kafka server.net server.api server.admin",
     "server.node": "*",
     "cli": "*",
     "cli.formats": "*",

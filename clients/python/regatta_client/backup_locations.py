@@ -6,6 +6,7 @@ from regatta_client.backup_directory import DirectoryStorage, Rewrite
 from regatta_client.backup_reader import BackupReader
 from regatta_client.backup_writer import BackupPolicy, BackupWriter
 from regatta_client.listener import BackupListener
+from regatta_client.snapshot_file import SnapshotStorage, is_snapshot
 
 
 def writer_at(
@@ -25,9 +26,8 @@ def writer_at(
 def reader_at(
     place: str | Path | BackupReader, listener: BackupListener | None = None
 ) -> BackupReader:
-    """Return the reader for a directory, or *place* itself if it is one already."""
+    """Return the reader for a directory or a snapshot, or *place* itself if it is one already."""
     if isinstance(place, BackupReader):
         return place
-    return BackupReader(
-        DirectoryStorage(Path(place)), listener or BackupListener(), skips_later=False
-    )
+    storage = SnapshotStorage(Path(place)) if is_snapshot(place) else DirectoryStorage(Path(place))
+    return BackupReader(storage, listener or BackupListener(), skips_later=False)

@@ -47,6 +47,12 @@ from regatta.base.error_encoding import native_error, rejection
 from regatta.base.errors import Code, Reason
 from regatta.etcd.errors import TIMED_OUT, translated
 
+cdef extern from *:
+    enum: __ATOMIC_ACQUIRE
+    enum: __ATOMIC_RELEASE
+    uint64_t __atomic_load_n(const uint64_t *cell, int order) nogil
+    void __atomic_store_n(uint64_t *cell, uint64_t value, int order) nogil
+
 cdef enum:
     SERVICE_SIZE = 17
     COMMAND_HEAD_MAX = 48       # bytes of a command before the request in it
@@ -220,6 +226,8 @@ cdef class EtcdHandler(NativeHandler):
     cdef Access access          # None without an ACL file
     cdef bint is_read_only, has_local_reads
     cdef object replica
+    cdef uint64_t[::1] served   # the next two, in memory that is shared with reader processes
+    cdef bint is_shared
     cdef uint64_t group         # of the replica; 0 while nothing is served
     cdef uint64_t cluster_id
     cdef Work budget            # remaining read budget of this batch
@@ -228,17 +236,27 @@ cdef class EtcdHandler(NativeHandler):
     cdef NativeCalls ranges, puts, deletes, txns
 
     def __cinit__(self, bytes name not None, uint64_t node, parts not None, Access access, *,
-                  bint is_read_only, bint has_local_reads):
+                  bint is_read_only, bint has_local_reads, range_counts=None):
         self.view, self.leaders, self.backlog, self.clock, self.schedule, self.confirm = parts
         self.name, self.node, self.access = name, node, access
         self.table_name = Slice(<const uint8_t *>PyBytes_AS_STRING(name), len(name))
         self.is_read_only, self.has_local_reads = is_read_only, has_local_reads
-        self.ranges, self.puts, self.deletes, self.txns = NativeCalls(), NativeCalls(), NativeCalls(), NativeCalls()
+        self.ranges, self.puts, self.deletes, self.txns = NativeCalls(range_counts), NativeCalls(), NativeCalls(), NativeCalls()
         self.ping_interval_s_min = limits.etcd_ping_interval_s_min
         self.on_batch_end()
 
     def serve(self, replica not None, uint64_t cluster_id):
         self.replica, self.group, self.cluster_id = replica, replica.id, cluster_id
+        self.publish()
+
+    def share(self, uint64_t[::1] served not None):
+        self.served, self.is_shared = served, True
+        self.publish()
+
+    cdef void publish(self) noexcept:
+        if self.is_shared and self.replica is not None:
+            self.served[1] = self.cluster_id
+            __atomic_store_n(&self.served[0], self.group, __ATOMIC_RELEASE)
 
     @property
     def calls(self):
@@ -246,7 +264,8 @@ cdef class EtcdHandler(NativeHandler):
         return {SERVICE.decode() + name: calls for name, calls in counted.items()}
 
     cdef bint wants(self, const char *path, size_t path_size) noexcept nogil:
-        return type_of(path, path_size) != 0
+        cdef int type = type_of(path, path_size)
+        return type == ETCD_RANGE or type != 0 and not self.is_read_only
 
     cdef int on_batch_end(self) except -1 nogil:
         self.view.release()
@@ -272,11 +291,14 @@ cdef class EtcdHandler(NativeHandler):
 
     cdef int serve_call(self, int type, Slice request, Reply *reply) except -1 nogil:
         cdef Permit permit = Permit(NULL, self.table_name)
-        cdef Leader leader = self.leaders.find(self.group)
         cdef const Named *table = NULL
         cdef WriteShape shape = WriteShape(0, False)
         if self.batch_begun_ns == 0:
             self.batch_begun_ns = clock_ns()
+            if self.is_shared:
+                self.group = __atomic_load_n(&self.served[0], __ATOMIC_ACQUIRE)
+                self.cluster_id = self.served[1]
+        cdef Leader leader = self.leaders.find(self.group)
         # The router returns all errors that are known in advance.
         if (request.size > request_bytes_max or reply.timeout_ns == 0 or leader.node == 0
                 or not identify(self.access, reply, &permit) or not self.find(&table)):

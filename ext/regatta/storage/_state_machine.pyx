@@ -72,7 +72,7 @@ from regatta.storage._tables cimport Tables
 from regatta.storage._writer_thread cimport ITEM_UNDONE, BatchWriter, load_acquire, store_release
 
 from regatta.base import limits
-from regatta.base.error_encoding import pack_status
+from regatta.base.error_encoding import pack_status, rejection
 from regatta.base.errors import Code, Reason
 from regatta.raft._codec import decode_conf_state
 
@@ -108,6 +108,7 @@ cdef int ABORTED = Code.ABORTED
 cdef int INTERNAL = Code.INTERNAL
 cdef int DATA_LOSS = Code.DATA_LOSS
 cdef int TXN_TOO_LARGE = pack_status(Code.RESOURCE_EXHAUSTED, Reason.TXN_TOO_LARGE)
+cdef int QUOTA_EXCEEDED = rejection(Code.RESOURCE_EXHAUSTED, Reason.QUOTA_EXCEEDED)
 cdef uint32_t UNIMPLEMENTED = Code.UNIMPLEMENTED
 cdef size_t batch_bytes_max = limits.commit_batch_bytes_max
 
@@ -126,6 +127,11 @@ cdef struct Refusal:            # the rejection of an entry, recorded before its
     uint64_t index              # 0 for none
     bint by_damage              # because of a damaged page
     CommandStatus status
+
+cdef struct QuotaRejection:     # a table and its quotas when these rejected a write
+    uint64_t group, index
+    uint64_t key_count, byte_count
+    uint64_t quota_bytes, quota_keys
 
 
 @cython.final
@@ -149,7 +155,9 @@ cdef class StateMachine(BatchWriter):
     cdef Buffer results         # results of committed batches, until Python takes them
     cdef Buffer touched         # as in Tables, for committed batches
     cdef Buffer plain_writes    # as in the environment's Context, for committed batches
-    cdef pthread_mutex_t results_lock   # guards these three
+    cdef pthread_mutex_t results_lock   # guards these three, and the next field
+    cdef QuotaRejection quota_rejection     # the last one in *quota_group*
+    cdef public uint64_t quota_group
     cdef uint64_t notes_group, notes_index      # the last entry that the unstored put notes cover
     cdef uint64_t history_bytes_max     # for the recorder; set by another thread
     cdef bint has_abandoned     # the current transaction has given up the damaged history
@@ -392,6 +400,8 @@ cdef class StateMachine(BatchWriter):
             code = ITEM_UNDONE
         if code != 0:
             return code
+        if status.code == QUOTA_EXCEEDED and item.group == self.quota_group:
+            self._note_quota_rejection(txn, item)
         if status.code != 0:
             self.execution.results.size = start + sizeof(head)
             if buffer_append(&self.execution.results, status.text, strlen(status.text)) < 0:
@@ -401,6 +411,22 @@ cdef class StateMachine(BatchWriter):
         head.size = self.execution.results.size - start - sizeof(head)
         memcpy(self.execution.results.data + start, &head, sizeof(head))
         return 0
+
+    cdef void _note_quota_rejection(self, MDB_txn *txn, const Item *item) noexcept nogil:
+        cdef CachedGroup *slot = NULL
+        if group_find(&self.tables.groups, txn, self.environment.meta, item.group, &slot) == 0:
+            pthread_mutex_lock(&self.results_lock)
+            self.quota_rejection = QuotaRejection(
+                item.group, item.index, slot.group.table.key_count, slot.group.table.byte_count,
+                slot.group.meta.options.quota_bytes, slot.group.meta.quota_keys)
+            pthread_mutex_unlock(&self.results_lock)
+
+    def last_quota_rejection(self):
+        """Return the last write that a quota has rejected. See the stub."""
+        pthread_mutex_lock(&self.results_lock)
+        cdef QuotaRejection last = self.quota_rejection
+        pthread_mutex_unlock(&self.results_lock)
+        return last.group, last.index, last.key_count, last.byte_count, (last.quota_bytes, last.quota_keys)
 
     cdef int _stop_at(self, const Item *item) noexcept nogil:
         """Retry the batch without this entry and the rest of its log: skipping would lose data."""

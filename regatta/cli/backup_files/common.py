@@ -21,6 +21,7 @@ from regatta_client import BackupListener, CopiedTable
 from regatta_client.backup_directory import DirectoryStorage, Rewrite
 from regatta_client.backup_reader import BackupReader
 from regatta_client.backup_storage import Storage
+from regatta_client.snapshot_file import SnapshotStorage, is_snapshot
 
 MIB = 1 << 20
 BOOLEANS = {"true", "t", "1", "yes", "on", "false", "f", "0", "no", "off"}
@@ -33,7 +34,7 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
         "location",
         nargs="?",
         metavar="DIRECTORY|s3://BUCKET/PATH",
-        help="where the backup is (default: current directory)",
+        help="where the backup is, or a file of etcdctl snapshot save (default: current directory)",
     )
     parser.add_argument("--dir", help="the same location, as a flag")
     parser.add_argument(
@@ -74,7 +75,7 @@ def storage_of(
     may_create: bool = False,
     rewrite: Rewrite | None = None,
 ) -> Storage:
-    """Return the directory or the bucket that the arguments name. Raises StartError."""
+    """Return the directory, bucket or snapshot that the arguments name. Raises StartError."""
     if options.location is not None and options.dir is not None:
         problem = f"two locations were given: {options.location} and --dir={options.dir}"
         raise StartError(problem, "Give only one. To select a table, use --table.", usage=True)
@@ -87,10 +88,13 @@ def storage_of(
     # Path.is_dir() raises for a name that is too long.
     if os.path.isdir(text) or (may_create and ":/" not in text and not os.path.lexists(text)):
         return DirectoryStorage(Path(text), rewrite)
+    if not may_create and is_snapshot(text):
+        return SnapshotStorage(Path(text))
     flag = "" if options.dir is None else "--dir: "
-    raise StartError(
-        f"{flag}no such directory: {text}", "Use a directory or s3://bucket/path.", usage=True
-    )
+    remedy = "Use a directory or s3://bucket/path."
+    if os.path.isfile(text) and not may_create:
+        remedy = "Use a directory, s3://bucket/path, or a file of `etcdctl snapshot save`."
+    raise StartError(f"{flag}no such directory: {text}", remedy, usage=True)
 
 
 def print_list(storage: Storage, listener: BackupListener, *, as_json: bool) -> None:
@@ -99,7 +103,7 @@ def print_list(storage: Storage, listener: BackupListener, *, as_json: bool) -> 
 
     with files_explained("read", storage):
         reader = BackupReader(storage, listener)
-        if isinstance(storage, DirectoryStorage) and len(storage.folders()) < 2:
+        if isinstance(storage, DirectoryStorage | SnapshotStorage) and len(storage.folders()) < 2:
             reader.newest()  # scripts rely on a failure if the directory has no valid backup
         list_backups(reader, as_json=as_json)
 
@@ -112,7 +116,7 @@ def files_explained(action: str, storage: Storage) -> Iterator[None]:
     except LookupError as error:
         raise CommandError(str(error), exit_code=NOT_FOUND) from None
     except OSError as error:
-        if not isinstance(storage, DirectoryStorage):
+        if not isinstance(storage, DirectoryStorage | SnapshotStorage):
             raise StartError(f"cannot {action} {error}", getattr(error, "remedy", "")) from None
         remedy = "Free disk space, or use another --dir." if action == "write" else ""
         where = error.filename or storage

@@ -55,6 +55,7 @@ KINDS = {
         "an etcd snapshot",
         "Export from a running etcd: `etcdctl get '' --prefix -w json | regatta load TABLE`",
     ),
+    rb"regatta snapshot 1\n": ("a snapshot of the etcd port", "Use `regatta restore FILE`."),
     rb"meta\.json\0.*ustar": (
         "a Consul snapshot",
         "Export from a running Consul: `consul kv export | regatta load TABLE`",

@@ -358,6 +358,9 @@ class ReadyHandler:
         core = replica.core
         term, leader = core.term, core.leader
         if self.leaders.set(replica.id, term, leader, not replica.is_latest):
+            if leader and term != replica.led_term:
+                replica.led_term = term
+                replica.leader_change_count += 1
             if replica.pending and leader != replica.node:
                 # Other nodes forward their own writes again.
                 remote: list[PendingWrite] = []

@@ -140,6 +140,8 @@ class Replica:
         # Counters for metrics, since the start.
         self.dropped_proposal_count = 0  # proposals that never entered a log
         self.rejected_append_count = 0  # appends rejected because the logs differ
+        self.leader_change_count = 0  # terms whose leader this node has learned of
+        self.led_term = 0  # the last of them
         self.update_members()
 
     def update_members(self) -> None:

@@ -12,6 +12,7 @@ from regatta.server.net.certificate_expiry import Expiry
 from regatta.tables.engine import Engine, NodeHandler
 
 if TYPE_CHECKING:  # imported for types only: librdkafka is slow to load
+    from regatta.etcd.figures import KeySpaceFigures
     from regatta.kafka.consumer import Consumer
     from regatta.server.workers.supervisor import WorkerSupervisor
 
@@ -30,6 +31,10 @@ class SecondApi(Protocol):
     @property
     def watcher_count(self) -> int:
         """The number of its watches."""
+
+    @property
+    def figures(self) -> "KeySpaceFigures":
+        """The state of its table."""
 
 
 @dataclass(frozen=True, slots=True)

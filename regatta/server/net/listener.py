@@ -239,6 +239,8 @@ async def bind_shares(host: str | Path, port: int, share_count: int) -> list[lis
         bound = bind_unix(host)
         return [[bound], *([bound.dup()] for _ in range(share_count - 1))]
     alone = await bind(host, port)
+    if share_count == 1:
+        return [alone]
     port = alone[0].getsockname()[1]
     for bound in alone:
         bound.close()

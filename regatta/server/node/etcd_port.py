@@ -1,9 +1,10 @@
-"""Connects the package `regatta.etcd` to the node. It is loaded only when it is needed."""
+"""Connects the package `regatta.etcd` to the node. Most of it is loaded only when needed."""
 
 import logging
 import ssl
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, ClassVar, NamedTuple
 
@@ -12,18 +13,21 @@ from regatta.base.errors import StartError
 from regatta.base.measure import NativeCalls
 from regatta.base.printable import table_name
 from regatta.config import Settings
+from regatta.etcd.request_limits import HIGHEST_LIMITS
 from regatta.pb.following_pb2 import DESCRIPTOR, ForwardRequest, ForwardResponse
 from regatta.pb.members_pb2 import Member
+from regatta.server.admin.node_parts import NodeParts
 from regatta.server.api.call_context import Context
 from regatta.server.api.router import Router
 from regatta.server.api.service import Policy
-from regatta.server.net import Bounds, Listener, listen
+from regatta.server.net import Bounds, serve_sockets
 from regatta.server.net.client_certificates import ANY
 from regatta.server.node import banner, ports
 from regatta.server.node.peer_addresses import client_url
 from regatta.tables.engine import Engine
 
 if TYPE_CHECKING:
+    from regatta.etcd.figures import KeySpaceFigures
     from regatta.etcd.forwarding import ForwardedRequests
     from regatta.etcd.server import EtcdServer
     from regatta.replication.follower_node import Follower
@@ -36,7 +40,9 @@ class EtcdForwarding:
     """Handlers of regatta.following.v1.Etcd."""
 
     descriptor = DESCRIPTOR.services_by_name["Etcd"]
-    policies: ClassVar[Mapping[str, Policy]] = {"Forward": Policy(limits.write_timeout_s)}
+    policies: ClassVar[Mapping[str, Policy]] = {
+        "Forward": Policy(limits.write_timeout_s, request_bytes_max=HIGHEST_LIMITS.message_bytes)
+    }
 
     def __init__(
         self, engine: Engine, follower: "Follower | None", topics: frozenset[bytes]
@@ -57,7 +63,7 @@ class EtcdPort(NamedTuple):
     """The open etcd port."""
 
     server: "EtcdServer"
-    listener: Listener
+    port: ports.OpenPort
 
     @property
     def router(self) -> Router:
@@ -73,6 +79,23 @@ class EtcdPort(NamedTuple):
     def watcher_count(self) -> int:
         """The number of its watches."""
         return self.server.watch.watcher_count
+
+    @property
+    def figures(self) -> "KeySpaceFigures":
+        """The state of its table."""
+        from regatta.etcd.figures import figures_of
+
+        return figures_of(self.server.space)
+
+    def export_metrics(self, node: NodeParts) -> None:
+        """Serve /metrics from now on."""
+
+        def render(accept: str) -> tuple[bytes, str]:
+            from regatta.server.admin import etcd_metrics  # slow to load
+
+            return etcd_metrics.render(node, self, accept)
+
+        self.server.status.render_metrics = render
 
 
 class PortParts(NamedTuple):
@@ -90,6 +113,7 @@ async def open_etcd_port(settings: Settings, own: Member, parts: PortParts) -> E
     """Open the etcd port if there is one; *own* describes this node. Raises StartError."""
     if (etcd := settings.etcd) is None:
         return None
+    from regatta.etcd.connections import streams_max
     from regatta.etcd.server import EtcdServer
 
     rights, api = parts.rights, settings.api
@@ -104,24 +128,26 @@ async def open_etcd_port(settings: Settings, own: Member, parts: PortParts) -> E
     server = EtcdServer(etcd, parts.engine, parts.router, own, access, parts.follower)
     if rights:
         rights.listeners.append(server.watch.check_permissions)
+    serve = partial(
+        serve_sockets,
+        tls=parts.tls if etcd.address.encrypted else None,
+        handler=server.handler,
+        connect=server.connection,
+        # Older Go clients send no host name. Browsers cannot use gRPC without TLS.
+        hosts=ports.own_hosts(api, apply_to_grpc=False),
+        bounds=Bounds(parts.bounds.connections, streams_max(parts.bounds.streams)),
+        required_names=ports.required_names_of(api) if etcd.address.encrypted else ANY,
+    )
     try:
         with ports.suggesting_address("--etcd.address=localhost:12379"):
-            listener = await listen(
-                *ports.bind_address(etcd.address),
-                parts.tls if etcd.address.encrypted else None,
-                *(server.handler, server.connection),
-                # Older Go clients send no host name. Browsers cannot use gRPC without TLS.
-                hosts=ports.own_hosts(api, apply_to_grpc=False),
-                bounds=parts.bounds,
-                required_names=ports.required_names_of(api) if etcd.address.encrypted else ANY,
-            )
+            port = await ports.open_port(etcd.address, api.workers, serve)
     except StartError:
         await server.close()
         raise
-    endpoint = ports.with_port_of(etcd.address, listener)
+    endpoint = ports.with_port_of(etcd.address, port.listener)
     own.etcd_url = client_url(settings, replace(etcd, address=endpoint))
     log.info("serving table %s through etcd's API on %s", table_name(etcd.table), endpoint)
     is_open = api.ca_filename is None or not endpoint.encrypted
-    if is_open and not all(ip_address(host).is_loopback for host, _ in listener.addresses):
+    if is_open and not all(ip_address(host).is_loopback for host, _ in port.listener.addresses):
         banner.warn_of_open_access(endpoint, log, is_guarded=rights is not None)
-    return EtcdPort(server, listener)
+    return EtcdPort(server, port)

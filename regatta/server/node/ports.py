@@ -1,19 +1,21 @@
-"""Opens the ports for clients and reader processes, and limits their connections."""
+"""Opens the ports for clients, and limits their connections."""
 
 import errno
 import random
 import resource
 import socket
 import ssl
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import StartError
-from regatta.base.http2 import Call, NativeHandler, memory_state
-from regatta.config import ApiSettings, Settings
+from regatta.base.http2 import Call, NativeHandler
+from regatta.base.resources import memory_bytes
+from regatta.config import ApiSettings
 from regatta.config.endpoint import Endpoint
 from regatta.config.flags import Address
 from regatta.server.net import (
@@ -23,16 +25,10 @@ from regatta.server.net import (
     RequiredNames,
     SocketFile,
     bind_shares,
-    listen,
     serve_sockets,
     tls_context,
 )
 from regatta.server.net.client_identity import Peer
-from regatta.server.node.memory_limit import memory_bytes
-from regatta.tables.engine import Engine
-
-if TYPE_CHECKING:
-    from regatta.server.workers.supervisor import WorkerSupervisor
 
 
 @contextmanager
@@ -57,86 +53,40 @@ class PortHandlers(NamedTuple):
     token: str  # authenticates reader processes if there is an ACL file
 
 
-async def open_ports(
-    settings: Settings,
-    tls: ssl.SSLContext | None,
-    bounds: Bounds,
-    handlers: PortHandlers,
-    engine: Engine,
-) -> tuple[Listener, "WorkerSupervisor | None"]:
-    """Open the API port, for the node and its reader processes, if it has any."""
-    age_s = connection_age(settings.api.max_connection_age_s, random.Random())
-    where, hosts = bind_address(settings.api.address), own_hosts(settings.api)
-    handler, connect, *_ = handlers
-    required_names = required_names_of(settings.api)
-    if not settings.api.workers:
-        return await listen(
-            *where, tls, handler, connect, age_s, hosts, bounds, required_names
-        ), None
-    shares = await bind_shares(*where, 1 + settings.api.workers)
-    listener = await serve_sockets(
-        shares[0], tls, handler, connect, age_s, hosts, bounds, required_names
-    )
-    if isinstance(where[0], Path):
-        listener.remove_at_end(SocketFile(where[0]))
-    return listener, await start_workers(settings, bounds, shares[1:], handlers, listener, engine)
+class OpenPort(NamedTuple):
+    """A port on which the node listens."""
+
+    listener: Listener
+    shares: list[list[socket.socket]]  # the listening sockets of each reader process
 
 
-async def start_workers(
-    settings: Settings,
-    bounds: Bounds,
-    sockets: list[list[socket.socket]],
-    handlers: PortHandlers,
-    listener: Listener,
-    engine: Engine,
-) -> "WorkerSupervisor":
-    """Start a reader process for each share of the API port, and supervise them."""
-    # Imported here: these modules are slow to load, and only nodes with workers need them.
-    from regatta.server.workers.process import WorkerConfig
-    from regatta.server.workers.shared_memory import SharedMemory
-    from regatta.server.workers.supervisor import WorkerSupervisor
+async def open_port(
+    endpoint: Endpoint, workers: int, serve: Callable[[list[socket.socket]], Awaitable[Listener]]
+) -> OpenPort:
+    """Bind a port for the node and its *workers*, and *serve* the node's sockets."""
+    host, port = bind_address(endpoint)
+    own, *shares = await bind_shares(host, port, 1 + workers)
+    listener = await serve(own)
+    if isinstance(host, Path):
+        listener.remove_at_end(SocketFile(host))
+    return OpenPort(listener, shares)
 
-    api, raft = settings.api, settings.raft
-    memory, descriptor = SharedMemory.make(len(sockets))
-    memory.share(engine.leaders)
-    memory.share_damage(engine.data.damage)
-    node_socket = raft.log_dir / "workers.sock"
-    task = WorkerConfig(
-        number=0,
-        node_id=raft.node_id,
-        data_dir=str(raft.data_dir),
-        node_socket=str(node_socket),
-        memory=descriptor,
-        methods=handlers.methods,
-        sockets=(),
-        cert_filename=str(api.cert_filename) if api.address.encrypted else "",
-        key_filename=str(api.key_filename) if api.address.encrypted else "",
-        ca_filename=str(api.ca_filename or ""),
+
+async def open_api_port(
+    api: ApiSettings, tls: ssl.SSLContext | None, bounds: Bounds, handlers: PortHandlers
+) -> OpenPort:
+    """Open the API port. Raises StartError."""
+    serve = partial(
+        serve_sockets,
+        tls=tls,
+        handler=handlers.handler,
+        connect=handlers.connect,
+        age_s=connection_age(api.max_connection_age_s, random.Random()),
+        hosts=own_hosts(api),
+        bounds=bounds,
         required_names=required_names_of(api),
-        max_connection_age_s=api.max_connection_age_s,
-        max_read_age_s=api.max_read_age_s,
-        txn_operations_max=engine.txn_operations_max,
-        allowed_hosts=api.allowed_hosts,
-        checks_hosts=api.checks_hosts,
-        allowed_origins=api.allowed_origins,
-        access_filename=str(api.access_filename or ""),
-        token=handlers.token,
-        connections_max=bounds.connections,
-        streams_max=bounds.streams,
-        memory_max_bytes=memory_state()["max"],
-        log_level=settings.log_level,
-        dev_mode=settings.dev_mode,
     )
-    # Each client of a reader process has its own connection to the node.
-    relayed = Bounds(bounds.connections * len(sockets), bounds.streams)
-    node_port = await listen(
-        node_socket, 0, None, handlers.handler, handlers.connect, bounds=relayed
-    )
-    node_port.is_relayed = True
-    ports = (listener, node_port)
-    workers = WorkerSupervisor(task, memory, sockets, ports, engine.data.free_dead_readers)
-    workers.start()
-    return workers
+    return await open_port(api.address, api.workers, serve)
 
 
 def own_hosts(api: ApiSettings, *, apply_to_grpc: bool = True) -> Hosts:

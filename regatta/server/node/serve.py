@@ -17,12 +17,14 @@ from regatta.base.error_encoding import rejection
 from regatta.base.errors import Code, Reason
 from regatta.base.http2 import set_memory_max
 from regatta.base.measure import Lateness
+from regatta.base.resources import memory_max
 from regatta.base.threads import prefer_event_loop, without_gc
 from regatta.cluster.peer import PeerTls, Transport
 from regatta.cluster.peer.run_rotation import renew
 from regatta.cluster.replica.retention import LogBounds
 from regatta.config import KafkaSettings, RaftSettings, Settings
 from regatta.config.settings import ReplicationSettings
+from regatta.etcd.request_limits import allow_forwarded_writes
 from regatta.pb.members_pb2 import Member
 from regatta.replication.follower_node import Follower, FollowerOptions
 from regatta.replication.leader_connection import ConnectionOptions, LeaderConnection
@@ -57,13 +59,12 @@ from regatta.server.node import banner, configured_tables, leaving
 from regatta.server.node.admin_port import OperatorsPort
 from regatta.server.node.etcd_port import EtcdForwarding, EtcdPort, PortParts, open_etcd_port
 from regatta.server.node.joining import Joining, join_cluster, wait_for_permission
-from regatta.server.node.memory_limit import memory_max
 from regatta.server.node.peer_addresses import cluster_config, own_member, peer_tls
 from regatta.server.node.ports import (
     PortHandlers,
     api_tls,
     connection_bounds,
-    open_ports,
+    open_api_port,
     raise_descriptor_limit,
     suggesting_address,
     with_port_of,
@@ -221,16 +222,19 @@ class Node:
         handler = engine.handler(read_only_tables(settings.kafka), access)
         methods = tuple(path.decode() for path in router.methods)
         native = NativeRest(handler, router.rest.native_counts[0])
+        allow_forwarded_writes(native)
         handlers = PortHandlers(native, router.connection, methods, token)
         shared = engine, router, self._clients_tls, self._bounds, rights, replication.follower
         etcd = self._etcd = await open_etcd_port(settings, own, PortParts(*shared))
         with suggesting_address("--api.address=localhost:9443"):
-            listener, workers = await open_ports(
-                settings, self._clients_tls, self._bounds, handlers, engine
-            )
-        await self._followers.open(router)  # last, so that it takes no other port's address
-        if workers is not None:
+            port = await open_api_port(settings.api, self._clients_tls, self._bounds, handlers)
+        workers = None
+        if settings.api.workers:
+            from regatta.server.node.reader_processes import start_workers
+
+            workers = await start_workers(settings, self._bounds, handlers, engine, port, etcd)
             router.rest.native_counts += workers.rest_counts
+        await self._followers.open(router)  # last, so that it takes no other port's address
         # All objects that exist now are long-lived: the garbage collector need not scan them.
         gc.freeze()
         health.set_serving(True)
@@ -240,9 +244,11 @@ class Node:
         self._exit_stack.callback(lateness.stop)
         expiry, peer_expiry = self._watch_files()
         parts = NodeParts(
-            *(engine, router, handler, listener, lateness, expiry, consumer, workers, peers),
+            *(engine, router, handler, port.listener, lateness, expiry, consumer, workers, peers),
             *(peer_expiry, replication, etcd),
         )
+        if etcd is not None:
+            etcd.export_metrics(parts)
         return parts, health
 
     def _replicate(self, engine: Engine, roles: RoleKeeper, own: Member) -> Replication:
@@ -474,7 +480,7 @@ async def stop_services(
     ends += [parts.listener.stop(grace_s), followers.stop(grace_s)]
     if etcd is not None:
         # After that time, only clients that do not read their responses are left.
-        ends.append(etcd.listener.stop(min(grace_s, limits.etcd_wait_s_max)))
+        ends.append(etcd.port.listener.stop(min(grace_s, limits.etcd_wait_s_max)))
     if parts.consumer is not None:
         ends.append(parts.consumer.stop())
     ending = asyncio.create_task(end_endless_calls(parts))

@@ -6,8 +6,9 @@ had acknowledged when the read arrived. This process reads the same data.
 
 import asyncio
 import functools
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import NamedTuple
 from urllib.parse import unquote
 
 from regatta.base import limits
@@ -24,11 +25,9 @@ deadline_check_interval_s = 0.1  # between checks of the deadlines of waiting re
 HEADERS = [
     (b":method", b"POST"),
     (b":scheme", b"http"),
-    (b":path", b"/regatta.v1.KV/Range"),
     (b":authority", b"localhost"),
     (b"te", b"trailers"),
     (b"content-type", b"application/grpc"),
-    (b"grpc-timeout", b"%dm" % (1000 * limits.read_timeout_s)),
 ]
 
 # Appended to a RangeRequest, these fields clear range_end and keys_only and set linearizable and
@@ -36,14 +35,29 @@ HEADERS = [
 COUNT_ONLY = b"\x1a\0\x28\1\x30\0\x38\1"
 
 
+class Question(NamedTuple):
+    """The linearizable read with which the node is asked."""
+
+    path: bytes
+    message_for: Callable[[SessionRead], bytes]  # takes one of the reads that wait
+    timeout_s: float
+
+
+SAME_READ = Question(
+    b"/regatta.v1.KV/Range", lambda read: read.message + COUNT_ONLY, limits.read_timeout_s
+)
+
+
 class ReadConfirmer:
     """Delays linearizable reads until the node confirms that this process has the newest data."""
 
-    def __init__(self, socket_path: Path, token: str = "") -> None:
+    def __init__(self, socket_path: Path, token: str = "", question: Question = SAME_READ) -> None:
         """*socket_path* is the node's socket; *token* authenticates this process there."""
-        self._socket_path = socket_path
+        self._socket_path, self._question = socket_path, question
         self._headers = [
+            (b":path", question.path),
             *HEADERS,
+            (b"grpc-timeout", b"%dm" % (1000 * question.timeout_s)),
             *([(b"authorization", b"Bearer " + token.encode())] * bool(token)),
         ]
         self._relay: Relay | None = None
@@ -70,7 +84,7 @@ class ReadConfirmer:
             request = self._relay.client.ask(self._headers, None)
             request.listener = functools.partial(self._take_answer, request)
             self._requests[request] = reads
-            message = reads[0].message + COUNT_ONLY
+            message = self._question.message_for(reads[0])
             request.send(b"\0" + len(message).to_bytes(4, "big") + message)
             request.end()
         if self._deadline_timer is None:

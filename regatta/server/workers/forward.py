@@ -50,21 +50,23 @@ class ForwardedCall(Protocol):
 class CallForwarder:
     """Forwards calls from a reader process to its node."""
 
-    def __init__(self, socket_path: Path, methods: Collection[bytes]) -> None:
-        """*socket_path* is the node's socket, *methods* are the gRPC paths that it serves."""
+    def __init__(self, socket_path: Path, methods: Collection[bytes] | None) -> None:
+        """*socket_path* is the node's socket, *methods* are its gRPC paths; None for any."""
         self.socket_path = socket_path
         self.methods = methods
         # has_room limits the calls; incomplete requests must not delay complete ones.
         self.scheduler = FairQueue(busy_calls_max=limits.relayed_calls_max)
         self.count = 0  # calls that are being forwarded
         self.connections: set[ForwardedConnection] = set()
-        self._stopped = False
+        self.is_stopped = False
 
     def connection(self, peer: Peer) -> "ForwardedConnection":
         """Return the handler for the calls of one connection of *peer*."""
-        made = ForwardedConnection(self, peer)
-        self.connections.add(made)
-        return made
+        return ForwardedConnection(self, peer)
+
+    def refuse(self, call: Call, error: RegattaError) -> None:
+        """End a call with an error."""
+        refuse(call, error)
 
     def has_room(self, count: int) -> bool:
         """Return whether a client with *count* forwarded calls may have another.
@@ -72,11 +74,11 @@ class CallForwarder:
         A client may have at most as many as are left for all others, so that clients with few calls
         are always admitted.
         """
-        return not self._stopped and count < limits.relayed_calls_max - self.count
+        return not self.is_stopped and count < limits.relayed_calls_max - self.count
 
     async def close(self) -> None:
         """End all calls in flight, and reject new ones."""
-        self._stopped = True
+        self.is_stopped = True
         for connection in list(self.connections):
             connection.stop()
 
@@ -85,20 +87,21 @@ class ForwardedConnection:
     """Forwards the calls of one client connection; the session calls it for each."""
 
     def __init__(self, forwarder: CallForwarder, peer: Peer) -> None:
-        self._forwarder = forwarder
+        self.forwarder = forwarder
         self._peer = peer
         self.scheduler = forwarder.scheduler
         self._relay: Relay | None = None
         self._calls: set[ForwardedCall] = set()
         self._held_back: deque[ForwardedCall] = deque()
+        forwarder.connections.add(self)
 
     def __call__(self, call: Call) -> None:
         """Forward *call*, or reject it."""
-        forwarder = self._forwarder
-        if call.is_grpc and call.path not in forwarder.methods:
-            refuse(call, unknown_method(call.path, forwarder.methods))
+        forwarder = self.forwarder
+        if call.is_grpc and forwarder.methods is not None and call.path not in forwarder.methods:
+            forwarder.refuse(call, unknown_method(call.path, forwarder.methods))
         elif not forwarder.has_room(len(self._calls)):
-            refuse(call, ResourceExhausted(too_many, reason=Reason.OVERLOADED))
+            forwarder.refuse(call, ResourceExhausted(too_many, reason=Reason.OVERLOADED))
         else:
             forwarder.count += 1
             forwarded = ForwardedGrpc(self, call) if call.is_grpc else ForwardedHttp(self, call)
@@ -109,14 +112,14 @@ class ForwardedConnection:
     def relay(self) -> Relay:
         """The connection to the node, opened when first needed and again after it was closed."""
         if self._relay is None or not self._relay.usable:
-            self._relay = Relay(self._forwarder.socket_path, self._peer)
+            self._relay = Relay(self.forwarder.socket_path, self._peer)
         return self._relay
 
     def ended(self, forwarded: ForwardedCall) -> None:
         """Remove a call that has ended."""
         if forwarded in self._calls:
             self._calls.discard(forwarded)
-            self._forwarder.count -= 1
+            self.forwarder.count -= 1
 
     def hold_back(self, forwarded: ForwardedCall) -> None:
         """Delay a call until fewer bytes of this client are queued for the node."""
@@ -141,7 +144,7 @@ class ForwardedConnection:
 
     def on_disconnect(self) -> None:
         """Drop all calls, since the client's connection is closed."""
-        self._forwarder.connections.discard(self)
+        self.forwarder.connections.discard(self)
         self._held_back.clear()
         if self._relay is not None:
             self._relay.close()
@@ -196,7 +199,7 @@ class ForwardedStream:
 
     def refuse(self, error: RegattaError) -> None:
         """Respond with an error, unless the response has begun."""
-        refuse(self.call, error)
+        self._connection.forwarder.refuse(self.call, error)
 
     def _send(self) -> None:
         if self._connection.is_full():

@@ -9,17 +9,16 @@ few seconds, and nothing else.
 
 import asyncio
 import gc
-import json
 import logging
 import os
 import random
 import signal
 import socket
+import ssl
 import sys
 from contextlib import suppress
-from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import uvloop
 
@@ -27,6 +26,7 @@ from regatta.base import limits, logs
 from regatta.base.errors import StartError
 from regatta.base.http2 import NativeHandler, set_memory_max
 from regatta.base.threads import prefer_event_loop
+from regatta.etcd.request_limits import allow_forwarded_writes
 from regatta.server.api._native_rest import NativeRest
 from regatta.server.net import (
     Bounds,
@@ -37,11 +37,14 @@ from regatta.server.net import (
     serve_sockets,
     tls_context,
 )
+from regatta.server.net.client_certificates import ANY
+from regatta.server.workers.config import WorkerConfig
 from regatta.server.workers.confirm import ReadConfirmer
 from regatta.server.workers.forward import CallForwarder
 from regatta.server.workers.shared_memory import SharedMemory
 from regatta.storage import BatchReader, PageLoader
 from regatta.storage._env import Environment
+from regatta.tables.kv._permissions import Access
 from regatta.tables.kv._read import ReadHandler
 
 if TYPE_CHECKING:
@@ -51,44 +54,25 @@ ORPHANED = 3  # exit code
 HEARTBEAT = b"serving\n"
 
 
-@dataclass(frozen=True, slots=True)
-class WorkerConfig:
-    """The settings of a reader process."""
+class ReaderPort(NamedTuple):
+    """A port that the process serves."""
 
-    number: int  # of the process, from 0
-    node_id: int
-    data_dir: str
-    node_socket: str  # path of the node's socket for forwarded calls
-    memory: int  # descriptor of the shared memory
-    methods: tuple[str, ...]  # gRPC paths that are served
-    sockets: tuple[int, ...]  # descriptors of listening sockets for clients
-    cert_filename: str  # empty for no TLS
-    key_filename: str
-    ca_filename: str  # for clients' certificates; empty if none are required
-    required_names: tuple[str, str]  # a RequiredNames for these certificates
-    max_connection_age_s: float  # 0 for no limit
-    max_read_age_s: float  # for reads served here; 0 for no limit
-    txn_operations_max: int
-    connections_max: int  # of this process
-    streams_max: int  # of a connection
-    allowed_hosts: tuple[str, ...]  # host names that requests may have
-    checks_hosts: bool  # on every address, not only on loopback
-    allowed_origins: tuple[str, ...]
-    access_filename: str  # of the ACL file; empty for none
-    token: str  # authenticates this process to the node if permissions are checked
-    memory_max_bytes: int  # for requests and responses of this process
-    log_level: str
-    dev_mode: bool
+    listener: Listener
+    forwarder: CallForwarder
+    confirmer: ReadConfirmer
+    grace_s: float = limits.stop_grace_s
 
-    def encode(self) -> bytes:
-        """Return the settings as a line of JSON."""
-        return json.dumps(asdict(self)).encode() + b"\n"
+    async def stop(self) -> None:
+        """Let the calls in flight finish, and close the port."""
+        await self.listener.stop(self.grace_s)
+        await self.forwarder.close()
+        self.confirmer.close()
 
 
 def main() -> int:
     """Serve until the node sends SIGTERM or exits."""
     with open(sys.stdin.fileno(), "rb", buffering=0, closefd=False) as stdin:
-        config = WorkerConfig(**json.loads(stdin.readline()))
+        config = WorkerConfig.decode(stdin.readline())
     set_memory_max(config.memory_max_bytes)
     log = logs.configure(config.log_level, dev_mode=config.dev_mode)
     # The node gets these signals, too, and then stops this process.
@@ -123,16 +107,18 @@ async def serve(config: WorkerConfig, log: logging.Logger) -> int:
     )
     forwarder = CallForwarder(Path(config.node_socket), {path.encode() for path in config.methods})
     native = NativeRest(handler, memory.rest_counts(config.number))
-    listener = await open_listener(config, native, forwarder)
+    allow_forwarded_writes(native)
+    ports = [ReaderPort(await open_listener(config, native, forwarder), forwarder, confirmer)]
+    if config.etcd is not None:
+        access = rights.access if rights else None
+        ports.append(await open_etcd_port(config, memory, BatchReader(environment, loader), access))
     gc.freeze()
     log.debug("worker %d is serving", config.number)
     tasks = [loop.create_task(send_heartbeats())]
     if rights is not None:
         tasks.append(loop.create_task(rights.watch()))
     await stopping.wait()
-    await listener.stop(limits.stop_grace_s)
-    await forwarder.close()
-    confirmer.close()
+    await asyncio.gather(*(port.stop() for port in ports))
     for one in tasks:
         one.cancel()
     return 0
@@ -160,23 +146,57 @@ async def open_listener(
     config: WorkerConfig, handler: NativeHandler, forwarder: CallForwarder
 ) -> Listener:
     """Accept connections on the sockets that the node has bound."""
-    tls, cert_file = None, Path(config.cert_filename) if config.cert_filename else None
-    if cert_file is not None:
-        ca_file = Path(config.ca_filename) if config.ca_filename else None
-        tls = tls_context(cert_file, Path(config.key_filename), ca_file)
     age_s, chance = config.max_connection_age_s, random.Random()
     return await serve_sockets(
         [socket.socket(fileno=descriptor) for descriptor in config.sockets],
-        tls,
+        tls_of(config),
         handler,
         forwarder.connection,
         (lambda: age_s * chance.uniform(0.9, 1.1)) if age_s else None,
-        Hosts(
-            *(config.allowed_hosts, cert_file, config.allowed_origins),
-            apply_everywhere=config.checks_hosts,
-        ),
+        hosts_of(config, apply_to_grpc=True),
         Bounds(config.connections_max, config.streams_max),
         RequiredNames(*config.required_names),
+    )
+
+
+async def open_etcd_port(
+    config: WorkerConfig, memory: SharedMemory, reader: BatchReader, access: Access | None
+) -> ReaderPort:
+    """Accept connections on the sockets of the etcd port."""
+    from regatta.server.workers.etcd_port import EtcdReader  # loaded only when it is needed
+
+    assert config.etcd is not None
+    etcd, has_tls = (
+        EtcdReader(config, config.etcd, memory, reader, access),
+        config.etcd.is_encrypted,
+    )
+    listener = await serve_sockets(
+        [socket.socket(fileno=descriptor) for descriptor in config.etcd_sockets],
+        tls_of(config) if has_tls else None,
+        etcd.handler,
+        etcd.forwarder.connection,
+        hosts=hosts_of(config, apply_to_grpc=False),
+        bounds=Bounds(config.connections_max, etcd.streams_max),
+        required_names=RequiredNames(*config.required_names) if has_tls else ANY,
+    )
+    return ReaderPort(listener, etcd.forwarder, etcd.confirmer, limits.etcd_wait_s_max)
+
+
+def tls_of(config: WorkerConfig) -> ssl.SSLContext | None:
+    """Return a TLS context with the node's certificate, or None if it has none."""
+    if not config.cert_filename:
+        return None
+    ca_file = Path(config.ca_filename) if config.ca_filename else None
+    return tls_context(Path(config.cert_filename), Path(config.key_filename), ca_file)
+
+
+def hosts_of(config: WorkerConfig, *, apply_to_grpc: bool) -> Hosts:
+    """Return the host names and origins that the node accepts."""
+    cert_file = Path(config.cert_filename) if config.cert_filename else None
+    return Hosts(
+        *(config.allowed_hosts, cert_file, config.allowed_origins),
+        apply_to_grpc=apply_to_grpc,
+        apply_everywhere=config.checks_hosts,
     )
 
 

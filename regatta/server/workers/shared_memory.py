@@ -16,10 +16,14 @@ from regatta.tables.kv._read import PATHS
 
 LEADERS_BYTES = 2 << 20  # for terms and leaders of 32,768 groups
 DAMAGE_BYTES = 8 * SHARED_WORDS
-COUNTS_BYTES = 4096  # of each process
+ETCD_TABLE_BYTES = 16  # its group and its cluster id
+COUNTS_BYTES = 4608  # of each process
 WAIT_NUMBERS_BEGIN = 120  # the counts of gRPC calls come first
 REST_NUMBERS_BEGIN = 128
-COUNTS_BEGIN = LEADERS_BYTES + DAMAGE_BYTES
+ETCD_NUMBERS_BEGIN = 512
+ETCD_TABLE_BEGIN = LEADERS_BYTES + DAMAGE_BYTES
+COUNTS_BEGIN = ETCD_TABLE_BEGIN + ETCD_TABLE_BYTES
+ETCD_RANGE = "/etcdserverpb.KV/Range"
 METHOD_NUMBERS = 35  # 64-bit integers in a NativeCalls
 
 
@@ -47,11 +51,11 @@ class SharedMemory:
 
     def share_damage(self, damage: Damage) -> None:
         """Move the node's *damage* into this memory; called by the node."""
-        damage.share(self._numbers[LEADERS_BYTES // 8 : COUNTS_BEGIN // 8])
+        damage.share(self._numbers[LEADERS_BYTES // 8 : ETCD_TABLE_BEGIN // 8])
 
     def damage(self) -> Damage:
         """Return the damaged tables; called by a reader process."""
-        return Damage(self._numbers[LEADERS_BYTES // 8 : COUNTS_BEGIN // 8])
+        return Damage(self._numbers[LEADERS_BYTES // 8 : ETCD_TABLE_BEGIN // 8])
 
     def counts(self, worker: int) -> memoryview:
         """Return the memory for the counts of a process, given its number."""
@@ -61,7 +65,16 @@ class SharedMemory:
     def rest_counts(self, worker: int) -> memoryview:
         """Return the memory for the counts of a process's REST requests."""
         begin = (COUNTS_BEGIN + worker * COUNTS_BYTES) // 8
-        return self._numbers[begin + REST_NUMBERS_BEGIN : begin + COUNTS_BYTES // 8]
+        return self._numbers[begin + REST_NUMBERS_BEGIN : begin + ETCD_NUMBERS_BEGIN]
+
+    def etcd_counts(self, worker: int) -> memoryview:
+        """Return the memory for the counts of a process's ranges on the etcd port."""
+        begin = (COUNTS_BEGIN + worker * COUNTS_BYTES) // 8 + ETCD_NUMBERS_BEGIN
+        return self._numbers[begin : begin + METHOD_NUMBERS]
+
+    def etcd_table(self) -> memoryview:
+        """Return the memory in which the node names the table that its etcd port serves."""
+        return self._numbers[ETCD_TABLE_BEGIN // 8 : COUNTS_BEGIN // 8]
 
     def wait_counts(self, worker: int) -> memoryview:
         """Return the memory for the DiskWaits of a process."""
@@ -71,4 +84,5 @@ class SharedMemory:
     def calls(self, worker: int) -> dict[str, NativeCalls]:
         """Return the counts of the calls that a process has served, by method path."""
         counts = self.counts(worker)
-        return {path: NativeCalls(counts[at * METHOD_NUMBERS :]) for at, path in enumerate(PATHS)}
+        calls = {path: NativeCalls(counts[at * METHOD_NUMBERS :]) for at, path in enumerate(PATHS)}
+        return calls | {ETCD_RANGE: NativeCalls(self.etcd_counts(worker))}

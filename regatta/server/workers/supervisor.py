@@ -7,16 +7,19 @@ import signal
 import socket
 import sys
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from enum import Enum
+from itertools import chain
+from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.measure import NativeCalls
 from regatta.base.python_path import python_path
 from regatta.server.net import Acceptor, Listener
 from regatta.server.workers.child import Child
-from regatta.server.workers.process import HEARTBEAT, WorkerConfig
+from regatta.server.workers.config import WorkerConfig
+from regatta.server.workers.process import HEARTBEAT
 from regatta.server.workers.shared_memory import SharedMemory
 from regatta.storage import DiskWaits
 
@@ -35,24 +38,33 @@ class State(Enum):
     GIVEN_UP = "given_up"  # its sockets are closed
 
 
+class SharedPort(NamedTuple):
+    """A port that the node shares with its reader processes."""
+
+    listener: Listener  # the node's own
+    relayed: Listener  # for the calls that the processes forward
+    sockets: list[list[socket.socket]]  # of each process
+
+
 class Share:
     """The listening sockets of one reader process, on which it or the node accepts connections."""
 
-    def __init__(self, number: int, sockets: list[socket.socket]) -> None:
+    def __init__(self, number: int, ports: Sequence[SharedPort]) -> None:
         self.number = number
-        self.sockets = sockets
+        self.sockets = {port.listener: port.sockets[number] for port in ports}
         self.state = State.STARTING
         self.process: Child | None = None
         self._stand_ins: list[Acceptor] = []
 
-    def stand_in(self, listener: Listener) -> None:
+    def stand_in(self) -> None:
         """Accept connections on these sockets in the node, while no reader process does."""
         self.state = State.STARTING
         if self._stand_ins:
             return
         try:
-            for bound in self.sockets:
-                self._stand_ins.append(listener.accept(bound.dup()))
+            for listener, sockets in self.sockets.items():
+                for bound in sockets:
+                    self._stand_ins.append(listener.accept(bound.dup()))
         except OSError as error:
             log.warning("the node cannot stand in for worker %d: %s", self.number, error.strerror)
 
@@ -70,7 +82,7 @@ class Share:
     def close(self) -> None:
         """Close the sockets: the kernel then spreads connections over the remaining ones."""
         self.stop_accepting()
-        for bound in self.sockets:
+        for bound in chain(*self.sockets.values()):
             bound.close()
 
     def give_up(self) -> None:
@@ -86,21 +98,20 @@ class WorkerSupervisor:
         self,
         config: WorkerConfig,
         memory: SharedMemory,
-        sockets: list[list[socket.socket]],
-        ports: tuple[Listener, Listener],
+        ports: Sequence[SharedPort],
         on_death: Callable[[], object],
     ) -> None:
-        """*config* has the settings of all processes, except for their number and *sockets*.
+        """*config* has the settings of all processes, except for their number and sockets.
 
-        *ports* are the node's API port, and its port for forwarded calls. *on_death* is
+        *ports* are the node's API port, and its etcd port if it has one. *on_death* is
         called when a process has died, since it may have left an LMDB reader slot behind.
         """
         self._config = config
         self._memory = memory
-        self._listener, self._node_port = ports
+        self._ports = ports
         self._on_death = on_death
         self._stopping = asyncio.Event()
-        self._shares = [Share(number, mine) for number, mine in enumerate(sockets)]
+        self._shares = [Share(number, ports) for number in range(len(ports[0].sockets))]
         self._monitors: list[asyncio.Task[None]] = []
 
     @property
@@ -148,7 +159,8 @@ class WorkerSupervisor:
         self._signal(signal.SIGKILL)
         if late:
             await asyncio.wait(late)
-        await self._node_port.stop(0)
+        for port in self._ports:
+            await port.relayed.stop(0)
 
     def _signal(self, number: signal.Signals) -> None:
         for share in self._shares:
@@ -158,7 +170,7 @@ class WorkerSupervisor:
     async def _monitor(self, share: Share) -> None:
         loop = asyncio.get_running_loop()
         wait_s, failed_starts = RESTART_PAUSE_S[0], 0
-        share.stand_in(self._listener)
+        share.stand_in()
         while not self._stopping.is_set():
             begun_s = loop.time()
             end = await self._run(share)
@@ -178,7 +190,7 @@ class WorkerSupervisor:
             if loop.time() - begun_s > STABLE_S:
                 wait_s = RESTART_PAUSE_S[0]
             log.warning("worker %d %s; restarting it in %.1f s", share.number, end, wait_s)
-            share.stand_in(self._listener)
+            share.stand_in()
             try:
                 await asyncio.wait_for(self._stopping.wait(), wait_s)
                 share.close()
@@ -199,11 +211,12 @@ class WorkerSupervisor:
         return f"died (signal {-code})" if code < 0 else f"died (exit code {code})"
 
     async def _run_process(self, share: Share) -> int:
-        sockets = tuple(bound.fileno() for bound in share.sockets)
-        config = replace(self._config, number=share.number, sockets=sockets)
+        api, *others = (tuple(one.fileno() for one in bound) for bound in share.sockets.values())
+        etcd = tuple(chain(*others))
+        config = replace(self._config, number=share.number, sockets=api, etcd_sockets=etcd)
         process = await Child.start(
             (sys.executable, "-P", "-m", "regatta.server.workers.process"),
-            (config.memory, *sockets),
+            (config.memory, *api, *etcd),
             {**os.environ, "PYTHONPATH": python_path()},
         )
         share.process = process

@@ -33,6 +33,16 @@ class TableFigures(NamedTuple):
     failure: str
 
 
+class QuotaRejection(NamedTuple):
+    """A write that a quota has rejected, and its table at that time."""
+
+    group: int  # 0 for none
+    log_index: int
+    key_count: int
+    byte_count: int
+    quotas: tuple[int, int]
+
+
 class EngineStatus:
     """Reads the state of the engine, from any thread."""
 
@@ -133,6 +143,12 @@ class EngineStatus:
         if leader != reconciler.own.id and not self._driver.conditions.is_reachable(leader):
             return "this node cannot reach a leader of the table"
         return reconciler.write_problem
+
+    def last_quota_rejection(self, group: int) -> QuotaRejection:
+        """Return the last rejection in a group, since it became the only one that is asked for."""
+        machine = self._driver.storage.machine
+        machine.quota_group = group
+        return QuotaRejection(*machine.last_quota_rejection())
 
     def replica(self, group: int) -> Replica | None:
         """Return this node's replica of a group, None if it has none."""

@@ -145,6 +145,7 @@ SAMPLES = {
     "string": ["one", "two", "three"],
     "path": ["/one", "/two", "/three"],
     "uint": ["1", "2", "3"],
+    "count": ["1", "auto", "3"],
     "duration": ["1s", "2m", "3h"],
     "host:port": ["a:1", "b:2", "c:3"],
     "address": ["a:1", "http://b:2", "unix:///c"],

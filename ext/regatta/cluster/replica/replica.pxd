@@ -41,6 +41,8 @@ cdef class Replica:
     cdef public tuple last_write
     cdef public uint64_t dropped_proposal_count
     cdef public uint64_t rejected_append_count
+    cdef public uint64_t leader_change_count
+    cdef public uint64_t led_term
 
     cpdef void update_members(self) except *
     cpdef void campaign_if_alone(self) except *

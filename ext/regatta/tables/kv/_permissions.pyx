@@ -17,6 +17,7 @@ from regatta.storage._scan cimport compare_bytes
 from regatta.tables.kv._write_request cimport slice_of
 
 from regatta.base import limits
+from regatta.base.tokens import secret_in
 
 RIGHTS = {"read": READ, "write": WRITE, "admin": ADMIN, "failover": FAILOVER}
 
@@ -227,7 +228,7 @@ cdef class Access:
         if found is None and 0 < PyBytes_GET_SIZE(authorization) <= authorization_bytes_max:
             scheme, _, token = authorization.partition(b" ")
             if token and scheme.lower() == b"bearer":
-                found = self.tokens.get(sha256(token).digest())
+                found = self.tokens.get(sha256(token).digest()) or self.tokens.get(sha256(secret_in(token)).digest())
             if found is not None:       # unknown tokens are not cached
                 self.headers[authorization] = found
         return self.names.get(name) if found is None and name else found
