@@ -324,3 +324,31 @@ def test_follower_needs_write_permission_to_forward(site: EtcdSite) -> None:
     for code, text in refusals:
         assert code == "PERMISSION_DENIED"
         assert "the leader cluster denies" in text
+
+
+@pytest.mark.long
+def test_any_password_gives_a_token_that_can_be_sent(site: EtcdSite) -> None:
+    passwords = (
+        "grüner-tee",
+        "🔑" * 18,
+        " two words ",
+        "Bearer x",
+        "a\tb\n",
+        "base64:YQ==",
+        "base64:",
+    )
+    subjects = {f"u{at}": subject(ALL, password) for at, password in enumerate(passwords)}
+    access = files.write(site.directory / "access.yaml", subjects)
+    node = site.started("node", f"--api.access-filename={access}")
+    client = site.etcd(node)
+    assert client.auth_status().enabled
+    for name, password in zip(subjects, passwords, strict=True):
+        token = client.authenticate(name=name, password=password).token
+        assert refusal(client.authenticate, name=name, password=token)[0] == "INVALID_ARGUMENT"
+        logged_in = site.etcd(node, [("token", token)])
+        logged_in.put(key=b"a", value=name.encode())
+        assert get(logged_in, b"a").value == name.encode()
+        with connected(node) as http:
+            assert (
+                http.ask("POST", "/v3/lease/leases", b"{}", {"Authorization": token}).status == 200
+            )

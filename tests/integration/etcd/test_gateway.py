@@ -205,7 +205,7 @@ def test_waiter_leaves_lock_queue_with_its_connection(
         ("kv/range", {"key": "YQ==", "revision": 2**62}, 400, 11, "is a future revision"),
         ("auth/authenticate", {"name": "root"}, 400, 9, "authentication is not enabled"),
         ("auth/user/add", {}, 501, 12, "ACL file"),
-        ("maintenance/snapshot", {}, 501, 12, "regatta backup"),
+        ("maintenance/hash", {}, 501, 12, "regatta hash"),
         ("kv/nothing", {}, 404, 5, "Not Found"),
     ],
 )

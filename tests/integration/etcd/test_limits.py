@@ -1,13 +1,17 @@
 """Long responses, slow watchers, and tables that cannot do everything."""
 
+import os
+
 import pytest
 
+from regatta.base import limits
 from regatta.etcd.pb.rpc_pb2 import RangeRequest, RequestOp
 from testing.daemon import Daemon
 from testing.etcd import Client, etcd_client
 from testing.waiting import wait_until
 from tests.integration.etcd.calls import (
     COMPACTED,
+    EVERYTHING,
     LONG_TTL_S,
     changes,
     get,
@@ -16,10 +20,11 @@ from tests.integration.etcd.calls import (
     once_available,
     op_put,
     refusal,
+    state_of,
     under,
     watching,
 )
-from tests.integration.etcd.nodes import TABLE, EtcdSite
+from tests.integration.etcd.nodes import TABLE, EtcdSite, command
 from tests.integration.kafka.mock_cluster import MockCluster
 
 MIB = 1 << 20
@@ -207,3 +212,48 @@ def test_former_kafka_table_accepts_all_writes(site: EtcdSite) -> None:
     lease = client.lease_grant(TTL=LONG_TTL_S).ID
     client.put(key=b"key", value=b"2", lease=lease)
     assert get(client, b"key").lease == lease
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("workers", [0, 3])
+def test_highest_limits_hold_for_replicas_followers_and_backups(
+    site: EtcdSite, workers: int
+) -> None:
+    count, size = limits.etcd_txn_operations_max, limits.etcd_request_bytes_max
+    raised = (
+        f"--etcd.max-txn-ops={count}",
+        f"--etcd.max-request-bytes={size}",
+        f"--api.workers={workers}",
+    )
+    site.start(*(nodes := site.cluster(f"--api.workers={workers}")))
+    follower = site.started("follower", *raised, leaders=tuple(nodes))
+    client, leader, backup = site.etcd(follower), site.etcd(nodes[0]), site.directory / "backup"
+    once_available(client.put, key=b"kept", value=os.urandom(limits.value_bytes_max))
+    command(nodes[0], "backup", backup)
+    keys = [b"%05d" % number for number in range(count)]
+    compares = [{"key": key, "target": "VERSION"} for key in keys]
+    large = [op_put(b"large/%d" % number, os.urandom(size // 5 - 100)) for number in range(5)]
+    large.append({"request_put": {"key": b"kept", "ignore_value": True}})
+    with watching(client, **EVERYTHING, fragment=True) as stream:
+        assert client.txn(compare=compares, success=list(map(op_put, keys))).succeeded
+        client.txn(success=large)
+        assert len(next_events(stream, count + 6)) == count + 6
+    assert (
+        "too many operations" in refusal(client.txn, success=[op_put(b"z"), *map(op_put, keys)])[1]
+    )
+    assert "too large" in refusal(client.txn, success=[*large, op_put(b"z", bytes(1000))])[1]
+    assert "at most 2097152" in refusal(client.put, key=b"z", value=bytes(3 * limits.MIB))[1]
+    assert "too many operations" in refusal(leader.txn, success=list(map(op_put, keys[:129])))[1]
+    expected = state_of(client)
+    assert all(state_of(site.etcd(one)) == expected for one in nodes)
+    command(nodes[0], "backup", backup, "--incremental")
+    command(other := site.started("other"), "restore", backup)
+    assert once_available(state_of, site.etcd(other)) == expected
+
+
+@pytest.mark.long
+def test_nested_transactions_stay_limited(site: EtcdSite) -> None:
+    client = site.etcd(site.started("node", "--etcd.max-txn-ops=20000"))
+    nested = [op_put(b"a"), *[{"request_txn": {}}] * limits.etcd_nested_txns_max]
+    assert "too many operations" in refusal(client.txn, success=nested)[1]
+    assert client.txn(success=nested[:-1]).succeeded

@@ -39,10 +39,8 @@ def test_status_names_a_member_as_leader(
         ("Cluster", "MemberRemove", "regatta members remove"),
         ("Cluster", "MemberUpdate", "--raft.address"),
         ("Cluster", "MemberPromote", "regatta members promote"),
-        ("Maintenance", "Defragment", "regatta compact"),
         ("Maintenance", "Hash", "regatta hash"),
         ("Maintenance", "HashKV", "regatta hash"),
-        ("Maintenance", "Snapshot", "regatta backup"),
         ("Maintenance", "MoveLeader", "regatta members transfer"),
         ("Maintenance", "Downgrade", "regatta restore"),
         ("Auth", "AuthEnable", "ACL file"),
@@ -58,8 +56,8 @@ def test_calls_for_operators_name_their_replacement(
     assert advice in text
 
 
-def test_alarms_cannot_be_changed(etcd: Client) -> None:
-    assert refusal(etcd.alarm, action=AlarmRequest.DEACTIVATE)[0] == "UNIMPLEMENTED"
+def test_alarms_cannot_be_raised(etcd: Client) -> None:
+    assert refusal(etcd.alarm, action=AlarmRequest.ACTIVATE)[0] == "UNIMPLEMENTED"
 
 
 def test_each_port_serves_only_its_own_api(shared_daemon: Daemon, etcd: Client) -> None:
@@ -136,6 +134,8 @@ def test_flags_choose_table_and_advertised_address(site: EtcdSite) -> None:
         (["--etcd.advertise-address=ftp://127.0.0.1:0"], "etcd.advertise-address"),
         (["--etcd.table=a/b"], "is not a valid table name"),
         (["--etcd.table="], "is not a valid table name"),
+        (["--etcd.max-txn-ops=0"], "must be from 16 to 20000"),
+        (["--etcd.max-request-bytes=11MiB"], "must be from 65536 to 10485760"),
         (["--etcd.progress-interval=1ms"], "must be at least 100ms"),
         (["--etcd.address=https://127.0.0.1:0", "--api.address=http://127.0.0.1:0"], "has no TLS"),
         (["--api.ca-filename={certificate}"], "--etcd.address has no TLS"),

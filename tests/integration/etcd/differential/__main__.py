@@ -7,10 +7,11 @@ import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from testing.etcd import NO_ETCD, etcd_client, etcd_daemon, find_etcd, real_etcd
+from testing.etcd import NO_ETCD, find_etcd, real_etcd
 from testing.waiting import TIMEOUT_S
 from tests.integration.etcd.differential import differences
 from tests.integration.etcd.differential.run import Run
+from tests.integration.etcd.situations import SITUATIONS, client_of, empty_store
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -19,6 +20,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--calls", type=int, default=100_000)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--only", choices=("etcd", "regatta"), help="compare it with the model")
+    parser.add_argument("--situation", choices=SITUATIONS, default="new", help="of the node")
     parser.add_argument("--patience", type=float, default=TIMEOUT_S, help="seconds for a response")
     return parser.parse_args()
 
@@ -45,8 +47,8 @@ def main() -> int:
             clients["etcd"] = stack.enter_context(etcd.client())
         if options.only != "etcd":
             directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-            node = stack.enter_context(etcd_daemon(directory))
-            clients["Regatta"] = stack.enter_context(etcd_client(node))
+            node = stack.enter_context(empty_store(directory, options.situation))
+            clients["Regatta"] = stack.enter_context(client_of(node))
         run = Run(clients, options.seed, options.patience)
         start_s = time.monotonic()
         try:

@@ -56,8 +56,17 @@ class Run:
         self._chance = random.Random(seed)
         self._generator = Generator(self.model, self._chance)
         self._servers = [Server(name, client, seed) for name, client in clients.items()]
+        if any(one.revisions.exact(1) > 1 for one in self._servers):
+            self._compact_all()
         self._streams = [self._open_streams() for _ in range(STREAM_COUNT)]
         self._recent: deque[tuple[str, object]] = deque(maxlen=RECENT_COUNT)
+
+    def _compact_all(self) -> None:
+        """Compact the first revision, as a migration or a restore has done for some servers."""
+        self.model.call("compact", rpc.CompactionRequest(revision=1))
+        for server in self._servers:
+            if server.revisions.exact(1) == 1:
+                server.client.compact(revision=1)
 
     def make_calls(self, count: int) -> None:
         """Make at least *count* calls, and end the run. Raises Difference with a report."""

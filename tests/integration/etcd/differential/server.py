@@ -20,10 +20,10 @@ BEYOND_ANY_GAP = 1 << 32
 class Revisions:
     """The numbers that a server has given to the model's revisions."""
 
-    def __init__(self, chance: random.Random) -> None:
+    def __init__(self, chance: random.Random, first: int) -> None:
         self._chance = chance
-        self._numbers = [0, 1]  # indexed by the model's revision
-        self._revisions = {0: 0, 1: 1}
+        self._numbers = [first - 1, first]  # indexed by the model's revision
+        self._revisions = {0: 0, first: 1}
 
     @property
     def newest(self) -> int:
@@ -78,7 +78,7 @@ class Server:
     def __init__(self, name: str, client: Client, seed: int) -> None:
         self.name = name
         self.client = client
-        self.revisions = Revisions(random.Random(seed))
+        self.revisions = Revisions(random.Random(seed), client.range(key=b"a").header.revision)
         self.last_request = None  # as it was sent
         self._lease_ids: dict[int, int] = {}  # those that the server chose, by the model's ID
         self._model_lease_ids: dict[int, int] = {}

@@ -6,6 +6,7 @@ from testing.etcd import etcd_client, etcd_cluster, etcd_daemon, real_etcd
 from tests.integration.etcd.differential import model, watches
 from tests.integration.etcd.differential.differences import Difference
 from tests.integration.etcd.differential.run import WEIGHTS, Run
+from tests.integration.etcd.situations import SITUATIONS, client_of, empty_store
 
 
 @pytest.fixture
@@ -36,8 +37,10 @@ def test_model_agrees_with_etcd(etcd):
 
 
 @pytest.mark.long
-def test_regatta_agrees_with_etcd(etcd, regatta):
-    Run({"etcd": etcd, "Regatta": regatta}, seed=2).make_calls(5000)
+@pytest.mark.parametrize("situation", SITUATIONS)
+def test_regatta_agrees_with_etcd(etcd, tmp_path, situation):
+    with empty_store(tmp_path, situation) as node, client_of(node) as regatta:
+        Run({"etcd": etcd, "Regatta": regatta}, seed=2).make_calls(5000)
 
 
 @pytest.mark.long

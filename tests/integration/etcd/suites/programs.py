@@ -24,10 +24,15 @@ def robustness() -> Path:
     return _built("robustness", ["build"], ".")
 
 
-def _built(module: str, command: list[str], package: str) -> Path:
+def etcd_tool(name: str) -> Path:
+    """Return etcdctl or etcdutl."""
+    return _built("tools", ["build"], f"go.etcd.io/etcd/{name}/v3", name)
+
+
+def _built(module: str, command: list[str], package: str, name: str = "") -> Path:
     sources = sorted(path for path in (HERE / module).rglob("*") if path.is_file())
     digest = hashlib.sha256(b"".join(path.read_bytes() for path in sources)).hexdigest()
-    program = ROOT / "build/etcd-suites" / f"{module}-{digest[:16]}" / module
+    program = ROOT / "build/etcd-suites" / f"{module}-{digest[:16]}" / (name or module)
     with locked(program.parent):
         if not program.exists():
             run_go(*command, "-o", str(program), package, directory=HERE / module)

@@ -11,11 +11,13 @@ import tempfile
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
 
-from testing.etcd import NO_ETCD, etcd_daemon, etcd_url, find_etcd, real_etcd
+from testing.etcd import NO_ETCD, etcd_url, find_etcd, real_etcd
+from tests.integration.etcd.situations import SITUATIONS, empty_store
 from tests.integration.etcd.suites.programs import kubernetes_tests, needs_go
 
 RUN_S_MAX = 1500
@@ -34,9 +36,12 @@ Store = Callable[[int], AbstractContextManager[str]]
 
 
 @contextmanager
-def new_regatta(progress_ms: int) -> Iterator[str]:
+def new_regatta(situation: str, progress_ms: int) -> Iterator[str]:
     flags = [f"--etcd.progress-interval={progress_ms}ms"] if progress_ms else []
-    with tempfile.TemporaryDirectory() as directory, etcd_daemon(Path(directory), *flags) as node:
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        empty_store(Path(directory), situation, *flags) as node,
+    ):
         yield etcd_url(node)
         assert node.is_running(), node.stderr
         assert "Traceback" not in node.stderr, node.stderr
@@ -104,10 +109,13 @@ def summary(results: dict[str, str]) -> str:
     )
 
 
-def test_regatta_passes_kubernetes_storage_tests(tmp_path, record_property):
+@pytest.mark.parametrize("situation", SITUATIONS)
+def test_regatta_passes_kubernetes_storage_tests(tmp_path, record_property, situation):
+    if situation == "migrated" and find_etcd() is None:
+        pytest.skip(NO_ETCD)
     log = tmp_path / "suite.log"
-    results = run_suite(new_regatta, log)
-    record_property("Kubernetes' storage tests", f"Regatta: {summary(results)}")
+    results = run_suite(partial(new_regatta, situation), log)
+    record_property("Kubernetes' storage tests", f"Regatta, {situation}: {summary(results)}")
     assert failures(results) == EXPECTED_FAILURES & results.keys(), f"see {log}"
 
 
