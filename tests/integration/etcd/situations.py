@@ -17,22 +17,31 @@ SITUATIONS = "new", "readers", "migrated", "restored"
 
 @contextmanager
 def empty_store(directory: Path, situation: str, *flags: str) -> Iterator[Daemon]:
-    """Run a node without keys. One that is migrated needs a real etcd."""
-    workers = ["--api.workers=3"] if situation == "readers" else []
-    node = add_etcd_port(Node(directory, Certificate.make(directory), *workers, *flags))
+    """Run a node without keys."""
+    flags = *flags_of(situation), *flags
+    node = add_etcd_port(Node(directory, Certificate.make(directory), *flags))
     with running([node]):
-        if workers:
-            wait_for_readers(node)
-        elif situation == "migrated":
-            with real_etcd("--unsafe-no-fsync") as etcd, etcd.client() as source:
-                write_and_delete(source)
-                command(node, "migrate-etcd", f"http://{etcd.address}")
-        elif situation == "restored":
-            with etcd_client(node) as client:
-                write_and_delete(client)
-            command(node, "backup", directory / "backup")
-            command(node, "restore", directory / "backup")
+        bring_about(situation, node, directory)
         yield node
+
+
+def flags_of(situation: str) -> list[str]:
+    return ["--api.workers=3"] if situation == "readers" else []
+
+
+def bring_about(situation: str, node: Daemon, directory: Path) -> None:
+    """Prepare a new node that has the flags of the *situation*. A migration needs a real etcd."""
+    if situation == "readers":
+        wait_for_readers(node)
+    elif situation == "migrated":
+        with real_etcd("--unsafe-no-fsync") as etcd, etcd.client() as source:
+            write_and_delete(source)
+            command(node, "migrate-etcd", f"http://{etcd.address}")
+    elif situation == "restored":
+        with etcd_client(node) as client:
+            write_and_delete(client)
+        command(node, "backup", directory / "backup")
+        command(node, "restore", directory / "backup")
 
 
 def write_and_delete(client: Client) -> None:

@@ -14,10 +14,12 @@ import pytest
 from testing.etcd import etcd_cluster, etcd_url
 from testing.faults import under_load
 from testing.program import Program
+from tests.integration.etcd.situations import SITUATIONS, bring_about, flags_of
 from tests.integration.etcd.suites.programs import needs_go, robustness
 
 pytestmark = [pytest.mark.long, needs_go]
 
+TRAFFIC = "kubernetes", "leases"
 TRAFFIC_S = 20
 # Most pauses cause an election, and some outlast the timeout of requests in robustness/record.go.
 PAUSE_S = 0.3, 2.5
@@ -62,25 +64,42 @@ def verdict(path: Path, *alterations: str) -> str:
     return done.stdout.splitlines()[-1]
 
 
-@pytest.fixture(scope="module", params=["kubernetes", "leases"])
-def history(request, tmp_path_factory) -> Path:
-    directory = tmp_path_factory.mktemp(request.param)
-    path = directory / f"{request.param}.json"
-    with etcd_cluster(directory) as nodes:
-        record(path, request.param, [etcd_url(node) for node in nodes], nodes)
+def history_of(directory: Path, traffic: str, situation: str) -> Path:
+    path = directory / f"{traffic}-{situation}.json"
+    with etcd_cluster(directory, 3, *flags_of(situation)) as nodes:
+        bring_about(situation, nodes[0], directory)
+        record(path, traffic, [etcd_url(node) for node in nodes], nodes)
         for node in nodes:
             assert node.is_running(), node.stderr
             assert "Traceback" not in node.stderr, node.stderr
     return path
 
 
-def test_model_accepts_history(history, record_property):
+@pytest.fixture(scope="module", params=TRAFFIC)
+def history(request, tmp_path_factory) -> Path:
+    return history_of(tmp_path_factory.mktemp(request.param), request.param, "new")
+
+
+def assert_accepted(history: Path, record_property, *, has_compactions: bool = True) -> None:
     text = verdict(history)
     record_property("etcd's robustness model", f"{history.stem}: {text}")
     assert text.startswith("accepted: "), f"{text}\nThe history is in {history}."
     counts = dict(word.split("=") for word in text.split()[1:])
-    for name in ("revisions", "past_reads", "compactions", "events", "progress"):
+    for name in "revisions", "past_reads", "events", "progress", *["compactions"] * has_compactions:
         assert int(counts[name]) > 0, f"the history has no {name}"
+
+
+def test_model_accepts_history(history, record_property):
+    assert_accepted(history, record_property)
+
+
+@pytest.mark.parametrize("traffic", TRAFFIC)
+@pytest.mark.parametrize("situation", [name for name in SITUATIONS if name != "new"])
+def test_model_accepts_history_in_situation(tmp_path, traffic, situation, record_property):
+    # This traffic compacts at any revision from 1 on, so it never finds a restored table's few.
+    has_compactions = (traffic, situation) != ("leases", "restored")
+    history = history_of(tmp_path, traffic, situation)
+    assert_accepted(history, record_property, has_compactions=has_compactions)
 
 
 def test_width_of_gaps_does_not_change_verdict(history):

@@ -33,6 +33,11 @@ func check(h *history) (string, error) {
 	h.Calls = slices.DeleteFunc(h.Calls, func(c *call) bool {
 		return strings.Contains(c.Response.Error, unknownLeaseText)
 	})
+	// The model does not know that the revisions before the history count as compacted.
+	h.Calls = slices.DeleteFunc(h.Calls, func(c *call) bool {
+		isRejected := c.Request.Type == model.Compact && strings.Contains(c.Response.ClientError, compactedText)
+		return isRejected && h.FirstRevision > 1 && c.Request.Compact.Revision <= h.FirstRevision
+	})
 	gaps, err := renumber(h)
 	if err != nil {
 		return "", err
@@ -79,6 +84,9 @@ func summarize(h *history, gaps int) string {
 // compactedBy returns the highest revision that may have been compacted at a time, apart from one call.
 func compactedBy(h *history, time int64, except *call) int64 {
 	revision := int64(-1)
+	if h.FirstRevision > 1 {
+		revision = h.FirstRevision
+	}
 	for _, c := range h.Calls {
 		if c.Request.Type == model.Compact && c.Response.ClientError == "" && c.Start < time && c != except {
 			revision = max(revision, c.Request.Compact.Revision)

@@ -15,6 +15,7 @@ type history struct {
 	Calls             []*call // in the order of their start
 	Watches           []*model.WatchOperation
 	OneKeyPerRevision bool
+	FirstRevision     int64 // of the empty store; earlier revisions count as compacted
 }
 
 type call struct {
@@ -26,8 +27,8 @@ type call struct {
 
 func (c *call) failed() bool { return c.Response.Error != "" }
 
-func historyOf(reports []report.ClientReport, oneKeyPerRevision bool) *history {
-	h := &history{OneKeyPerRevision: oneKeyPerRevision}
+func historyOf(reports []report.ClientReport, oneKeyPerRevision bool, firstRevision int64) *history {
+	h := &history{OneKeyPerRevision: oneKeyPerRevision, FirstRevision: firstRevision}
 	for _, client := range reports {
 		for _, op := range client.KeyValue {
 			request, response := op.Input.(model.EtcdRequest), op.Output.(model.MaybeEtcdResponse)

@@ -3,7 +3,7 @@
 //	robustness record FILE kubernetes|leases DURATION URL...
 //	robustness check FILE [ALTERATION]
 //
-// The store must be new. An alteration changes the recorded history first, to test the check.
+// The store must be empty. An alteration changes the recorded history first, to test the check.
 package main
 
 import (

@@ -38,7 +38,8 @@ func record(kind string, duration time.Duration, urls []string) (*history, error
 	defer cancel()
 	clients := client.NewSet(identity.NewIDProvider(), time.Now())
 	defer clients.Close()
-	if err := traffic.CheckEmptyDatabaseAtStart(ctx, zap.NewNop(), urls, clients); err != nil {
+	firstRevision, err := revisionOfEmptyStore(ctx, urls, clients)
+	if err != nil {
 		return nil, err
 	}
 
@@ -64,7 +65,23 @@ func record(kind string, duration time.Duration, urls []string) (*history, error
 	case <-ctx.Done():
 		return nil, errors.New("a watch of all keys did not receive the last write")
 	}
-	return historyOf(clients.Reports(), kinds[kind].ExpectUniqueRevision()), nil
+	return historyOf(clients.Reports(), kinds[kind].ExpectUniqueRevision(), firstRevision), nil
+}
+
+// revisionOfEmptyStore returns the revision that the history starts from.
+func revisionOfEmptyStore(ctx context.Context, urls []string, clients *client.ClientSet) (int64, error) {
+	reader, err := clients.NewClient(urls)
+	if err != nil {
+		return 0, err
+	}
+	response, err := reader.Range(ctx, "key", "kez", 0, 0, false)
+	if err != nil {
+		return 0, err
+	}
+	if response.Count > 0 {
+		return 0, errors.New("the store is not empty")
+	}
+	return response.Header.Revision, nil
 }
 
 // send runs the clients of one kind of traffic, and waits until they have stopped.

@@ -10,13 +10,13 @@ import (
 
 // renumber closes the gaps between revisions, and returns how many there were.
 //
-// The valid revisions are 1 and those of the events. They become 1, 2, 3 and so on, so they keep
-// their order and stay distinct. Any other revision from a server is an error, and is never
-// rounded. An event that no write caused gets a number too, and is rejected by rebuildLog.
+// The valid revisions are the first and those of the events. They become 1, 2, 3 and so on, so
+// they keep their order and stay distinct. Any other revision from a server is an error, and is
+// never rounded. An event that no write caused gets a number too, and is rejected by rebuildLog.
 //
 // A bound in a gap is rounded up. It then compares with each valid revision as it did before.
 func renumber(h *history) (gaps int, err error) {
-	valid := slices.AppendSeq([]int64{1}, maps.Keys(h.changes()))
+	valid := slices.AppendSeq([]int64{h.FirstRevision}, maps.Keys(h.changes()))
 	slices.Sort(valid)
 	for i := 1; i < len(valid); i++ {
 		if valid[i] > valid[i-1]+1 {
