@@ -85,6 +85,9 @@ connection_large_bytes_max = 16 * MIB
 connection_unsent_bytes_max = 4 * MIB + 256 * KIB
 connection_unsent_busy_bytes_max = MIB
 connection_stalled_bytes_max = 256 * KIB
+# Long-lived streams that the client does not read never delay its other calls. Up to this size,
+# they do not delay its other streams either.
+connection_unread_streams_bytes_max = 32 * MIB
 connection_making_bytes_max = 4 * MIB  # responses being built: a page, or those of one transaction
 connection_waiting_bytes_max = 16 * MIB  # requests that wait for memory for their responses
 header_list_bytes_max = 16 * KIB

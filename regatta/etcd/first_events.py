@@ -18,9 +18,9 @@ from regatta.etcd.ranges import Ranges
 from regatta.pb.mvcc_pb2 import StoredKeyValue
 from regatta.pb.regatta_pb2 import WatchResponse
 from regatta.storage import ReadSnapshot, TableState
-from regatta.storage._history_reads import ChangedKeys, era_before, version_at
+from regatta.storage._history_reads import ChangedKeys, change_before, era_before, version_at
 from regatta.tables.engine import TableWatch, newest_revision
-from regatta.tables.history.revisions import line_of, swaps_of
+from regatta.tables.history.revisions import history_begin, line_of, revision_at_index, swaps_of
 
 Source = AsyncGenerator[bytes]  # of encoded WatchResponses with changes; raises OutOfRange
 
@@ -53,13 +53,24 @@ class FirstEvents:
         self.note_idle()
         with self._space.engine.snapshot() as snapshot:
             table = self._space.state(snapshot)
-            ended = era_before(snapshot, table.name, start + 1)
             # A watch that has only seen the change before a swap would resume at its revision.
-            if table.group != group or (ended and ended.end == start == ended.era.changed + 1):
+            if table.group != group or is_swap_after_change(snapshot, table, start):
                 return 0
             if start in self._idle:
                 return self._idle[start][0]
-            return start if is_swap(snapshot, table, start) else 0
+            if is_swap(snapshot, table, start):
+                return start
+            return self._log_begin_after(snapshot, table, start)
+
+    def _log_begin_after(self, snapshot: ReadSnapshot, table: TableState, start: int) -> int:
+        """Return the log's first revision if the history has *start* as the last change by then."""
+        replica = self._space.replica
+        if replica is None or start <= table.era.floor:
+            return 0
+        if (index := history_begin(snapshot, replica, table)) > table.applied_index:
+            return 0
+        begin = revision_at_index(snapshot, replica, table, index)
+        return begin if change_before(snapshot, table.table_id, begin + 1)[0] == start else 0
 
     def sources(
         self, keys: RangeRequest, end: int, caller: Caller, *, prev_kv: bool
@@ -94,6 +105,16 @@ def is_swap(snapshot: ReadSnapshot, table: TableState, revision: int) -> bool:
     return (ended is not None and ended.end == revision) or any(
         swap.revision == revision for swap in swaps_of(snapshot, table)
     )
+
+
+def is_swap_after_change(snapshot: ReadSnapshot, table: TableState, revision: int) -> bool:
+    """Return whether a revision has replaced the table, and the one before it has changed keys."""
+    ended = era_before(snapshot, table.name, revision + 1)
+    if ended is None or not ended.end == revision == ended.era.changed + 1:
+        return False
+    # A copy moves `changed` to the last revision at which the former table was current.
+    changed, _ = change_before(snapshot, ended.table_id, revision)
+    return max(changed, ended.era.floor) + 1 == revision
 
 
 async def no_changes() -> Source:

@@ -14,6 +14,7 @@ from regatta.base.errors import (
     FailedPrecondition,
     OutOfRange,
     Reason,
+    RegattaError,
     Unavailable,
     table_read_only,
 )
@@ -26,6 +27,7 @@ from regatta.pb.members_pb2 import KEY_SPACES
 from regatta.pb.mvcc_pb2 import Command, CommandResult
 from regatta.storage import TableState
 from regatta.tables.engine import Engine, Moment, ReadSnapshot, Replica, Timeline, readable
+from regatta.tables.history.skipped import change_before_jump
 
 T = TypeVar("T")
 Response = TypeVar("Response", bound=Message)
@@ -78,6 +80,7 @@ class KeySpace:
         self.replica: Replica | None = None  # as of the last time that the table was opened
         self.cluster_id = 0
         self.on_opened: Callable[[Replica, int], None] | None = None
+        self.on_quota_exceeded: Callable[[], None] | None = None  # at the leader cluster
         self._opening = asyncio.Lock()
 
     @property
@@ -220,7 +223,10 @@ class KeySpace:
         try:
             view = Timeline(snapshot, self.name).view(Moment(revision))
         except OutOfRange:
-            raise OutOfRange(errors.COMPACTED, reason=Reason.REVISION_COMPACTED) from None
+            view = None
+        # Clients only learn the revisions of changes, so a lost cluster has issued any other one.
+        if view is None or change_before_jump(snapshot, table, revision) is not None:
+            raise OutOfRange(errors.COMPACTED, reason=Reason.REVISION_COMPACTED)
         return view.table_id, view.past
 
     # Writing.
@@ -255,9 +261,13 @@ class KeySpace:
             return await local()
 
         async def forward() -> Response:
-            return kind.FromString(
-                await origin.call(operation, request.SerializeToString(), author)
-            )
+            try:
+                response = await origin.call(operation, request.SerializeToString(), author)
+            except RegattaError as error:
+                if error.reason == Reason.QUOTA_EXCEEDED and self.on_quota_exceeded:
+                    self.on_quota_exceeded()
+                raise
+            return kind.FromString(response)
 
         return await origin.route(local, forward)
 

@@ -70,7 +70,7 @@ class EtcdStatus:
     ) -> None:
         """*own* describes this node, and *api* has the methods of its API port."""
         self._space, self.own, self._authenticator, self._api = space, own, authenticator, api
-        self.health, self.space_alarm = Health(space, self._is_learner), SpaceAlarm(space.engine)
+        self.health, self.space_alarm = Health(space, self._is_learner), SpaceAlarm(space)
         self.render_metrics: Callable[[str], tuple[bytes, str]] | None = None
         self._rendering = asyncio.Lock()
 

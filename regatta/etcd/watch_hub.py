@@ -34,6 +34,10 @@ class EventsLost(Exception):
         self.revision = revision
 
 
+class EventsTooLarge(EventsLost):
+    """The events of a revision are known, but more than a node holds."""
+
+
 def may_be_lost(table: TableState, revision: int) -> bool:
     """Return whether a revision after the last change may be one that a promotion has lost."""
     changed, newest = table.meta.key_space.changed, newest_revision(table)
@@ -158,8 +162,9 @@ class WatchHub:
         is_new = not watcher.is_running and watcher.revision == watcher.start - 1
         try:
             return await self._catch_up(watcher)
-        except EventsLost:
-            if not (is_new and watcher.revision == watcher.start - 1):
+        except EventsLost as lost:
+            is_first = is_new and watcher.revision == watcher.start - 1
+            if not is_first or isinstance(lost, EventsTooLarge):
                 raise
             async with self._catching_up:
                 if not await self._send_first(watcher, caller):
@@ -178,17 +183,17 @@ class WatchHub:
             alone.add(watcher)
             try:
                 async with aclosing(source):
-                    is_held = all([alone.take(changes) async for changes in source])
-                if is_held:
-                    alone.seal(end)
-                    alone.send(space.cluster_id, space.engine.node, space.term, count_max=2)
+                    async for changes in source:
+                        if not alone.take(changes):
+                            raise EventsTooLarge(watcher.start + 1)
+                alone.seal(end)
+                alone.send(space.cluster_id, space.engine.node, space.term, count_max=2)
             except OutOfRange:
                 continue
             finally:
                 alone.remove(watcher)
-            if is_held:
-                watcher.revision, watcher.watch = end, None
-                return True
+            watcher.revision, watcher.watch = end, None
+            return True
         return False
 
     async def _catch_up(self, watcher: "LaggingWatcher") -> bool:
@@ -218,7 +223,7 @@ class WatchHub:
                 )
                 alone.add(watcher)
                 if not await self._step(watch, alone, is_shared=False):
-                    raise EventsLost(alone.revision + 1)
+                    raise EventsTooLarge(alone.revision + 1)
         except OutOfRange:
             start = changed + 1 if is_doubtful else max(self._oldest_start(), watcher.revision + 2)
             raise EventsLost(start) from None

@@ -67,6 +67,7 @@ cdef int RESPONSE_TOO_LARGE = rejection(Code.RESOURCE_EXHAUSTED, Reason.RESPONSE
 cdef int HANDED_OVER = rejection(Code.UNAVAILABLE, Reason.HANDED_OVER)
 cdef int NOT_LEADER_CLUSTER = rejection(Code.FAILED_PRECONDITION, Reason.NOT_LEADER_CLUSTER)
 cdef size_t request_bytes_max = limits.slice_bytes_max
+cdef uint64_t jump_min = limits.lost_writes_max
 cdef size_t call_pairs_max = limits.slice_pairs_max + 1
 cdef size_t call_bytes_max = limits.native_call_bytes_max
 cdef size_t batch_pairs_max = limits.native_batch_pairs_max
@@ -384,6 +385,7 @@ cdef class EtcdHandler(NativeHandler):
         cdef Scan scan
         cdef int code
         if (not table.key_space.compacted <= revision <= changed or (past.revision and not is_in_era(table, past.revision))
+                or changed - revision >= jump_min   # the revision may have been skipped
                 or self.view.pairs(&cursor) != 0 or self.append_header(out, changed) < 0):
             return False
         etcd_range_begin(&scan, request, table.table_id, cursor)

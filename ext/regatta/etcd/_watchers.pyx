@@ -11,7 +11,7 @@ from libc.string cimport memcpy, memset
 
 from regatta.base.http2._call cimport Call
 from regatta.base.http2._linked_list cimport Link, link_alone, link_append, link_init, link_remove
-from regatta.base.http2._output_limit cimport output_is_full
+from regatta.base.http2._output_limit cimport endless_must_wait
 from regatta.base.http2._stream cimport PREFIX_BYTES, Stream, stream_prefix
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
 from regatta.base.wire._command cimport Pair, next_message, pair_decode
@@ -79,8 +79,11 @@ cdef class WatchOutlet:
         if self.call is None:
             return self.outlet.unsent_bytes > unsent_bytes_max
         stream = self.call.stream
-        return stream != NULL and (stream.answer.size - stream.sent > unsent_bytes_max + self.round_bytes
-                                   or output_is_full(&self.call.streams.output_limit))
+        if stream == NULL:
+            return False
+        cdef size_t unsent = stream.answer.size - stream.sent
+        return unsent > unsent_bytes_max + self.round_bytes or endless_must_wait(
+            &self.call.streams.output_limit, unsent > 0)
 
     cdef int send(self, Slice head, Slice events) except -1:
         self.round_bytes += head.size + events.size

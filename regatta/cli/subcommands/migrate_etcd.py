@@ -196,13 +196,13 @@ def limit_warnings(client: "Client", table: str, copy: "EtcdCopy") -> list[str]:
         bytes_max = write_bytes_max(client._nodes)
         for quota in client.tables.quotas(table):
             for size, most, unit in (
-                (copy.content.byte_count, quota.max_bytes, "byte"),
+                (copy.charged_bytes, quota.max_bytes, "byte"),
                 (copy.record_count, quota.max_keys, "key"),
             ):
                 if most and size > most:
                     warnings.append(
-                        f"the copy has {counted(size, unit)}, but the table's quota is {most:,}: "
-                        "raise it with `regatta tables set-quota`"
+                        f"the copy needs up to {counted(size, unit)}, but the table's quota is "
+                        f"{most:,}: raise it with `regatta tables set-quota`"
                     )
     return [*warnings, *size_warnings(copy, bytes_max)]
 

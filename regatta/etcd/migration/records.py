@@ -17,6 +17,8 @@ from regatta.storage.revision_floors import now_ms
 from regatta.tables.backups.restored_revisions import revision_record
 
 lease_key_overhead_bytes = 8  # what a lease stores for each of its keys, besides the key
+key_overhead_bytes = 21  # the most that a quota charges for a key, besides it and its value
+lease_record_bytes = len(leases.lease_key(0) + leases.ttl_value(0))
 leases_per_block = 1000
 put_overhead_bytes = 32  # of the request that puts a key, besides the key and its value
 
@@ -52,6 +54,12 @@ class EtcdCopy:
     def record_count(self) -> int:
         """The number of keys and leases in the copy. It is final after the last block."""
         return self.key_count - self.omitted_count + self.lease_count
+
+    @property
+    def charged_bytes(self) -> int:
+        """The most that the copy counts against a byte quota. It is final after the last block."""
+        overhead = self.record_count * key_overhead_bytes + self.lease_count * lease_record_bytes
+        return self.content.byte_count + overhead
 
     def revision_floor(self, newest: int) -> int:
         """Return a revision above all that etcd reaches from *newest* once nobody writes to it.

@@ -129,6 +129,8 @@ class HistoryService:
             if not keys.range_end:
                 raise invalid_token()
             await self._recency.wait_until(request.table, Moment(max(position[:2])), context)
+        for moment in first, last:
+            self._engine.check_not_skipped(request.table, moment.revision)
         count_max = request.limit or limits.scan_visits_max
 
         def start(snapshot: ReadSnapshot) -> tuple[tuple[int, int, int], DiffScan]:

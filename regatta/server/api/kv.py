@@ -123,7 +123,7 @@ class KV:
         check_range(request)
         check_names(request)
         await self._recency.wait_for(request.table, context, linearizable=request.linearizable)
-        await self._recency.wait_until(
+        await self._recency.wait_for_view(
             request.table, Moment(request.revision, request.time_ms), context
         )
         return RangeReader(self._engine, request, context)
@@ -269,7 +269,7 @@ class KV:
         is_linearizable = not (request.serializable or moment.revision)
         await self._recency.wait_for(request.table, context, linearizable=is_linearizable)
         if not is_linearizable:
-            await self._recency.wait_until(request.table, moment, context)
+            await self._recency.wait_for_view(request.table, moment, context)
 
         def start(snapshot: ReadSnapshot) -> tuple[tuple[int, int], ReadTxn]:
             timeline = Timeline(snapshot, request.table)

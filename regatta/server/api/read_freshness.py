@@ -86,6 +86,11 @@ class Recency:
         else:
             await self._engine.catch_up(table)
 
+    async def wait_for_view(self, table: bytes, moment: Moment, context: Context) -> None:
+        """Wait until a table can be read at a moment. Raises OutOfRange for a lost revision."""
+        await self.wait_until(table, moment, context)
+        self._engine.check_not_skipped(table, moment.revision)
+
     def _changed_ms(self, table: bytes) -> int:
         """Return the time of the last change that this node has of a table; 0 if unknown."""
         with self._engine.snapshot() as snapshot:

@@ -100,7 +100,7 @@ class EtcdConnection(ForwardedConnection):
         except ResourceExhausted as error:
             self.forwarder.refuse(call, error)
             return
-        call.set_endless()
+        self.set_endless(call)
         if path in STREAMED_PATHS:
             call.allow_silence()
         plain = ForwardedLines if path in LINE_PATHS else ForwardedHttp

@@ -14,7 +14,7 @@ from urllib.parse import unquote
 
 from regatta.base import limits
 from regatta.base.errors import Internal, Reason, RegattaError, ResourceExhausted, Unavailable
-from regatta.base.http2 import Call
+from regatta.base.http2 import Call, memory_state
 from regatta.base.http2._client import ClientRequest
 from regatta.server.api.fair_queue import FairQueue
 from regatta.server.api.responses import server_stopping, text_of, unknown_method
@@ -25,6 +25,8 @@ from regatta.server.workers.relay import Relay
 Pairs = list[tuple[bytes, bytes]]
 
 log = logging.getLogger("server.worker")
+
+WATCH = b"/regatta.v1.Watch/Watch"
 
 # Hop-by-hop headers of requests, which are not forwarded.
 HOP_BY_HOP = frozenset(
@@ -104,6 +106,8 @@ class ForwardedConnection:
             forwarder.refuse(call, ResourceExhausted(too_many, reason=Reason.OVERLOADED))
         else:
             forwarder.count += 1
+            if call.path == WATCH:
+                self.set_endless(call)
             forwarded = ForwardedGrpc(self, call) if call.is_grpc else ForwardedHttp(self, call)
             self._calls.add(forwarded)
             forwarded.step()
@@ -114,6 +118,12 @@ class ForwardedConnection:
         if self._relay is None or not self._relay.usable:
             self._relay = Relay(self.forwarder.socket_path, self._peer)
         return self._relay
+
+    def set_endless(self, call: Call) -> None:
+        """Mark a stream as long-lived, so that the client's other calls pass it if it is unread."""
+        call.set_endless()
+        fitting = memory_state()["max"] // 8
+        self.relay.client.widen_window(min(limits.connection_unread_streams_bytes_max, fitting))
 
     def ended(self, forwarded: ForwardedCall) -> None:
         """Remove a call that has ended."""

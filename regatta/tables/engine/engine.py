@@ -51,6 +51,7 @@ from regatta.tables.engine.peer_messages import Peers
 from regatta.tables.engine.status import EngineStatus
 from regatta.tables.expiry import Expirer
 from regatta.tables.history.revisions import readable_revision, wait_for_origin
+from regatta.tables.history.skipped import check_not_skipped
 from regatta.tables.history.trimmer import HistoryBounds, HistoryTrimmer
 from regatta.tables.kv._node_handler import NodeHandler
 from regatta.tables.kv._permissions import Access
@@ -239,6 +240,14 @@ class Engine:
         if replica is None or state is None or state.group != replica.id:
             return 0, b""
         return readable_revision(state), state.incarnation
+
+    def check_not_skipped(self, table: bytes, revision: int) -> None:
+        """Raise OutOfRange if a promotion or a recovery may have skipped a revision above 0."""
+        if not revision:
+            return
+        with self.snapshot() as snapshot:
+            if (state := snapshot.find(table)) is not None:
+                check_not_skipped(snapshot, self.status.replica(state.group), state, revision)
 
     async def watch(self, request: WatchRequest) -> TableWatch:
         """Return a watch on the local replica for a validated *request*. Raises NotFound."""

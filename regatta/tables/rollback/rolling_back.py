@@ -117,6 +117,7 @@ def plan_of(
     engine: Engine, requester: Requester, name: bytes, keys: KeySelection, to: Moment
 ) -> RollbackPlan:
     """Return the plan of a rollback from the newest revision."""
+    engine.check_not_skipped(name, to.revision)
     with engine.snapshot() as snapshot:
         timeline = Timeline(snapshot, name)
         timeline.check_not_deleted()

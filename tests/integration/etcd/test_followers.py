@@ -1,10 +1,12 @@
 """A follower cluster serves watches and serializable reads itself, and forwards the rest."""
 
 from collections.abc import Iterator
+from itertools import pairwise
 
 import pytest
 
 from regatta.etcd.pb.rpc_pb2 import Compare, RangeRequest, RequestOp
+from regatta_client import OutOfRange
 from testing.daemon import Certificate, Daemon
 from testing.etcd import Client, etcd_client, etcd_url
 from testing.waiting import wait_until
@@ -28,7 +30,7 @@ from tests.integration.etcd.calls import (
     under,
     watching,
 )
-from tests.integration.etcd.nodes import TABLE, EtcdSite, etcd_site
+from tests.integration.etcd.nodes import TABLE, EtcdSite, command, etcd_site
 from tests.integration.replication.clusters import SHORT_LOG, compact_beyond, problem_of
 
 pytestmark = pytest.mark.long
@@ -365,3 +367,43 @@ def test_follower_gets_leases_of_restored_table(site: EtcdSite) -> None:
     restored = once_available(state_of, there)
     assert lease in restored.leases
     assert once_available(state_of, here) == restored
+
+
+def test_no_cluster_reads_at_a_lost_revision(site: EtcdSite) -> None:
+    nodes = [site.started("0")]
+    for name in "123":
+        nodes.append(site.started(name, leaders=(nodes[-1],)))
+    edge, shared, lost = site.etcd(nodes[-1]), [], []
+    for leader, follower in pairwise(nodes[:3]):
+        there = site.etcd(leader)
+        written = once_available(there.put, key=b"k", value=b"shared").header.revision
+        shared += written, site.client(leader).tables.raise_revision(TABLE, 1)
+        once_available(edge.range, key=b"k")
+        follower.kill_9()
+        lost.append([there.put(key=b"k", value=b"lost") for _ in range(3)][-1].header.revision)
+        leader.kill_9()
+        follower.start()
+        site.client(follower).promote()
+        once_available(edge.put, key=b"k", value=b"new")
+    for node in nodes[2:]:
+        client, table = site.etcd(node), site.table(node)
+        for revision in lost:
+            assert refusal(client.range, key=b"k", revision=revision) == COMPACTED
+            with pytest.raises(OutOfRange, match="was skipped by a promotion"):
+                table.get("k", at=revision)
+            with pytest.raises(OutOfRange, match="was skipped by a promotion"):
+                table.rollback(to=revision)
+        assert {table.get("k", at=revision).value for revision in shared} == {b"shared"}
+        assert client.range(key=b"k", revision=shared[0]).kvs[0].value == b"shared"
+
+
+def test_write_that_the_leader_rejects_raises_the_alarm(site: EtcdSite) -> None:
+    core = site.started("core")
+    client = site.etcd(site.started("region", leaders=(core,)))
+    once_available(client.put, key=b"a", value=bytes(9000))
+    command(core, "tables", "set-quota", "etcd", "--max-bytes=10000")
+    client.range(key=b"a")
+    assert "space exceeded" in refusal(client.put, key=b"b", value=bytes(2000))[1]
+    assert client.alarm().alarms
+    client.delete_range(key=b"a")
+    assert not client.alarm().alarms

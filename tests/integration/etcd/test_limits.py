@@ -257,3 +257,13 @@ def test_nested_transactions_stay_limited(site: EtcdSite) -> None:
     nested = [op_put(b"a"), *[{"request_txn": {}}] * limits.etcd_nested_txns_max]
     assert "too many operations" in refusal(client.txn, success=nested)[1]
     assert client.txn(success=nested[:-1]).succeeded
+
+
+def test_kept_values_may_exceed_the_request(etcd: Client, prefix: bytes) -> None:
+    keys = [prefix + b"%d" % number for number in range(3)]
+    for key in keys:
+        etcd.put(key=key, value=bytes(1_400_000))
+    keep = [RequestOp(request_put={"key": key, "ignore_value": True}) for key in keys]
+    etcd.txn(success=keep[:2])
+    assert "request is too large" in refusal(etcd.txn, success=keep)[1]
+    assert [etcd.range(key=key).kvs[0].version for key in keys] == [2, 2, 1]

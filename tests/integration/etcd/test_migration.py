@@ -525,10 +525,21 @@ def test_dry_run_lists_everything_that_does_not_fit(
         '"c" can only be written again with --etcd.max-request-bytes=1900033',
         'd..." has 2,000 bytes',
         'd..." has a value of 3,145,728 bytes',
-        "the copy has 4 keys, but the table's quota is 2",
+        "the copy needs up to 4 keys, but the table's quota is 2",
         "found 4 problems",
     ):
         assert text in done.err
+
+
+def test_dry_run_counts_bytes_as_the_quota_does(
+    etcd: Etcd, source: Client, target: Client, user: User
+) -> None:
+    for number in range(100):
+        source.put(key=b"%03d" % number)
+    assert user.run("tables", "set-quota", "etcd", "--max-bytes=1500").code == SUCCESS
+    done = user.run("migrate-etcd", url_of(etcd), "--dry-run")
+    user.run("tables", "set-quota", "etcd", "--max-bytes=none")
+    assert "the copy needs up to 2,400 bytes, but the table's quota is 1,500" in done.err
 
 
 def test_value_that_the_node_can_write_again_needs_no_warning(

@@ -2,8 +2,10 @@
 
 import asyncio
 import json
+import os
 from collections import Counter
-from contextlib import closing
+from contextlib import ExitStack, closing
+from pathlib import Path
 
 import grpc
 import pytest
@@ -18,12 +20,12 @@ from regatta.etcd.pb.rpc_pb2 import (
     WatchResponse,
 )
 from testing.daemon import CHANNEL_OPTIONS, Daemon
-from testing.etcd import Client, etcd_address
+from testing.etcd import Client, etcd_address, etcd_client
 from testing.waiting import TIMEOUT_S
-from tests.integration.etcd.calls import grant, op_put, under, watching
+from tests.integration.etcd.calls import grant, next_events, op_put, under, watching
 from tests.integration.etcd.gateway import OpenBody, Protocol, check_open_body, connect, connected
 from tests.integration.etcd.nodes import EtcdSite
-from tests.integration.etcd.situations import wait_for_readers
+from tests.integration.etcd.situations import client_of, empty_store, wait_for_readers
 from tests.integration.rest.connections import PROTOCOLS, Http1
 
 
@@ -77,6 +79,28 @@ def test_streams_beyond_the_memory_are_refused_and_reads_continue(site: EtcdSite
         outcomes = asyncio.run(watch_many(node, fitting + 100))
         assert outcomes.total() == fitting + 100
         assert 0 < outcomes["events"] <= fitting
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("situation", ["new", "readers"])
+@pytest.mark.parametrize(("count", "size"), [(600, 1000), (6, 500_000)])
+def test_unread_streams_delay_nothing_else_on_their_connection(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, situation: str, count: int, size: int
+) -> None:
+    fixed_windows = *CHANNEL_OPTIONS, ("grpc.http2.bdp_probe", 0)
+    monkeypatch.setattr("testing.etcd.CHANNEL_OPTIONS", fixed_windows)
+    with empty_store(tmp_path, situation) as node, ExitStack() as stack:
+        client, writer = map(stack.enter_context, (client_of(node), etcd_client(node)))
+        unread = [stack.enter_context(watching(client, key=b"a")) for _ in range(30)]
+        other = stack.enter_context(watching(client, key=b"b"))
+        for _ in range(count):
+            writer.put(key=b"a", value=os.urandom(size))
+        with watching(client, key=b"b") as later, client.lease_keep_alive() as renewals:
+            assert renewals.renew(grant(client, b"b", ttl_s=60)).TTL == 60
+            assert client.range(key=b"b").count == 1
+            assert next_events(other) == next_events(later)
+        for stream in unread:
+            assert len(next_events(stream, count)) == count
 
 
 @pytest.mark.parametrize("kind", PROTOCOLS)

@@ -130,3 +130,39 @@ def test_watch_from_an_earlier_revision_names_one_that_can_be_read(site: EtcdSit
     drop_log(site, node, client, revision)
     with watching(client, **EVERYTHING, start_revision=revision - 1) as stream:
         assert stream.receive().compact_revision == revision
+
+
+def test_follower_accepts_the_revision_of_a_restore(site: EtcdSite) -> None:
+    leader = site.started("leader")
+    write(origin := site.etcd(leader))
+    client = site.etcd(site.started("follower", leaders=(leader,)))
+    command(leader, "backup", site.directory / "backup")
+    origin.put(key=b"later")
+    once_available(client.range, key=b"a")
+    command(leader, "restore", site.directory / "backup")
+    assert first_events(client) == []
+
+
+def test_raised_revision_is_accepted_after_a_write(site: EtcdSite) -> None:
+    node = site.started("node")
+    write(client := site.etcd(node))
+    for above in 1000, 2000, 3000:
+        site.client(node).tables.raise_revision("etcd", above)
+        revision = client.range(key=b"a").header.revision
+        client.put(key=(key := b"%d" % above), value=b"1")
+        with watching(client, key=key, start_revision=revision) as stream:
+            assert changes(next_events(stream)) == [(key, b"1")]
+
+
+@pytest.mark.parametrize("has_log", [True, False])
+def test_first_revision_that_is_too_large_is_not_skipped(site: EtcdSite, has_log: bool) -> None:
+    node = site.started("node", *([] if has_log else SHORT_LOG))
+    client = site.etcd(node)
+    for number in range(40):
+        client.put(key=b"%d" % number, value=bytes(1_000_000))
+    revision = client.delete_range(**EVERYTHING).header.revision
+    if not has_log:
+        drop_log(site, node, client, revision)
+    with watching(client, **EVERYTHING, start_revision=revision, prev_kv=True) as stream:
+        assert stream.receive().compact_revision == revision + 1
+    assert len(first_events(client)) == 40

@@ -209,11 +209,9 @@ def test_etcd_api_hides_compacted_values(site: EtcdSite) -> None:
     with watching(client, key=b"password") as running:
         site.table(node).compact()
         assert refusal(get, client, b"password", revision=revision) == COMPACTED
-        for fields in (
-            {"start_revision": revision},
-            {"start_revision": revision + 1, "prev_kv": True},
-        ):
-            with watching(client, key=b"password", **fields) as late:
-                assert late.receive().compact_revision == revision + 2
-        client.put(key=b"password", value=LAST)
+        with watching(client, key=b"password", start_revision=revision) as late:
+            assert late.receive().compact_revision == revision + 1
+        with watching(client, key=b"password", start_revision=revision + 1, prev_kv=True) as last:
+            client.put(key=b"password", value=LAST)
+            assert [(one.prev_kv.value, one.kv.value) for one in next_events(last)] == [(b"", LAST)]
         assert changes(next_events(running)) == [(b"password", LAST)]

@@ -260,14 +260,17 @@ def test_etcd_watches_and_ranges_cross_swap(
     before = client.put(key=b"out/key", value=b"1").header.revision
     with watching(client, **OUTSIDE, prev_kv=True) as other, watching(client, **INSIDE) as ended:
         revision = swap(table)
-        assert ended.receive().compact_revision == revision + 1
+        assert ended.receive().compact_revision == revision
         client.put(key=b"out/key", value=b"2")
         assert [(one.prev_kv.value, one.kv.value) for one in next_events(other)] == [(b"1", b"2")]
     assert get(client, b"out/key", revision=before).value == b"1"
     with watching(client, **OUTSIDE, start_revision=before) as late:
         assert changes(next_events(late, 2)) == [(b"out/key", b"1"), (b"out/key", b"2")]
-    with watching(client, **INSIDE, start_revision=revision) as late:
-        assert late.receive().compact_revision > revision
+    with watching(client, **INSIDE, start_revision=before + 1) as late:
+        assert late.receive().compact_revision >= revision
+    with watching(client, **INSIDE, start_revision=revision) as late:  # a read has returned it
+        client.put(key=b"in/next", value=b"1")
+        assert changes(next_events(late)) == [(b"in/next", b"1")]
 
 
 @pytest.mark.parametrize("name", [b"in/lock", b"out/lock"])

@@ -12,7 +12,7 @@ from regatta.base.http2._headers cimport (
     set_headers,
 )
 from regatta.base.http2._linked_list cimport link_alone, link_append, link_remove
-from regatta.base.http2._output_limit cimport output_is_full
+from regatta.base.http2._output_limit cimport OutputLimit, calls_must_wait, endless_must_wait
 from regatta.base.http2._responses cimport finish_grpc
 from regatta.base.http2._stream cimport (
     PREFIX_BYTES, Message, stream_answer, stream_next_is_compressed, stream_prefix, stream_take, stream_trim,
@@ -62,10 +62,19 @@ cdef class Call:
 
     cdef bint check_full(self) noexcept:
         cdef Stream *stream = self.stream
-        if stream == NULL or (not output_is_full(&self.streams.output_limit)
-                              and self.streams.has_open_window(stream)):
+        cdef OutputLimit *limit
+        cdef bint must_wait
+        if stream == NULL:
             return False
-        self.streams.output_limit.has_blocked = stream.is_blocked = True
+        limit = &self.streams.output_limit
+        if stream.is_endless:
+            must_wait = endless_must_wait(limit, stream.sent < stream.answer.size)
+        else:
+            must_wait = calls_must_wait(limit)
+        if not must_wait and self.streams.has_open_window(stream):
+            return False
+        limit.was_full |= must_wait
+        limit.has_blocked = stream.is_blocked = True
         return True
 
     @property

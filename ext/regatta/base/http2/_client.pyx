@@ -141,6 +141,13 @@ cdef class Client:
             return True
         return not nghttp2_session_want_read(self.h2) and not nghttp2_session_want_write(self.h2)
 
+    def widen_window(self, int32_t size):
+        if self.h2 == NULL or size <= CONNECTION_WINDOW_BYTES:
+            return
+        if nghttp2_session_set_local_window_size(self.h2, 0, 0, size):
+            raise MemoryError
+        self.wake()
+
     def ask(self, list headers not None, object listener):
         cdef nghttp2_data_provider2 provider
         cdef nghttp2_nv *pairs

@@ -13,7 +13,7 @@ from regatta.base.http2._handler cimport (
     BATCHED, ERROR, FALLBACK, PENDING, SET_ASIDE, Reply, reply_begin, reply_end,
 )
 from regatta.base.http2._linked_list cimport link_alone, link_append, link_remove
-from regatta.base.http2._output_limit cimport output_is_full
+from regatta.base.http2._output_limit cimport calls_must_wait
 from regatta.base.http2._responses cimport send_error, send_grpc_error, with_outcome
 from regatta.base.http2._stream cimport (
     PREFIX_BYTES, Message, Stream, stream_prefix, stream_take, stream_text,
@@ -73,7 +73,7 @@ cdef inline int answer_batched(Streams streams) noexcept nogil:
     while not link_alone(&streams.batched):
         stream = <Stream *>streams.batched.after.owner
         link_remove(&stream.postponed)
-        if output_is_full(&streams.output_limit):
+        if calls_must_wait(&streams.output_limit):
             stream.taken = 0        # on_call will be called again
             link_append(&streams.postponed, &stream.postponed)
             continue

@@ -7,6 +7,7 @@ from regatta.base.http2._budget cimport (
 cdef size_t unsent_bytes_max = limits.connection_unsent_bytes_max
 cdef size_t unsent_busy_bytes_max = limits.connection_unsent_busy_bytes_max
 cdef size_t stalled_bytes_max = limits.connection_stalled_bytes_max
+cdef size_t unread_streams_bytes_max = limits.connection_unread_streams_bytes_max
 
 cdef Budget *budget = process_budget()
 
@@ -16,6 +17,7 @@ cdef void output_limit_init(OutputLimit *limit) noexcept nogil:
 
 
 cdef void output_limit_update(OutputLimit *limit, bint closed) noexcept nogil:
+    limit.endless_bytes_max = 0 if budget_is_tight(budget) else unread_streams_bytes_max
     if budget_is_spent(budget):
         limit.unsent_bytes_max = 1
     elif closed or budget_is_tight(budget):

@@ -24,7 +24,9 @@ from regatta.base.http2._linked_list cimport Link, link_alone, link_append, link
 from regatta.base.http2._nghttp2_h cimport (
     NGHTTP2_CANCEL, NGHTTP2_ENHANCE_YOUR_CALM, NGHTTP2_NO_ERROR,
 )
-from regatta.base.http2._output_limit cimport OutputLimit, output_is_full
+from regatta.base.http2._output_limit cimport (
+    OutputLimit, calls_must_wait, endless_must_wait, output_is_full,
+)
 from regatta.base.http2._responses cimport send_error, with_outcome
 from regatta.base.http2._scheduler cimport Scheduler
 from regatta.base.http2._stream cimport Stream, stream_compact, stream_free
@@ -291,12 +293,12 @@ cdef class Session:
         cdef Stream *stream
         limit.unsent_bytes -= limit.reset_bytes
         limit.reset_bytes = 0
-        if output_is_full(limit):
+        if calls_must_wait(limit):
             limit.was_full = True
             return
         if limit.has_blocked and (limit.was_full or limit.window_updated):
             self.notify_writable()
-        while not link_alone(postponed) and not output_is_full(limit):
+        while not link_alone(postponed) and not calls_must_wait(limit):
             stream = <Stream *>postponed.after.owner
             if stream.native and work_must_wait(&self.streams.work_limit, stream):
                 return
@@ -321,6 +323,9 @@ cdef class Session:
             if not stream.is_blocked or stream.finished:
                 continue
             limit.has_blocked = True
+            if stream.is_endless and endless_must_wait(limit, stream.sent < stream.answer.size):
+                limit.was_full = True
+                continue
             if not self.streams.has_open_window(stream):
                 continue
             if count == NOTIFIED_IN_A_BATCH:

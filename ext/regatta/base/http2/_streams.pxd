@@ -163,12 +163,22 @@ cdef class Streams(Responder):
     cdef int terminate(self, uint32_t error_code) noexcept nogil
 
 
+cdef inline void count_unsent(Streams streams, Stream *stream) noexcept nogil:
+    """Update the count of what long-lived streams have not sent."""
+    cdef size_t size = 0
+    if (stream.is_endless or stream.source != NULL) and not stream.closed:
+        size = stream.answer.size - stream.sent
+    streams.output_limit.endless_bytes += size - stream.endless_unsent_bytes
+    stream.endless_unsent_bytes = size
+
+
 cdef inline void count_memory(Streams streams, Stream *stream) noexcept nogil:
     """Update the memory count of a stream; called whenever its buffers have changed."""
     cdef size_t size = (STREAM_BYTES + stream.headers.capacity + stream.body.capacity
                         + stream.answer.capacity + stream.trailers.capacity + stream.call_bytes)
     streams.held_bytes += size - stream.counted_bytes
     stream.counted_bytes = size
+    count_unsent(streams, stream)
     if stream.is_endless or stream.endless_bytes:
         size = size - (stream.body.capacity if stream.body.size else 0) if stream.is_endless else 0
         streams.endless_bytes += size - stream.endless_bytes

@@ -33,7 +33,7 @@ from regatta.base.http2._native_calls cimport answer_batched, decline, send_plai
 from regatta.base.http2._responses cimport send_error, send_grpc_error, send_http_error, with_outcome
 from regatta.base.http2._nghttp2_h cimport *
 from regatta.base.http2._output_limit cimport (
-    output_is_full, output_limit_credit, output_limit_init, output_limit_update,
+    calls_must_wait, output_limit_credit, output_limit_init, output_limit_update,
 )
 from regatta.base.http2._plain_responses cimport has_short_head, write_plain_answer
 from regatta.base.http2._request_cache cimport cache_free, cache_keep, set_recall
@@ -190,7 +190,7 @@ cdef class Streams(Responder):
     cdef bint has_postponed(self) noexcept nogil:
         """Return whether requests wait for the next iteration."""
         return not link_alone(&self.decompress_wait) or (
-            not link_alone(&self.postponed) and not output_is_full(&self.output_limit))
+            not link_alone(&self.postponed) and not calls_must_wait(&self.output_limit))
 
     # -- bytes in and out ------------------------------------------------------------------------
 
@@ -370,6 +370,7 @@ cdef class Streams(Responder):
         stream.moved_bytes += size
         self.progress.moved_bytes += size
         self.output_limit.unsent_bytes -= size
+        count_unsent(self, stream)
         if stream.sent == stream.answer.size:
             stream.sent = 0
             if stream.source != NULL:
@@ -403,6 +404,7 @@ cdef class Streams(Responder):
         self.unanswered_count -= stream.ended
         self.held_bytes -= stream.counted_bytes
         self.endless_bytes -= stream.endless_bytes
+        count_unsent(self, stream)
         if flow_reserve(&self.flow_control, self.h2, stream, 0):
             self.output_due = True
         if stream.slot != NULL:
@@ -533,7 +535,7 @@ cdef class Streams(Responder):
 
     cdef int admit(self, Stream *stream) noexcept nogil:
         """Serve the call, or postpone it until the limits for output and iterations allow it."""
-        if (output_is_full(&self.output_limit)
+        if (calls_must_wait(&self.output_limit)
                 or (stream.native and work_must_wait(&self.work_limit, stream))):
             link_append(&self.postponed, &stream.postponed)
             return 0
@@ -594,6 +596,7 @@ cdef class Streams(Responder):
     cdef void attach(self, Stream *stream, Source *source) noexcept nogil:
         link_init(&source.idle, source)
         source.stream, source.id, stream.source = stream, stream.id, source
+        count_unsent(self, stream)
         if stream.data_deferred:
             self.make_idle(stream)
 

@@ -86,6 +86,7 @@ cdef DiskTimeout disk_timeout = DiskTimeout(
     "context deadline exceeded: the data was not in memory, and the disk did not respond in time")
 
 # One key more than a slice, to detect whether a range has more keys than the limit.
+cdef uint64_t jump_min = limits.lost_writes_max
 cdef size_t call_pairs_max = limits.slice_pairs_max + 1
 cdef bytes no_table = TABLE_NOT_FOUND.encode()
 cdef const char *NO_TABLE = PyBytes_AS_STRING(no_table)
@@ -282,8 +283,8 @@ cdef class ReadHandler(NativeHandler):
         if code != 0:
             return FALLBACK
         if request.revision:
-            if not is_in_era(table, request.revision):
-                return FALLBACK     # the router looks in former tables, or waits
+            if not is_in_era(table, request.revision) or table.revision - request.revision >= jump_min:
+                return FALLBACK     # the router looks in former tables, waits, or checks the jump
         elif request.linearizable and reply.stream.confirmed_group == table.id:
             pass
         elif request.linearizable and self.may_lag(table.id):

@@ -20,7 +20,7 @@ from regatta.base.clock cimport clock_ns
 from regatta.base.http2._call cimport Call, release_stream, take_stream
 from regatta.base.http2._linked_list cimport Link, link_alone, link_append, link_init, link_remove
 from regatta.base.http2._nghttp2_h cimport NGHTTP2_REFUSED_STREAM
-from regatta.base.http2._output_limit cimport output_is_full
+from regatta.base.http2._output_limit cimport endless_must_wait
 from regatta.base.http2._responses cimport send_grpc_error
 from regatta.base.http2._stream cimport PREFIX_BYTES, Source, Stream, stream_prefix
 from regatta.base.http2._streams cimport Streams
@@ -433,7 +433,7 @@ cdef class Watchers:
         cdef size_t offset = watcher.position - feed.begin
         cdef size_t size = feed.messages.size - offset
         cdef size_t unsent = unsent_bytes(&watcher.source)
-        if ((unsent and unsent + size > unsent_bytes_max) or output_is_full(&streams.output_limit)
+        if ((unsent and unsent + size > unsent_bytes_max) or endless_must_wait(&streams.output_limit, unsent > 0)
                 or streams.push(&watcher.source, feed.messages.data + offset, size) < 0):
             return False
         watcher.position, watcher.revision, watcher.has_news = end, self.revision, True

@@ -1,0 +1,56 @@
+"""Recognizes the revisions that a promotion or a recovery has skipped, in any cluster.
+
+The lost cluster may have had other writes there, so a read at such a revision must fail. A table
+records only its own last promotion; all others show as a jump between two of its changes.
+"""
+
+from contextlib import suppress
+
+from regatta.base import limits
+from regatta.base.errors import OutOfRange, Reason
+from regatta.cluster.replica.replica import Replica
+from regatta.storage import ReadSnapshot, TableState
+from regatta.storage._history_reads import change_before, era_from
+from regatta.storage.revision_floors import is_jump
+from regatta.tables.history.lineage import last_revision_up_to
+from regatta.tables.history.revisions import newest_revision
+
+
+def change_before_jump(snapshot: ReadSnapshot, table: TableState, revision: int) -> int | None:
+    """Return the last change before a revision that may have been skipped, or else None.
+
+    That is one which has changed no key, and which a jump follows. Thread-safe.
+    """
+    table_id, era, end = table.table_id, table.era, newest_revision(table)
+    promoted = table.meta.promotion.revision if table.meta.promotion else 0
+    if not is_jump(revision, end) or (revision <= promoted and not is_jump(revision, promoted)):
+        return None
+    if revision < era.floor:
+        ended = era_from(snapshot, table.name, revision, or_detached=True)
+        if ended is None or revision < ended.era.floor:
+            return None
+        # The jump of a restore ends an era, and leaves all of its revisions readable.
+        table_id, era = ended.table_id, ended.era
+        end, _ = change_before(snapshot, table_id, ended.end)
+    changed, _ = change_before(snapshot, table_id, revision + limits.lost_writes_max)
+    changed = max(changed, era.floor)
+    return changed if changed < revision and is_jump(revision, end) else None
+
+
+def check_not_skipped(
+    snapshot: ReadSnapshot, replica: Replica | None, table: TableState, revision: int
+) -> None:
+    """Raise OutOfRange if a revision may have been skipped. Call it on the event loop's thread."""
+    if (changed := change_before_jump(snapshot, table, revision)) is None:
+        return
+    with suppress(OutOfRange):  # the log no longer tells
+        if replica and revision == last_revision_up_to(
+            snapshot, replica, table, revision, is_exact=False
+        ):
+            return
+    raise OutOfRange(
+        f"revision {revision} was skipped by a promotion or a recovery, or cannot be told from "
+        f"one that was: the table's last change before it has revision {max(changed, 1)}, so use "
+        "that one",
+        reason=Reason.DIVERGED,
+    )
