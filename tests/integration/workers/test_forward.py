@@ -2,10 +2,11 @@
 
 import asyncio
 import json
+import os
 import re
 import ssl
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import ngh2
@@ -18,10 +19,11 @@ from regatta.pb.regatta_pb2 import DeleteRangeRequest, PutRequest, RangeRequest
 from regatta.server.net import listen
 from regatta.server.net.client_identity import Peer
 from regatta.server.workers.forward import CallForwarder
-from testing.daemon import Certificate
+from testing.daemon import CHANNEL_OPTIONS, KV, Certificate
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.daemon.raw_http2 import connected, frame
-from tests.integration.daemon.tables import ZERO
+from tests.integration.daemon.tables import ZERO, Table
+from tests.integration.daemon.watches import Watch
 from tests.integration.workers.forwarding import (
     LONG,
     PUT,
@@ -66,6 +68,25 @@ def test_unread_responses_do_not_block_other_clients(one: Node) -> None:
         assert put(other) == "0"
     assert resident_mib(worker) - before < 64
     attacker.socket.close()
+
+
+@pytest.mark.long
+def test_unread_watches_do_not_block_their_connection(
+    one: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fixed_windows = *CHANNEL_OPTIONS, ("grpc.http2.bdp_probe", 0)
+    monkeypatch.setattr("testing.daemon.CHANNEL_OPTIONS", fixed_windows)
+    for _ in range(8):  # the kernel chooses the process of each connection
+        with one.channel() as channel, ExitStack() as stack:
+            table = Table(KV(channel), TABLE)
+            table.put(b"other")
+            watches = [stack.enter_context(Watch(channel, TABLE, key=b"w")) for _ in range(40)]
+            for watch in watches:
+                watch.next()
+            revisions = [table.put(b"w", os.urandom(300_000)).header.revision for _ in range(3)]
+            assert table.range(b"w").count == 1
+            for watch in watches:
+                assert [change[0] for change in watch.changes(revisions[-1])] == revisions
 
 
 def resident_mib(pid: int) -> float:

@@ -16,8 +16,8 @@ from pathlib import Path
 
 import pytest
 
-from testing.etcd import NO_ETCD, etcd_url, find_etcd, real_etcd
-from tests.integration.etcd.situations import SITUATIONS, empty_store
+from testing.etcd import NO_ETCD, Client, etcd_url, find_etcd, real_etcd
+from tests.integration.etcd.situations import SITUATIONS, empty_store, write_and_delete
 from tests.integration.etcd.suites.programs import kubernetes_tests, needs_go
 
 RUN_S_MAX = 1500
@@ -26,6 +26,15 @@ pytestmark = [pytest.mark.long, needs_go, pytest.mark.timeout(RUN_S_MAX + 60)]
 # Expects a put to have the revision of the previous put plus 1. In Regatta the compaction and the
 # failed transaction between them are log entries, which leave a gap.
 EXPECTED_FAILURES = {"TestCompactConflict"}
+# These watch from revision 1, or take revision 102 for a future one. They also fail with an etcd
+# that has been used and compacted.
+NEED_NEW_STORE = {"TestTooLargeResourceVersionErrorForWatchList"} | {
+    f"TestWatch/RangeStream={streams}/WatchSemantics{decoding}/allowWatchBookmarks={bookmarks},"
+    "_sendInitialEvents=false,_RV=1"
+    for streams in ("false", "true")
+    for decoding in ("", "WithConcurrentDecode")
+    for bookmarks in ("false", "true")
+}
 # TestCompact gives up with this message if a transaction and a compaction take over 100 ms.
 TOO_SLOW = re.compile(
     r"compact_test\.go:\d+: No waiters\n(?:(?!---|===).*\n)*--- FAIL: TestCompact "
@@ -55,6 +64,15 @@ def new_etcd(progress_ms: int) -> Iterator[str]:
 
 
 @contextmanager
+def used_etcd(progress_ms: int) -> Iterator[str]:
+    with new_etcd(progress_ms) as url, Client(url.removeprefix("http://")) as client:
+        for _ in range(2):
+            write_and_delete(client)
+        client.compact(revision=client.range(key=b"any").header.revision)
+        yield url
+
+
+@contextmanager
 def providing(new_store: Store) -> Iterator[str]:
     """Run a store for each connection, as kubernetes/server/embed expects; yield the address."""
     errors: list[Exception] = []
@@ -78,9 +96,9 @@ def providing(new_store: Store) -> Iterator[str]:
         raise ExceptionGroup("stores have failed", errors)
 
 
-def run_suite(new_store: Store, log: Path) -> dict[str, str]:
+def run_suite(new_store: Store, log: Path, chosen: str = "") -> dict[str, str]:
     """Return PASS, FAIL or SKIP for each test and subtest, by name."""
-    chosen = os.environ.get("KUBERNETES_TESTS", "")
+    chosen = chosen or os.environ.get("KUBERNETES_TESTS", "")
     command = [kubernetes_tests(), "-test.v", f"-test.run={chosen}", f"-test.timeout={RUN_S_MAX}s"]
     with providing(new_store) as address, log.open("w") as output:
         environment = os.environ | {"STORE_PROVIDER": address}
@@ -116,7 +134,9 @@ def test_regatta_passes_kubernetes_storage_tests(tmp_path, record_property, situ
     log = tmp_path / "suite.log"
     results = run_suite(partial(new_regatta, situation), log)
     record_property("Kubernetes' storage tests", f"Regatta, {situation}: {summary(results)}")
-    assert failures(results) == EXPECTED_FAILURES & results.keys(), f"see {log}"
+    is_used = situation in ("migrated", "restored")
+    expected = EXPECTED_FAILURES | (NEED_NEW_STORE if is_used else set())
+    assert failures(results) == expected & results.keys(), f"see {log}"
 
 
 def test_etcd_passes_kubernetes_storage_tests(tmp_path, record_property):
@@ -127,3 +147,11 @@ def test_etcd_passes_kubernetes_storage_tests(tmp_path, record_property):
     results = run_suite(new_etcd, log)
     record_property("Kubernetes' storage tests", f"etcd: {summary(results)}")
     assert failures(results) == set(), f"see {log}"
+
+
+def test_used_etcd_fails_the_tests_that_need_a_new_store(tmp_path):
+    if find_etcd() is None:
+        pytest.skip(NO_ETCD)
+    log = tmp_path / "suite.log"
+    chosen = "^TestWatch$/./^WatchSemantics|^TestTooLargeResourceVersionErrorForWatchList$"
+    assert failures(run_suite(used_etcd, log, chosen)) == NEED_NEW_STORE, f"see {log}"
