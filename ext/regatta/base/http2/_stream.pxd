@@ -106,7 +106,7 @@ cdef struct Stream:
     size_t counted_bytes        # its part of Streams.held_bytes
     bint is_endless             # a long-lived stream
     size_t endless_bytes        # its part of Streams.endless_bytes
-    size_t endless_unsent_bytes # its part of OutputLimit.endless_bytes
+    size_t endless_unsent_bytes  # its part of OutputLimit.endless_bytes
     size_t marked_bytes         # moved_bytes at the time marked_s
     double marked_s             # time of the last progress or change of phase; 0.0 for never
     int phase                   # what the stream waited for at that time, see _timeouts
