@@ -31,11 +31,14 @@ class DesiredMembers:
     def is_met_for(self, node: int, members: ConfState) -> bool:
         """Return whether one node has its desired role in a group."""
         in_voters = node in members.voters and node not in members.learners_next
-        is_outgoing = node in members.voters_outgoing and node not in members.voters
+        # A joint configuration still needs a majority of the old voters.
+        is_moving = bool(members.voters_outgoing) and (
+            (node in members.voters_outgoing) != (node in members.voters)
+        )
         return (
             in_voters == (node in self.voters)
             and (node in members.learners) == (node in self.learners)
-            and not is_outgoing
+            and not is_moving
         )
 
     def keeping(self, staying: Collection[int], members: ConfState) -> "DesiredMembers":

@@ -5,7 +5,7 @@ from hypothesis import given, strategies as st
 
 from regatta.base.errors import FailedPrecondition, RegattaError
 from regatta.cluster.members import member_changes
-from regatta.cluster.members.steps import Step, desired_members, next_step
+from regatta.cluster.members.steps import DesiredMembers, Step, desired_members, next_step
 from regatta.pb.members_pb2 import Member, Members
 from regatta.raft import ChangeKind, ConfState
 from regatta.raft._membership import Membership
@@ -159,3 +159,10 @@ def test_all_voters_can_be_replaced_at_once(voters: set[int]) -> None:
         members = asked(members, "replace", node, node + 3)
     bring_on(group, members, set(NODES))
     assert set(group.members.voters) == {node + 3 for node in voters}
+
+
+def test_replacement_is_unfinished_while_the_old_voters_are_needed() -> None:
+    desired = DesiredMembers(frozenset({1, 2, 4}), replacements={3: 4})
+    joint = ConfState((1, 2, 4), (1, 2, 3), (), (), True)
+    assert [node for node in NODES if not desired.is_met_for(node, joint)] == [3, 4]
+    assert all(desired.is_met_for(node, ConfState((1, 2, 4), (), (), (), False)) for node in NODES)
