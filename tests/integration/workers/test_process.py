@@ -30,7 +30,8 @@ from testing.prerequisites import needs_curl
 from testing.waiting import TIMEOUT_S
 from tests.integration.daemon.raw_http2 import H2, frame
 from tests.integration.daemon.scrape import scrape
-from tests.integration.daemon.tables import ZERO, Table, op_put, op_range
+from tests.integration.daemon.tables import ZERO, Table, op_range
+from tests.integration.daemon.watches import Watch
 from tests.integration.workers.processes import Node, end_all_processes
 
 pytestmark = pytest.mark.long
@@ -242,17 +243,15 @@ def test_forwarded_call_keeps_deadline_and_can_be_cancelled(node: Node) -> None:
     connections = node.connections()
     del connections[node.process_id]
     channels = []
-    # Takes longer than the millisecond to which clients round a deadline up.
-    long = TxnRequest(table=TABLE, success=[op_put(b"k%d" % n, b"v") for n in range(3_000)])
     for _ in range(40):
         channel = node.channel()
         channels.append(channel)
         calls = KV(channel)
-        with pytest.raises(grpc.RpcError) as caught:
-            calls.txn(long, timeout=0.000001)
-        assert caught.value.code() == grpc.StatusCode.DEADLINE_EXCEEDED
         table = Table(calls, TABLE)
         table.put(b"k", b"v" * 1_500_000)
+        with Watch(channel, TABLE, timeout=0.01) as watch, pytest.raises(grpc.RpcError) as caught:
+            list(watch.call)
+        assert caught.value.code() == grpc.StatusCode.DEADLINE_EXCEEDED
         pages = calls.iterate_range(
             RangeRequest(table=TABLE, key=ZERO, range_end=ZERO), timeout=TIMEOUT_S
         )
