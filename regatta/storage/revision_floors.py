@@ -28,6 +28,10 @@ class RevisionClock(NamedTuple):
         """Return the revision at a Unix time."""
         return max(time_ms - self.origin_ms, 0) * self.per_ms
 
+    def time_of(self, revision: int) -> int:
+        """Return the first Unix time at which the clock has reached a revision."""
+        return self.origin_ms - revision // -self.per_ms
+
     def now(self) -> int:
         """Return the present revision."""
         return self.at(now_ms())

@@ -12,7 +12,14 @@ from regatta.pb.maintenance_pb2 import RestoreInfo
 from regatta.pb.members_pb2 import REVISION_FLOORS, SHORT_REVISIONS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage import TableState
-from regatta.storage.revision_floors import MigrationFloor, RestoreFloor, is_short, now_ms
+from regatta.storage.revision_floors import (
+    LONG_CLOCK,
+    SHORT_CLOCK,
+    MigrationFloor,
+    RestoreFloor,
+    is_short,
+    now_ms,
+)
 from regatta.tables.backups.retries import change_with_retries
 from regatta.tables.engine import Engine, newest_revision
 
@@ -31,8 +38,12 @@ def highest_revision(engine: Engine, table: TableState) -> int:
 
 
 def revision_record(revision: int) -> bytes:
-    """Return the record that states the highest revision at this moment."""
-    record = Command(type=Command.DUMMY, revision_floor=revision, time_ms=now_ms())
+    """Return the record that states the highest revision at this moment.
+
+    Unless that is ahead of its clock, backups of the same state have the same record.
+    """
+    reached_ms = (SHORT_CLOCK if is_short(revision) else LONG_CLOCK).time_of(revision)
+    record = Command(type=Command.DUMMY, revision_floor=revision, time_ms=min(reached_ms, now_ms()))
     return record.ByteSize().to_bytes(8, "little") + record.SerializeToString()
 
 

@@ -72,3 +72,10 @@ def test_recovery_skips_billions_of_revisions(revision: int, may_be_long: bool) 
     floor = recovered_floor(revision, may_be_long=may_be_long)
     assert revision + 10**9 < floor < 2**53
     assert floor >= issued if may_be_long or revision > 10**14 else floor < 10**14
+
+
+@pytest.mark.parametrize("clock", [SHORT_CLOCK, LONG_CLOCK])
+@pytest.mark.parametrize("revision", [1, 80, 81, 1000, 10**13 + 1])
+def test_time_of_a_revision_is_the_first_that_reaches_it(clock, revision: int) -> None:
+    time_ms = clock.time_of(revision)
+    assert clock.at(time_ms - 1) < revision <= clock.at(time_ms)
