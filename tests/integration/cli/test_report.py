@@ -100,7 +100,7 @@ def test_report_of_stopped_node_contains_what_is_available(user: User, node: Dae
 def test_invalid_setting_does_not_prevent_other_parts(user: User, node: Daemon) -> None:
     node.kill_9()
     files, said = report(user, node, f"--log={node.stderr_path}", "--api.workers=many")
-    assert 'settings.txt: --api.workers: "many" is not an unsigned 64-bit integer' in said
+    assert 'settings.txt: --api.workers: "many" is not an unsigned integer or auto' in said
     assert {"data-directory.txt", "log.txt", "machine.txt", "versions.txt"} <= files.keys()
 
 
