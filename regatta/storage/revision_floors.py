@@ -81,7 +81,7 @@ class RestoreFloor:
 
     def current(self) -> int:
         """Return the floor for a swap at this moment."""
-        # A backup from the future shows that one of the two clocks is wrong: the later one is safe.
+        # If the backup's time is in the future, a system clock is wrong. The later time is safe.
         time_ms = max(now_ms(), self._taken_ms)
         if self._is_long or self._short_lead is None:
             floor = LONG_CLOCK.at(time_ms) + self._long_lead

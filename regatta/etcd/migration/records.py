@@ -29,7 +29,7 @@ class EtcdCopy:
     def __init__(self, source: EtcdSource, on_misfit: Callable[[str], None] = reject_key) -> None:
         """Choose the newest revision, and read the leases before more of them can expire.
 
-        *on_misfit* is told each key that a table cannot store.
+        Call *on_misfit* for each key that a table cannot store.
         """
         self._source, self._on_misfit = source, on_misfit
         counted = source.range(key=b"\0", range_end=b"\0", count_only=True)

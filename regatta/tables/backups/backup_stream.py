@@ -42,7 +42,7 @@ class RecordReader:
         """Read a stream that starts at *begin*, skipping the restored records before *position*.
 
         Records that the cluster has no *support* for are rejected. Expiry times are left unchanged.
-        The *floor* is told the revisions that records state.
+        Revisions found in the records are passed to *floor*.
         """
         self._support, self._floor = support, floor or RestoreFloor()
         self.position = position  # position after the commands that `take` has returned

@@ -12,7 +12,7 @@ from regatta.cluster.replica.replica import Replica
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._history_reads import change_before, era_from
 from regatta.storage.revision_floors import is_jump
-from regatta.tables.history.lineage import last_revision_up_to
+from regatta.tables.history.continuation import is_skipped
 from regatta.tables.history.revisions import newest_revision
 
 
@@ -44,13 +44,11 @@ def check_not_skipped(
     if (changed := change_before_jump(snapshot, table, revision)) is None:
         return
     with suppress(OutOfRange):  # the log no longer tells
-        if replica and revision == last_revision_up_to(
-            snapshot, replica, table, revision, is_exact=False
-        ):
+        if replica and not is_skipped(snapshot, replica, table, revision):
             return
     raise OutOfRange(
         f"revision {revision} was skipped by a promotion or a recovery, or cannot be told from "
         f"one that was: the table's last change before it has revision {max(changed, 1)}, so use "
-        "that one",
+        "that revision",
         reason=Reason.DIVERGED,
     )
