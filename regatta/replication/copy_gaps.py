@@ -7,18 +7,26 @@ from regatta.base.errors import DataLoss
 from regatta.pb.mvcc_pb2 import CopyGap
 from regatta.pb.regatta_pb2 import HistoryChange
 from regatta.storage._history_reads import change_before, era_before, era_from
+from regatta.storage.revision_floors import is_jump
 from regatta.tables.engine import Timeline, readable
+from regatta.tables.history.skipped import change_before_jump
 from regatta.tables.history.timeline import known_until_ms
 
 
 def copy_gap(timeline: Timeline, known: int) -> CopyGap:
     """Return the gap between a follower's revision *known* and the table's newest state."""
-    gap, era = CopyGap(), readable(timeline.table).era
+    table = readable(timeline.table)
+    gap, era = CopyGap(), table.era
     if changed_ms := max(era.changed_ms, era.floor_ms):
         gap.new_since, gap.new_since_ms = era.changed, changed_ms
     if known:
         with suppress(DataLoss):  # a damaged history must not prevent the copy
             gap.old_until, gap.old_until_ms = unchanged_until(timeline, known)
+            if (
+                is_jump(known, gap.old_until)
+                and change_before_jump(timeline.snapshot, table, known + 1) is not None
+            ):
+                gap.old_until = known  # a lost cluster may have had writes after it
     return gap
 
 

@@ -37,6 +37,8 @@ class EndedEra(NamedTuple):
     byte_count: int  # what its keys and undo records count against the budget
     # Later history was trimmed first. Its states can be read, but not all changes since are known.
     is_detached: bool
+    # The table's revision before the end, if it had jumped since the last change; otherwise 0.
+    jumped_to: int
 
 
 class HistoryUsage(NamedTuple):

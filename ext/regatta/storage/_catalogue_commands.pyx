@@ -14,7 +14,7 @@ from regatta.storage._catalogue cimport (
     name_lookup, name_next, name_remove, name_store, table_add, table_remove,
 )
 from regatta.storage._env cimport cursor_close, cursor_open, get, put
-from regatta.storage._era_commands cimport era_begin, era_end, history_compact
+from regatta.storage._era_commands cimport era_begin, era_end, history_compact, jump_end
 from regatta.storage._eras cimport END_DELETED, END_EMPTIED, END_UNRECORDED, ended_next_name
 from regatta.storage._groups cimport CachedGroup, group_add, group_changed, group_delete, group_find
 from regatta.storage._lanes cimport item_data
@@ -207,14 +207,15 @@ cdef int deleted_era_end(Tables *tables, MDB_txn *txn, const Group *group, uint6
     cdef bint is_complete = closed and not group.meta.upstream.has_diverged and end > 1 and (
         group.closed_index or group.applied_index + group.meta.revision_offset + 1 >= closed)
     return era_end(tables, txn, group, &group.table, END_DELETED if is_complete else END_UNRECORDED,
-                   end - 1, end)
+                   end - 1, end, jump_end(group, end - 1))
 
 
 cdef int table_empty(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil:
     """Empty a table: give it a new id now, and delete the records under the old id later."""
     cdef uint64_t revision = tables.recorder.revision
     cdef int code = (pairs_detach(tables, txn, group)
-                     or era_end(tables, txn, group, &group.table, END_EMPTIED, revision - 1, revision)
+                     or era_end(tables, txn, group, &group.table, END_EMPTIED, revision - 1, revision,
+                                jump_end(group, revision - 1))
                      or table_id_assign(tables, txn, group))
     if code != 0:
         return code

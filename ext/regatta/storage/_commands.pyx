@@ -37,7 +37,7 @@ from regatta.storage._deletions cimport (
     deletions_take, deletions_undo,
 )
 from regatta.storage._env cimport cursor_close, cursor_open
-from regatta.storage._era_commands cimport era_begin, era_end, history_compact
+from regatta.storage._era_commands cimport era_begin, era_end, history_compact, jump_end
 from regatta.storage._eras cimport END_COPIED, END_REPLACED, END_RESTORED, END_ROLLED_BACK, END_UNRECORDED
 from regatta.storage._expiry_index cimport deadline_first
 from regatta.storage._hidden cimport reveal_for_write, table_close, table_reveal
@@ -842,7 +842,7 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
     if code == 0 and cause in (END_COPIED, END_UNRECORDED):
         return era_follow_copy(run.tables, txn, group, &old, cause, last, message)
     if code == 0:
-        code = era_end(run.tables, txn, group, &old, cause, end - 1, end)
+        code = era_end(run.tables, txn, group, &old, cause, end - 1, end, jump_end(group, last))
     return code or era_begin(run.tables, txn, group, end, run.tables.recorder.time_ms)
 
 

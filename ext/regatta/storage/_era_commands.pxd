@@ -27,10 +27,12 @@ cdef int history_close_gap(Tables *tables, MDB_txn *txn, const Group *group) noe
 # Begin the history of a group's table at *revision*.
 cdef int era_begin(Tables *tables, MDB_txn *txn, Group *group, uint64_t revision,
                    uint64_t time_ms) noexcept nogil
+# Return the table's last *revision* if its revisions have jumped since its last change, or else 0.
+cdef uint64_t jump_end(const Group *group, uint64_t revision) noexcept nogil
 # Keep the group's former table *old* as history up to the revision *last*, or schedule it for
-# deletion. The revision *end* has ended it, for the *cause* END_*.
+# deletion. The revision *end* has ended it, for the *cause* END_*. *jumped_to* is from jump_end.
 cdef int era_end(Tables *tables, MDB_txn *txn, const Group *group, const Table *old, int cause,
-                 uint64_t last, uint64_t end) noexcept nogil
+                 uint64_t last, uint64_t end, uint64_t jumped_to) noexcept nogil
 # Make the revisions of a name below *revision* unreadable. *group* is NULL for a deleted table.
 cdef int history_compact(Tables *tables, MDB_txn *txn, Slice name, Group *group,
                          uint64_t revision) noexcept nogil

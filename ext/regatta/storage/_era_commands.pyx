@@ -30,10 +30,13 @@ from regatta.storage._undo cimport (
     tombstone_open, undo_key, undo_key_parse, undo_parse, undo_prefix,
 )
 
+from regatta.base import limits
+
 cdef enum:
     DROPPED_ERA_RECORDS = 20    # dropping an era counts as deleting this many records
 
 cdef uint64_t ENDLESS = <uint64_t>-1
+cdef uint64_t jump_min = limits.lost_writes_max
 
 
 cdef inline Slice name_of(const Group *group) noexcept nogil:
@@ -126,8 +129,12 @@ cdef int era_begin(Tables *tables, MDB_txn *txn, Group *group, uint64_t revision
     return ended_drop_between(txn, tables.meta, name_of(group), revision, ENDLESS)
 
 
+cdef uint64_t jump_end(const Group *group, uint64_t revision) noexcept nogil:
+    return revision if revision >= group.local.era.changed + jump_min else 0
+
+
 cdef int era_end(Tables *tables, MDB_txn *txn, const Group *group, const Table *old, int cause,
-                 uint64_t last, uint64_t end) noexcept nogil:
+                 uint64_t last, uint64_t end, uint64_t jumped_to) noexcept nogil:
     cdef const Recorder *recorder = &tables.recorder
     cdef EndedEra ended
     cdef int code = touch(tables, name_of(group))
@@ -140,7 +147,7 @@ cdef int era_end(Tables *tables, MDB_txn *txn, const Group *group, const Table *
         memset(&ended, 0, sizeof(ended))
         ended.cause, ended.era = <uint8_t>cause, group.local.era
         ended.table = StoredTable(old.id, old.key_count, old.stored_bytes)
-        ended.last, ended.end, ended.end_ms = last, end, recorder.time_ms
+        ended.last, ended.end, ended.end_ms, ended.jumped_to = last, end, recorder.time_ms, jumped_to
         ended.retention_ms = group.meta.options.history_retention_ms
         ended.quotas = EndedQuotas(group.meta.options.quota_bytes, group.meta.quota_keys)
         ended.author_size = <uint8_t>recorder.author.size

@@ -41,7 +41,8 @@ cdef struct EndedEra:           # stored without the unused part of the author, 
     uint64_t end_ms
     uint64_t retention_ms       # the table's option at that time
     uint8_t[AUTHOR_SIZE_MAX] author
-    EndedQuotas quotas          # at that time; omitted if there are none, and before format 16
+    EndedQuotas quotas          # at that time; omitted if the rest is zeroes, and before format 16
+    uint64_t jumped_to          # see jump_end; omitted if it is 0, and before format 27
 
 
 cdef inline uint64_t ended_cost(const EndedEra *ended) noexcept nogil:

@@ -39,9 +39,12 @@ cdef int _parse(const MDB_val *key, const MDB_val *value, Slice name, EndedEra *
         return CATALOGUE_DAMAGED
     memcpy(ended, value.mv_data, value.mv_size)
     cdef size_t quotas_at = _head_size(ended) + ended.author_size
-    ended.quotas = EndedQuotas(0, 0)
-    if value.mv_size == quotas_at + sizeof(EndedQuotas):
+    cdef size_t jumped_at = quotas_at + sizeof(EndedQuotas)
+    ended.quotas, ended.jumped_to = EndedQuotas(0, 0), 0
+    if value.mv_size >= jumped_at:
         memcpy(&ended.quotas, <const uint8_t *>value.mv_data + quotas_at, sizeof(EndedQuotas))
+    if value.mv_size == jumped_at + sizeof(uint64_t):
+        memcpy(&ended.jumped_to, <const uint8_t *>value.mv_data + jumped_at, sizeof(uint64_t))
     return 0
 
 
@@ -49,9 +52,12 @@ cdef int ended_store(MDB_txn *txn, MDB_dbi meta, Slice name, EndedEra *ended) no
     cdef uint8_t[KEY_SIZE_MAX] room
     cdef EndedEra stored = ended[0]
     cdef MDB_val key, value = MDB_val(_head_size(ended) + ended.author_size, &stored)
-    if ended.quotas.byte_count or ended.quotas.key_count:
+    if ended.quotas.byte_count or ended.quotas.key_count or ended.jumped_to:
         memcpy(<uint8_t *>&stored + value.mv_size, &ended.quotas, sizeof(EndedQuotas))
         value.mv_size += sizeof(EndedQuotas)
+    if ended.jumped_to:
+        memcpy(<uint8_t *>&stored + value.mv_size, &ended.jumped_to, sizeof(uint64_t))
+        value.mv_size += sizeof(uint64_t)
     _key(room, name, ended.last, &key)
     stored.checksum = stored_checksum(&key, &value)
     return put(txn, meta, &key, &value, 0)

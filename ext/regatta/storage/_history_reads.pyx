@@ -67,7 +67,7 @@ cdef object ended_state(int code, const EndedEra *ended):
     return eras.EndedEra(ended.table.id, era_state(&ended.era), ended.table.key_count, ended.last,
                          ended.end, ended.end_ms, ended.cause, ended.author[:ended.author_size],
                          TableOptions(ended.retention_ms, ended.quotas.byte_count, ended.quotas.key_count),
-                         ended_cost(ended), <bint>ended.is_detached)
+                         ended_cost(ended), <bint>ended.is_detached, ended.jumped_to)
 
 
 def era_from(ReadSnapshot snapshot not None, bytes name not None, uint64_t revision, *, bint or_detached=False):

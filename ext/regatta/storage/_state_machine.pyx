@@ -796,7 +796,7 @@ cdef class StateMachine(BatchWriter):
             code = (pairs_detach(&self.tables, txn, &slot.group)
                     or staging_end(txn, self.environment.meta, &slot.group))
         if code == 0 and not (state.meta.is_hidden and slot.group.meta.is_hidden):  # else no write was missed
-            code = era_end(&self.tables, txn, &slot.group, &slot.group.table, END_UNRECORDED, 0, 0)
+            code = era_end(&self.tables, txn, &slot.group, &slot.group.table, END_UNRECORDED, 0, 0, 0)
         self.tables.has_garbage = True
         if code == 0:
             code = table_add(txn, self.environment.meta, copy.table.id, item.group)

@@ -1,7 +1,7 @@
 """Recognizes the revisions that a promotion or a recovery has skipped, in any cluster.
 
 The lost cluster may have had other writes there, so a read at such a revision must fail. A table
-records only its own last promotion; all others show as a jump between two of its changes.
+records only its own last promotion, until it is replaced; all others show as a jump in its history.
 """
 
 from contextlib import suppress
@@ -31,7 +31,7 @@ def change_before_jump(snapshot: ReadSnapshot, table: TableState, revision: int)
             return None
         # The jump of a restore ends an era, and leaves all of its revisions readable.
         table_id, era = ended.table_id, ended.era
-        end, _ = change_before(snapshot, table_id, ended.end)
+        end = ended.jumped_to or change_before(snapshot, table_id, ended.end)[0]
     changed, _ = change_before(snapshot, table_id, revision + limits.lost_writes_max)
     changed = max(changed, era.floor)
     return changed if changed < revision and is_jump(revision, end) else None
@@ -43,9 +43,10 @@ def check_not_skipped(
     """Raise OutOfRange if a revision may have been skipped. Call it on the event loop's thread."""
     if (changed := change_before_jump(snapshot, table, revision)) is None:
         return
-    with suppress(OutOfRange):  # the log no longer tells
-        if replica and not is_skipped(snapshot, replica, table, revision):
-            return
+    if replica and revision >= table.era.floor:  # a promotion's record ends with its era
+        with suppress(OutOfRange):  # the log no longer tells
+            if not is_skipped(snapshot, replica, table, revision):
+                return
     raise OutOfRange(
         f"revision {revision} was skipped by a promotion or a recovery, or cannot be told from "
         f"one that was: the table's last change before it has revision {max(changed, 1)}, so use "

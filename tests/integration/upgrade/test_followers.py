@@ -124,6 +124,10 @@ def test_promoted_table_keeps_its_revisions(site: Site, pair: Pair, shutdown: st
     assert changes_since(site, follower, pair.revision, 3) == changes
     with pytest.raises(OutOfRange, match=f"revision {last}"):
         changes_since(site, follower, lost, 1)
+    table = site.client(follower).table(TABLE)
+    table.replace({"other": "1"}, force=True)
+    with pytest.raises(OutOfRange):
+        table.get("last", at=lost)
 
 
 def test_diverged_table_stays_stopped(site: Site, pair: Pair, shutdown: str) -> None:
