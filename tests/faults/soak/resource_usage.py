@@ -1,11 +1,13 @@
 """Samples an idle daemon's resource usage after each round, and detects growth."""
 
 import asyncio
+import os
 import re
 import time
 from collections.abc import Coroutine
 from pathlib import Path
 
+from regatta.base import limits
 from testing.daemon import Daemon
 from tests.faults.soak import gauges
 from tests.faults.soak.gauges import GROWTH_MAX, Sample
@@ -38,11 +40,14 @@ COLUMNS = {
     "data_pages": ("data pages", "11"),
     "data_pages_used": ("used", "7"),
 }
-# The measurements that must stay flat, each with the growth that is tolerated: a pool, for example,
-# starts a thread when it is first needed. In a long run, a leak exceeds the tolerance.
+# The request pool, which has Python's default size, and the background pool start a thread whenever
+# all of theirs are busy, which may first happen late in a run.
+POOL_THREADS_MAX = min(32, os.cpu_count() + 4) + limits.background_threads
+# The measurements that must stay flat, each with the growth that is tolerated. In a long run, a
+# leak exceeds the tolerance.
 JUDGED = {
     "descriptors": ("descriptors", 2),
-    "threads": ("threads", 2),
+    "threads": ("threads", POOL_THREADS_MAX),
     "readers": ("reader slots", 2),
     "log_pages": ("log pages", 512 + late_checkpoint_pages),
     "data_pages": ("data pages", 512),
