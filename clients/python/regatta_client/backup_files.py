@@ -12,6 +12,7 @@ from typing import Any, BinaryIO, Literal, Protocol
 
 piece_bytes = 256 << 10
 listed_names_max = 5
+revision_block = 10**10  # a promotion keeps the incarnation, but skips at least as many revisions
 LIKE_AN_ESCAPE = rb"(?=x(?:5cx)*[89a-f][0-9a-f])"  # after a backslash that is part of a name
 SHOWN_BYTE = re.compile(rb"\\x([89a-f][0-9a-f]|5c" + LIKE_AN_ESCAPE + rb")")
 AMBIGUOUS_BACKSLASH = re.compile(rb"\\" + LIKE_AN_ESCAPE)

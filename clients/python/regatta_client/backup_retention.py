@@ -7,11 +7,10 @@ deleted, and a backup without keys does not count against one that has keys.
 from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
 
-from regatta_client.backup_files import SavedTable
+from regatta_client.backup_files import SavedTable, revision_block
 from regatta_client.backup_manifest import StoredBackup
 
 incarnation_digits = 32  # that identify a table; the rest identifies a position
-revision_block = 10**10  # a promotion keeps the incarnation, but continues in a later block
 
 Saved = TypeVar("Saved", StoredBackup, SavedTable)
 

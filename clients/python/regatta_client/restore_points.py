@@ -18,6 +18,7 @@ from regatta_client.backup_files import (
     SavedOptions,
     SavedTable,
     check_restorable,
+    revision_block,
 )
 from regatta_client.records import Marker, markers_in
 from regatta_client.times import time_text, unix_ms
@@ -133,11 +134,19 @@ class Chain:
         time_ms = span[number].taken_ms
         if span[number].revision == revision:
             return self._point(number, None, revision, time_ms)
+        before, after, cut = span[number].revision, span[number + 1].revision, None
         for marker in self._markers(number + 1):
             if marker.revision > revision:
-                return self._point(number + 1, marker.offset, revision, time_ms)
-            time_ms = marker.written_ms or time_ms
-        return self._point(number + 1, None, revision, time_ms)
+                after, cut = marker.revision, marker.offset
+                break
+            before, time_ms = marker.revision, marker.written_ms or time_ms
+        if before < revision <= after - revision_block:
+            raise ValueError(
+                f"{self._table.name}: cannot restore to revision {revision}: it was skipped by a "
+                f"promotion, or cannot be told from one that was: restore to revision {before} "
+                "for the last saved state before it"
+            )
+        return self._point(number + 1, cut, revision, time_ms)
 
     def _find_time(self, span: Span, time_ms: int) -> RestorePoint:
         start = max(number for number, end in span.items() if end.taken_ms <= time_ms)

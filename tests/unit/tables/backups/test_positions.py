@@ -11,7 +11,7 @@ from regatta.base.errors import FailedPrecondition
 from regatta.cluster.replica.retention import LogBounds
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.tables.engine import Engine
-from regatta_client import backup_retention
+from regatta_client import backup_files
 from testing.waiting import wait_until_async
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, put, write
 from tests.unit.tables.backups.streams import backup
@@ -111,4 +111,4 @@ def test_position_without_fingerprint_is_not_continued(tmp_path: Path) -> None:
 
 
 def test_client_and_node_agree_on_the_revisions_that_a_promotion_skips() -> None:
-    assert backup_retention.revision_block == limits.lost_writes_max
+    assert backup_files.revision_block == limits.lost_writes_max

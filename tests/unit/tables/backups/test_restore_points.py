@@ -96,6 +96,23 @@ def test_revision_selects_the_changes_up_to_it(tmp_path: Path) -> None:
     assert id_of(chain.point(17)) == id_of(chain.point(18)) != id_of(chain.point(19))
 
 
+@pytest.mark.parametrize("has_later_write", [True, False])
+@pytest.mark.parametrize("file_count", [1, 2])
+def test_revision_that_a_promotion_has_skipped_is_rejected(
+    tmp_path: Path, file_count: int, has_later_write: bool
+) -> None:
+    chain, promoted = Chain(tmp_path, is_followed=True), 10**13
+    writes = [(12, 110)]
+    if file_count == 2:
+        chain.add([writes.pop()], 12, 150)
+    chain.add(writes + [(promoted + 2, 160)] * has_later_write, promoted + 3, 200)
+    for lost in 13, 1_000_000:
+        with pytest.raises(ValueError, match=r"was skipped by .* restore to revision 12 "):
+            chain.point(lost)
+    assert chain.keys(11) == [10]
+    assert chain.keys(12) == chain.keys(promoted) == [10, 12]
+
+
 def test_time_selects_no_change_after_a_later_one(tmp_path: Path) -> None:
     chain = Chain(tmp_path)
     chain.add([(11, 110), (12, 130), (13, 120)], 13, 200)
