@@ -220,12 +220,13 @@ class KeySpace:
         """Return the table id and the revision for a scan. Raises OutOfRange. Thread-safe."""
         if revision >= table.meta.key_space.changed:
             return table.table_id, 0
+        timeline = Timeline(snapshot, self.name)
         try:
-            view = Timeline(snapshot, self.name).view(Moment(revision))
+            view = timeline.view(Moment(revision))
         except OutOfRange:
             view = None
         # Clients only learn the revisions of changes, so a lost cluster has issued any other one.
-        if view is None or change_before_jump(snapshot, table, revision) is not None:
+        if view is None or change_before_jump(timeline, revision) is not None:
             raise OutOfRange(errors.COMPACTED, reason=Reason.REVISION_COMPACTED)
         return view.table_id, view.past
 

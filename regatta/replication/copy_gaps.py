@@ -20,11 +20,13 @@ def copy_gap(timeline: Timeline, known: int) -> CopyGap:
     if changed_ms := max(era.changed_ms, era.floor_ms):
         gap.new_since, gap.new_since_ms = era.changed, changed_ms
     if known:
+        if era.changed <= known and is_jump(known, timeline.newest):
+            gap.new_since = timeline.newest  # or else the copy's history begins at a lost revision
         with suppress(DataLoss):  # a damaged history must not prevent the copy
             gap.old_until, gap.old_until_ms = unchanged_until(timeline, known)
             if (
                 is_jump(known, gap.old_until)
-                and change_before_jump(timeline.snapshot, table, known + 1) is not None
+                and change_before_jump(timeline, known + 1) is not None
             ):
                 gap.old_until = known  # a lost cluster may have had writes after it
     return gap

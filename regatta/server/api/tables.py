@@ -56,6 +56,7 @@ from regatta.tables.engine import (
     Moment,
     TableState,
     Timeline,
+    change_before_jump,
     revision_logged_by,
 )
 from regatta.tables.rollback.rolling_back import Requester
@@ -242,6 +243,8 @@ class TablesService:
             if not (is_known or drops_deleted):
                 raise table_not_found()
             revision = timeline.bound(moment) if is_known else 0
+            if (changed := change_before_jump(timeline, revision)) is not None:
+                revision = changed  # drops the same values, and keeps a lost revision unreadable
             if not revision and timeline.current and (replica := engine.tables.intact.get(name)):
                 # The time is before the history, but watches could read the log from there.
                 revision = revision_logged_by(snapshot, replica, timeline.current, moment.time_ms)

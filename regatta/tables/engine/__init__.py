@@ -13,6 +13,7 @@ from regatta.tables.engine.status import TableFigures
 from regatta.tables.history.change_pages import ChangeCursor, ChangePage, KeySelection
 from regatta.tables.history.compacted import Clearance, revision_logged_by
 from regatta.tables.history.revisions import newest_revision, readable, swaps_of
+from regatta.tables.history.skipped import change_before_jump
 from regatta.tables.history.timeline import Moment, Timeline
 from regatta.tables.history.trimmer import HistoryBounds
 from regatta.tables.kv._node_handler import NodeHandler
@@ -52,6 +53,7 @@ __all__ = [
     "Timeline",
     "TxnBytes",
     "WatchPosition",
+    "change_before_jump",
     "check_fields",
     "check_table_name",
     "delete_answer",

@@ -52,6 +52,7 @@ from regatta.tables.engine.status import EngineStatus
 from regatta.tables.expiry import Expirer
 from regatta.tables.history.revisions import readable_revision, wait_for_origin
 from regatta.tables.history.skipped import check_not_skipped
+from regatta.tables.history.timeline import Timeline
 from regatta.tables.history.trimmer import HistoryBounds, HistoryTrimmer
 from regatta.tables.kv._node_handler import NodeHandler
 from regatta.tables.kv._permissions import Access
@@ -246,8 +247,9 @@ class Engine:
         if not revision:
             return
         with self.snapshot() as snapshot:
-            if (state := snapshot.find(table)) is not None:
-                check_not_skipped(snapshot, self.status.replica(state.group), state, revision)
+            timeline = Timeline(snapshot, table)
+            replica = self.status.replica(timeline.group) if timeline.table else None
+            check_not_skipped(timeline, replica, revision)
 
     async def watch(self, request: WatchRequest) -> TableWatch:
         """Return a watch on the local replica for a validated *request*. Raises NotFound."""

@@ -9,24 +9,28 @@ from contextlib import suppress
 from regatta.base import limits
 from regatta.base.errors import OutOfRange, Reason
 from regatta.cluster.replica.replica import Replica
-from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._history_reads import change_before, era_from
 from regatta.storage.revision_floors import is_jump
 from regatta.tables.history.continuation import is_skipped
 from regatta.tables.history.revisions import newest_revision
+from regatta.tables.history.timeline import Timeline
 
 
-def change_before_jump(snapshot: ReadSnapshot, table: TableState, revision: int) -> int | None:
+def change_before_jump(timeline: Timeline, revision: int) -> int | None:
     """Return the last change before a revision that may have been skipped, or else None.
 
     That is one which has changed no key, and which a jump follows. Thread-safe.
     """
-    table_id, era, end = table.table_id, table.era, newest_revision(table)
-    promoted = table.meta.promotion.revision if table.meta.promotion else 0
-    if not is_jump(revision, end) or (revision <= promoted and not is_jump(revision, promoted)):
-        return None
-    if revision < era.floor:
-        ended = era_from(snapshot, table.name, revision, or_detached=True)
+    snapshot, table = timeline.snapshot, timeline.current
+    if table is not None:
+        promoted = table.meta.promotion.revision if table.meta.promotion else 0
+        end = promoted if revision <= promoted else newest_revision(table)
+        if not is_jump(revision, end):
+            return None
+    if table is not None and revision >= table.era.floor:
+        table_id, era = table.table_id, table.era
+    else:
+        ended = era_from(snapshot, timeline.name, revision, or_detached=True)
         if ended is None or revision < ended.era.floor:
             return None
         # The jump of a restore ends an era, and leaves all of its revisions readable.
@@ -37,15 +41,14 @@ def change_before_jump(snapshot: ReadSnapshot, table: TableState, revision: int)
     return changed if changed < revision and is_jump(revision, end) else None
 
 
-def check_not_skipped(
-    snapshot: ReadSnapshot, replica: Replica | None, table: TableState, revision: int
-) -> None:
+def check_not_skipped(timeline: Timeline, replica: Replica | None, revision: int) -> None:
     """Raise OutOfRange if a revision may have been skipped. Call it on the event loop's thread."""
-    if (changed := change_before_jump(snapshot, table, revision)) is None:
+    if (changed := change_before_jump(timeline, revision)) is None:
         return
-    if replica and revision >= table.era.floor:  # a promotion's record ends with its era
+    table = timeline.current
+    if replica and table and revision >= table.era.floor:  # a promotion's record ends with its era
         with suppress(OutOfRange):  # the log no longer tells
-            if not is_skipped(snapshot, replica, table, revision):
+            if not is_skipped(timeline.snapshot, replica, table, revision):
                 return
     raise OutOfRange(
         f"revision {revision} was skipped by a promotion or a recovery, or cannot be told from "

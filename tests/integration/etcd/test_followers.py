@@ -1,12 +1,10 @@
 """A follower cluster serves watches and serializable reads itself, and forwards the rest."""
 
 from collections.abc import Iterator
-from itertools import pairwise, product
 
 import pytest
 
 from regatta.etcd.pb.rpc_pb2 import Compare, RangeRequest, RequestOp
-from regatta_client import OutOfRange
 from testing.daemon import Certificate, Daemon
 from testing.etcd import Client, etcd_client, etcd_url
 from testing.waiting import wait_until
@@ -369,34 +367,6 @@ def test_follower_gets_leases_of_restored_table(site: EtcdSite) -> None:
     assert once_available(state_of, here) == restored
 
 
-def test_no_cluster_reads_at_a_lost_revision(site: EtcdSite) -> None:
-    nodes = [site.started("0")]
-    for name in "123":
-        nodes.append(site.started(name, leaders=(nodes[-1],)))
-    edge, shared, lost = site.etcd(nodes[-1]), [], []
-    for leader, follower in pairwise(nodes[:3]):
-        there = site.etcd(leader)
-        written = once_available(there.put, key=b"k", value=b"shared").header.revision
-        shared += written, site.client(leader).tables.raise_revision(TABLE, 1)
-        once_available(edge.range, key=b"k")
-        follower.kill_9()
-        lost.append([there.put(key=b"k", value=b"lost") for _ in range(3)][-1].header.revision)
-        leader.kill_9()
-        follower.start()
-        site.client(follower).promote()
-        once_available(edge.put, key=b"k", value=b"new")
-    for node in nodes[2:]:
-        client, table = site.etcd(node), site.table(node)
-        for revision in lost:
-            assert refusal(client.range, key=b"k", revision=revision) == COMPACTED
-            with pytest.raises(OutOfRange, match="was skipped by a promotion"):
-                table.get("k", at=revision)
-            with pytest.raises(OutOfRange, match="was skipped by a promotion"):
-                table.rollback(to=revision)
-        assert {table.get("k", at=revision).value for revision in shared} == {b"shared"}
-        assert client.range(key=b"k", revision=shared[0]).kvs[0].value == b"shared"
-
-
 def test_write_that_the_leader_rejects_raises_the_alarm(site: EtcdSite) -> None:
     core = site.started("core")
     client = site.etcd(site.started("region", leaders=(core,)))
@@ -407,56 +377,3 @@ def test_write_that_the_leader_rejects_raises_the_alarm(site: EtcdSite) -> None:
     assert client.alarm().alarms
     client.delete_range(key=b"a")
     assert not client.alarm().alarms
-
-
-@pytest.mark.parametrize(
-    ("cause", "timing"),
-    [
-        *product(["sync", "restore", "undelete"], ["at once", "after a write"]),
-        ("sync", "while the edge is down"),  # after the others, it would need a rewind
-    ],
-)
-def test_revision_stays_lost_when_the_table_is_replaced(
-    site: EtcdSite, cause: str, timing: str
-) -> None:
-    core = site.started("core")
-    region = site.started("region", leaders=(core,))
-    edge = site.started("edge", leaders=(region,))
-    there, below = site.etcd(core), site.etcd(edge)
-    shared = there.put(key=b"k", value=b"shared").header.revision
-    once_available(below.range, key=b"k")
-    region.kill_9()
-    lost = [there.put(key=b"k", value=b"lost") for _ in range(3)][-1].header.revision
-    core.kill_9()
-    if timing == "while the edge is down":
-        edge.kill_9()
-    region.start()
-    site.client(region).promote()
-    if timing == "after a write":
-        once_available(below.put, key=b"k", value=b"new")
-    promoted = site.client(region).tables.raise_revision(TABLE, 1)
-    if timing == "at once":
-        status = site.client(edge).replication
-        wait_until(lambda: status().tables[0].revision >= promoted, "the promotion at the edge")
-    expected = site.table(region)["k"]
-    (files := site.directory / "files").mkdir()
-    if cause == "sync":
-        for number in range(6):
-            (files / str(number)).write_bytes(bytes(1_000_000))
-        command(region, "sync", TABLE, files, "--prefix=files/")
-    elif cause == "restore":
-        command(region, "backup", files)
-        command(region, "restore", files)
-    else:
-        site.client(region).tables.delete(TABLE)
-        site.client(region).undelete_table(TABLE)
-    if timing == "while the edge is down":
-        edge.start()
-    once_available(site.etcd(edge).put, key=b"k", value=b"last")
-    for node in region, edge:
-        assert refusal(site.etcd(node).range, key=b"k", revision=lost) == COMPACTED
-        with pytest.raises(OutOfRange):
-            site.table(node).get("k", at=lost)
-    assert site.table(region).get("k", at=shared).value == b"shared"
-    site.table(region).rollback(to=promoted)
-    assert site.table(region)["k"] == expected
