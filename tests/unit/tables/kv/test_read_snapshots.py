@@ -237,6 +237,12 @@ async def overwrite(engine: Engine) -> None:
     await write(engine, *[put(b"%05d" % i, bytes(200)) for i in range(PAIR_COUNT)])
 
 
+async def checkpoint(engine: Engine) -> None:
+    storage = engine._driver.storage
+    storage.checkpointer.ask(at_once=True)
+    await wait_until_async(lambda: storage.checkpointer.durable == storage.machine.committed)
+
+
 def file_bytes(directory: Path) -> int:
     return (directory / "data" / "data.mdb").stat().st_size
 
@@ -258,6 +264,7 @@ def test_snapshot_expires_when_it_pins_too_many_pages(
             rounds = 0
             while not reading.expired:
                 await overwrite(engine)
+                await checkpoint(engine)  # adds the freed pages to the free list, where they count
                 rounds += 1
                 assert rounds < 100
             assert rounds > 2
@@ -269,11 +276,7 @@ def test_snapshot_expires_when_it_pins_too_many_pages(
             await wait_until_async(lambda: engine.snapshots.figures.open_count == 0)
             # After the next checkpoint, the pinned pages are reused, so the file stops growing.
             await write(engine, put(b"00000", bytes(200)))
-            storage = engine._driver.storage
-            storage.checkpointer.ask(at_once=True)
-            await wait_until_async(
-                lambda: storage.checkpointer.durable == storage.machine.committed
-            )
+            await checkpoint(engine)
             for _ in range(2 * rounds):
                 await overwrite(engine)
             assert file_bytes(tmp_path) - before < grown + 2 * limits.MIB
