@@ -18,6 +18,7 @@ from bench.history.options import Options
 from bench.history.turns import Comparison, Load, sending
 from bench.load.pairs import Family
 from testing.program import ProgramError
+from testing.waiting import wait_until
 
 KEYS = 250_000
 ON, OFF, FULL = "history on", "history off", "history on, budget full"
@@ -94,10 +95,11 @@ def overwrite(given: Options) -> None:
 def fill_budget(node: Node, load: Load) -> None:
     """Send *load* until the history of all earlier writes has been trimmed."""
     revision, (_, take_turn) = node.history().revision, load
-    while (history := node.history()).oldest_revision <= revision:
-        if history.bytes > 2 * node.status().bytes_max:
-            raise ProgramError(f"{history.bytes:,} bytes of history have not been trimmed")
+    budget = node.status().bytes_max
+    while node.history().oldest_revision <= revision:
         take_turn()
+        # One turn can write several times a small budget before the trimmer next runs.
+        wait_until(lambda: node.history().bytes <= budget, "the history to fit its budget")
 
 
 def batches(given: Options) -> None:
