@@ -38,6 +38,8 @@ CHANNEL_OPTIONS = (
     ("grpc.use_local_subchannel_pool", 1),
     ("grpc.primary_user_agent", "tests"),  # so that nodes do not take it for regatta_client
 )
+# Without this option, a client reads ahead by several MiB, and the amount varies.
+FIXED_WINDOWS = (*CHANNEL_OPTIONS, ("grpc.http2.bdp_probe", 0))
 
 
 @dataclass(frozen=True)
@@ -157,12 +159,16 @@ class Server(Program):
         self.start()
         return exit_code
 
-    def channel(self, compression: grpc.Compression | None = None) -> grpc.Channel:
+    def channel(
+        self,
+        compression: grpc.Compression | None = None,
+        options: tuple[tuple[str, int | str], ...] = CHANNEL_OPTIONS,
+    ) -> grpc.Channel:
         """Return a new blocking channel to this server; the caller closes it."""
         return grpc.secure_channel(
             f"localhost:{self.port}",
             self.certificate.client_credentials(),
-            CHANNEL_OPTIONS,
+            options,
             compression,
         )
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import grpc
 import pytest
 
-from testing.daemon import KV, Daemon
+from testing.daemon import FIXED_WINDOWS, KV, Daemon
 from testing.waiting import wait_until
 from tests.integration.daemon.filling import FLAGS as SHORT_LOGS
 from tests.integration.daemon.tables import Table, op_delete, op_put
@@ -188,7 +188,7 @@ def test_oldest_retained_revision_can_be_watched_in_full(forgetful: Daemon) -> N
 
 def test_slow_watcher_receives_state_again(forgetful: Daemon) -> None:
     """A watcher that did not request the state gets an error with a remedy instead."""
-    with forgetful.channel() as channel:
+    with forgetful.channel(options=FIXED_WINDOWS) as channel:
         table = Table(KV(channel), b"table")
         table.put(b"gone")
         with (
@@ -200,6 +200,7 @@ def test_slow_watcher_receives_state_again(forgetful: Daemon) -> None:
             table.delete(b"gone")
             for number in range(100):
                 last = table.put(b"%d" % (number % 8), b"%d" % number * 100_000).header.revision
+            wait_until(lambda: first_known(channel, table) > last - 50, "log compaction")
             pairs: dict[bytes, bytes | None] = {b"gone": b""}
             count = 0
             for response in slow.until(last):

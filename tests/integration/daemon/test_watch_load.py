@@ -7,7 +7,7 @@ from pathlib import Path
 import grpc
 import pytest
 
-from testing.daemon import CHANNEL_OPTIONS, KV, Certificate, Daemon
+from testing.daemon import FIXED_WINDOWS, KV, Certificate, Daemon
 from testing.waiting import wait_until
 from tests.integration.daemon.filling import FLAGS as SHORT_LOGS
 from tests.integration.daemon.tables import Table
@@ -17,8 +17,6 @@ from tests.integration.workers.processes import Node
 pytestmark = pytest.mark.long
 MIB = 1 << 20
 VALUE_BYTES = MIB // 4
-# Without this, a client reads several MiB ahead.
-SMALL_WINDOWS = (*CHANNEL_OPTIONS, ("grpc.http2.bdp_probe", 0))
 
 
 def own_memory(node: Daemon) -> int:
@@ -50,7 +48,7 @@ def test_unread_streams_do_not_grow_memory_or_disk(
         credentials = certificate.client_credentials()
         channels = [
             stack.enter_context(
-                grpc.secure_channel(f"localhost:{node.port}", credentials, SMALL_WINDOWS)
+                grpc.secure_channel(f"localhost:{node.port}", credentials, FIXED_WINDOWS)
             )
             for _ in range(5)
         ]

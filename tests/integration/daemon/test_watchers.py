@@ -11,7 +11,7 @@ import pytest
 
 from regatta.pb import regatta_pb2 as pb
 from regatta.pb.mvcc_pb2 import RequestOp
-from testing.daemon import KV, Daemon
+from testing.daemon import FIXED_WINDOWS, KV, Daemon
 
 pytestmark = pytest.mark.long
 LETTERS = (b"a", b"b", b"\xff")
@@ -20,7 +20,7 @@ tables = (b"table-%d" % number for number in count())
 
 @pytest.fixture(scope="module")
 def channel(shared_daemon: Daemon) -> Iterator[grpc.Channel]:
-    with shared_daemon.channel() as channel:
+    with shared_daemon.channel(options=FIXED_WINDOWS) as channel:
         yield channel
 
 

@@ -19,7 +19,7 @@ from regatta.etcd.pb.rpc_pb2 import (
     WatchRequest,
     WatchResponse,
 )
-from testing.daemon import CHANNEL_OPTIONS, Daemon
+from testing.daemon import CHANNEL_OPTIONS, FIXED_WINDOWS, Daemon
 from testing.etcd import Client, etcd_address, etcd_client
 from testing.waiting import TIMEOUT_S
 from tests.integration.etcd.calls import grant, next_events, op_put, under, watching
@@ -87,8 +87,7 @@ def test_streams_beyond_the_memory_are_refused_and_reads_continue(site: EtcdSite
 def test_unread_streams_delay_nothing_else_on_their_connection(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, situation: str, count: int, size: int
 ) -> None:
-    fixed_windows = *CHANNEL_OPTIONS, ("grpc.http2.bdp_probe", 0)
-    monkeypatch.setattr("testing.etcd.CHANNEL_OPTIONS", fixed_windows)
+    monkeypatch.setattr("testing.etcd.CHANNEL_OPTIONS", FIXED_WINDOWS)
     with empty_store(tmp_path, situation) as node, ExitStack() as stack:
         client, writer = map(stack.enter_context, (client_of(node), etcd_client(node)))
         unread = [stack.enter_context(watching(client, key=b"a")) for _ in range(30)]

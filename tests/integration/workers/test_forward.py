@@ -19,7 +19,7 @@ from regatta.pb.regatta_pb2 import DeleteRangeRequest, PutRequest, RangeRequest
 from regatta.server.net import listen
 from regatta.server.net.client_identity import Peer
 from regatta.server.workers.forward import CallForwarder
-from testing.daemon import CHANNEL_OPTIONS, KV, Certificate
+from testing.daemon import FIXED_WINDOWS, KV, Certificate
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.daemon.raw_http2 import connected, frame
 from tests.integration.daemon.tables import ZERO, Table
@@ -71,13 +71,9 @@ def test_unread_responses_do_not_block_other_clients(one: Node) -> None:
 
 
 @pytest.mark.long
-def test_unread_watches_do_not_block_their_connection(
-    one: Node, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    fixed_windows = *CHANNEL_OPTIONS, ("grpc.http2.bdp_probe", 0)
-    monkeypatch.setattr("testing.daemon.CHANNEL_OPTIONS", fixed_windows)
+def test_unread_watches_do_not_block_their_connection(one: Node) -> None:
     for _ in range(8):  # the kernel chooses the process of each connection
-        with one.channel() as channel, ExitStack() as stack:
+        with one.channel(options=FIXED_WINDOWS) as channel, ExitStack() as stack:
             table = Table(KV(channel), TABLE)
             table.put(b"other")
             watches = [stack.enter_context(Watch(channel, TABLE, key=b"w")) for _ in range(40)]
