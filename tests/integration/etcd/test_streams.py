@@ -143,15 +143,24 @@ def test_websocket_is_refused(shared_daemon: Daemon) -> None:
 def test_leases_that_expire_together_end_in_small_responses(site: EtcdSite) -> None:
     node, count = site.started("node"), 2000
     client = site.etcd(node)
-    leases = [grant(client, ttl_s=15) for _ in range(count)]
-    for lease in leases:
+    leases: list[int] = []
+
+    def renew_all() -> None:
+        """Leases that are renewed together have one expiry time."""
+        for begin in range(0, len(leases), 1000):
+            batch = leases[begin : begin + 1000]
+            with client.lease_keep_alive() as stream:
+                for lease in batch:
+                    stream.send(LeaseKeepAliveRequest(ID=lease))
+                assert all(stream.receive().TTL for _ in batch)
+
+    while len(leases) < count:
+        if len(leases) % 200 == 0:  # on a busy machine, these writes outlast the TTL
+            renew_all()
+        leases.append(lease := grant(client, ttl_s=15))
         client.txn(success=[op_put(b"k/%d/%d" % (lease, n), bytes(12_000), lease) for n in (1, 2)])
     start = client.range(key=b"k").header.revision + 1
-    for begin in range(0, count, 1000):  # leases that are renewed together have one expiry time
-        with client.lease_keep_alive() as stream:
-            for lease in leases[begin : begin + 1000]:
-                stream.send(LeaseKeepAliveRequest(ID=lease))
-            assert all(stream.receive().TTL for _ in range(1000))
+    renew_all()
     for _ in "as they happen", "from the log":
         revisions = Counter[int]()
         with watching(client, **under(b"k/"), start_revision=start, prev_kv=True) as stream:
