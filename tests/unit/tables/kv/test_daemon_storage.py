@@ -1,5 +1,6 @@
 """How a running daemon reports storage faults to clients and operators."""
 
+import re
 import shutil
 import subprocess
 from collections.abc import Iterator
@@ -86,7 +87,13 @@ def test_failed_sync_stops_daemon(daemon: Daemon) -> None:
         # A checkpoint's sync failed first, between two writes.
         grpc.StatusCode.UNAVAILABLE: "the node is stopping",
     }
-    assert reasons[caught.value.code()] in str(caught.value.details())
+    details = str(caught.value.details())
+    # A checkpoint's sync failed first, while the write was queued for the log.
+    is_refused = re.fullmatch("a checkpoint failed in .*: nothing was written", details)
+    if is_refused:
+        assert caught.value.code() == grpc.StatusCode.INTERNAL
+    else:
+        assert reasons[caught.value.code()] in details
     assert daemon._process is not None
     assert daemon._process.wait(TIMEOUT_S) == 1
     daemon._process = None
@@ -100,6 +107,9 @@ def test_failed_sync_stops_daemon(daemon: Daemon) -> None:
         for key in [b"key", *written]:
             answer = KV(channel).range(RangeRequest(table=b"table", key=key), timeout=TIMEOUT_S)
             assert answer.kvs[0].value == b"value"
+        if is_refused:
+            request = RangeRequest(table=b"table", key=b"%d" % len(written))
+            assert not KV(channel).range(request, timeout=TIMEOUT_S).kvs
 
 
 def test_fresh_daemon_stops_cleanly(daemon: Daemon) -> None:
