@@ -15,7 +15,7 @@ from types import TracebackType
 from typing import Any, Self
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 from confluent_kafka.cimpl import NewPartitions, NewTopic
 
 from testing import java
@@ -262,6 +262,14 @@ class Broker(Program):
         made = NewTopic(topic, partition_count, 1, config=dict(config or {}))
         _wait_for(self.admin.create_topics([made]).values())
         self._wait_for_partitions(topic, partition_count)
+
+    def configure_topic(self, topic: str, config: Mapping[str, str]) -> None:
+        """Change some settings of a topic."""
+        resource = ConfigResource("topic", topic)
+        for name, value in config.items():
+            entry = ConfigEntry(name, value, incremental_operation=AlterConfigOpType.SET)
+            resource.add_incremental_config(entry)
+        _wait_for(self.admin.incremental_alter_configs([resource]).values())
 
     def add_partitions(self, topic: str, partition_count: int) -> None:
         """Increase the number of partitions of a topic to *partition_count*."""

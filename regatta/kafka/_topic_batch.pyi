@@ -22,8 +22,8 @@ class Cursor:
     settings: int  # the fingerprint of the topic's settings; 0 for the defaults
     decoding: Command.Source.Decoding  # this and the next fields are for the next batches
     source_table: int
-    gap_revision: int
-    gap_end: int
+    gap_end: int  # only the next batch has it
+    loss_revision: int
     def __init__(
         self, topic: str, partition: int, position: int = 0, topic_id: bytes = b""
     ) -> None: ...

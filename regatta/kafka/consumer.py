@@ -8,6 +8,7 @@ import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from contextlib import suppress
 from functools import partial
+from itertools import chain
 from typing import Any
 
 from confluent_kafka import Consumer as Client, KafkaError, KafkaException, Message, TopicPartition
@@ -36,6 +37,7 @@ from regatta.kafka.decoder import Decoder, Piece, PreviousRows, place_of
 from regatta.kafka.decoding.protocol import TRUNCATE, Rows
 from regatta.kafka.descriptions import Description, Descriptions, unix_ms
 from regatta.kafka.feed import Feed
+from regatta.kafka.gaps import Gaps
 from regatta.kafka.hints import first_value, framing_hint
 from regatta.kafka.lookahead import Lookaheads
 from regatta.kafka.metrics import fetch_settings, measure
@@ -47,12 +49,13 @@ from regatta.kafka.partitions import (
     lag_of,
     next_position,
     partitions_of,
+    pass_removed_markers,
     seek,
     target,
     watermark_timeout_s,
 )
 from regatta.kafka.polling import available
-from regatta.kafka.previous_rows import Gaps, has_expired, stored_rows
+from regatta.kafka.previous_rows import has_expired, stored_rows
 from regatta.kafka.problems import notices, topic_problems
 from regatta.kafka.refill import Refilled
 from regatta.kafka.refills import Refills, table_obstacle
@@ -310,15 +313,15 @@ class Consumer:
             return
         self._sample(topic, messages)
         try:
-            if self._engine.peers.all_have(CHECKED_TOPICS):
-                self._gaps.check(client, topic, messages)
+            parts = self._gaps.parts(client, topic, messages)
         except (KafkaException, Unavailable) as error:
             self._hold(client, topic, Unavailable(f"cannot check it for gaps: {error}"))
             return
         previous = PreviousRows(
             partial(self._rows, client, topic), partial(self._is_obsolete, topic)
         )
-        for piece in self._decoder.pieces(topic.name, messages, previous):
+        decode = partial(self._decoder.pieces, topic.name, previous=previous)
+        for piece in chain.from_iterable(map(decode, parts)):
             if topic.name not in self._flowing:  # a batch has failed during the wait for rows
                 return
             superseded = keys.resolve(piece.messages) if keys else set()
@@ -563,6 +566,8 @@ class Consumer:
                     "the table's existing data",
                     *(topic.name, partition),
                 )
+        if any(stored[one].next for one in partitions if topic.is_of_another(stored.get(one))):
+            self._gaps.note_loss(topic)
         if partitions and not stored and (warning := foreign_keys_warning(self._engine, topic)):
             self._warn(warning)
         self._set_stored_ttls(topic)
@@ -738,7 +743,7 @@ class Consumer:
     def _reset_position(self, client: Client, topic: Topic, partition: int, problem: str) -> None:
         """Continue at an offset that the broker has, after one that was out of range."""
         cursor = topic.cursors.get(partition)
-        if cursor is None or topic.held:
+        if cursor is None or not self._await_batches(client, topic):
             return
         topic.error_count += 1
         topic_partition = TopicPartition(topic.name, partition)
@@ -749,8 +754,7 @@ class Consumer:
                 log.warning("topic %s, partition %d%s", topic.name, partition, text)
             if position != cursor.position:
                 topic.has_lost = topic.has_lost or position < cursor.position
-                if position > cursor.position and self._engine.peers.all_have(CHECKED_TOPICS):
-                    self._gaps.note_loss(topic, cursor)
+                self._gaps.note_loss(topic)
                 topic.move(cursor, position)
                 self._lookaheads.cancel(topic.name)
             self._assign(client)
@@ -800,6 +804,7 @@ class Consumer:
             for topic in self._topics.values():
                 self._check_backlog(client, topic, now_s)
                 self._order_if_behind(client, topic)
+                pass_removed_markers(client, topic)
                 self._lookaheads.update(topic, now_s)
         if now_s >= self._compare_at_s:
             self._compare_at_s = now_s + compare_s

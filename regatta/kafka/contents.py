@@ -30,6 +30,7 @@ class TopicContents:
         """
         self._ttl_ms, self._old_table = ttl_ms, old_table
         self._applied_below = old_table.positions if old_table else {}
+        self._new_counts = dict.fromkeys(partitions, 0)  # records that the old table lacks
         self._keys = RecentKeys(keys_bytes_max)
         # By partition, the position after the converted records.
         self.positions = {one: Position(topic, one, 0, 0, 0, topic_id) for one in partitions}
@@ -43,8 +44,10 @@ class TopicContents:
         applied_keys: set[bytes] = set()
         records = []
         for message in filter(self._take, messages):
-            if (message.offset() or 0) >= self._applied_below.get(message.partition() or 0, 0):
+            partition = message.partition() or 0
+            if (message.offset() or 0) >= self._applied_below.get(partition, 0):
                 records.append(message)
+                self._new_counts[partition] += 1
             elif message.value() is not None:
                 applied_keys.add(message.key() or b"")
         last: dict[bytes, KeyValue | None] = {}  # None deletes the key
@@ -61,6 +64,11 @@ class TopicContents:
             else:
                 puts.append(pair)
         return [*commands(Command.PUT_BATCH, puts), *commands(Command.DELETE_BATCH, deletes)]
+
+    def has_gaps(self, partition: int) -> bool:
+        """Return whether any offset beyond the old table's position had no record to store."""
+        size = self.positions[partition].next - self._applied_below.get(partition, 0)
+        return self._new_counts[partition] < size
 
     def truncate(self, record: Message) -> Command:
         """Advance past a truncate, and return the command that deletes all keys."""

@@ -53,8 +53,9 @@ class Piece(NamedTuple):
     cause: str = ""
     problem: str = ""
     incomplete_key: bytes | None = None  # of *end*, if only the lack of its previous row stops it
-    source_table: int = 0  # this and the next field are those of Decoded
+    source_table: int = 0  # this and the next fields are those of Decoded
     corrections: Sequence[str] = ()
+    reuses_rows: bool = False
 
 
 class ProcessFailed(Exception):
@@ -132,7 +133,7 @@ class Decoder:
             put_parts(messages, found.keys, found.values)
             count, rows, obsolete = len(found.keys), {}, set()
             skips = {place_of(messages[index]): reason for index, reason in found.skips.items()}
-            piece = Piece(messages[:count], skips)
+            piece = Piece(messages[:count], skips, reuses_rows=found.reuses_rows)
             piece = piece._replace(source_table=found.source_table, corrections=found.corrections)
             messages = messages[count:]
             if found.cause == protocol.PREVIOUS_ROWS:

@@ -88,6 +88,13 @@ def seek(client: Client, topic_partition: TopicPartition) -> None:
         time.sleep(seek_retry_s)
 
 
+def pass_removed_markers(client: Client, topic: Topic) -> None:
+    """Move the cursors past transaction markers that retention has removed."""
+    for place in partitions_of(topic):
+        if known := client.get_watermark_offsets(place, cached=True):
+            topic.pass_markers(place.partition, known[0])
+
+
 def lag_of(client: Client, topic: Topic) -> int:
     """Return the number of unread records of *topic*, or `unknown`."""
     total = 0

@@ -42,6 +42,7 @@ from regatta.kafka.contents import TopicContents
 from regatta.kafka.decoder import Decoder, Piece, PreviousRows, place_of
 from regatta.kafka.decoding.protocol import TRUNCATE, Rows, merged_tables
 from regatta.kafka.descriptions import unix_ms
+from regatta.kafka.gaps import record_count
 from regatta.kafka.obstacles import obstacle_at
 from regatta.kafka.old_table import OldTable, record_in
 from regatta.kafka.ordering import Ordering
@@ -90,6 +91,7 @@ class Refill:
         *,
         distrusts_table: bool = False,
         is_guarded: bool = False,
+        is_compacted: bool = False,
         settings: TopicSettings | None = None,
         registry: Mapping[str, str] | None = None,
     ) -> None:
@@ -123,7 +125,8 @@ class Refill:
         # Of the rows in the new table. Those that come from the old one keep their source.
         kept = engine.positions(self._table) if old_table else []
         self._source_table = reduce(merged_tables, (one.source_table for one in kept), 0)
-        self._is_guarded = is_guarded
+        self._is_guarded, self._may_be_compacted = is_guarded, is_compacted
+        self._has_used_rows = False  # placeholders were replaced from the new table
         self._incoming: StagedTable | None = None
         self._commands: list[Command] = []  # that are not appended to the new table yet
         self._incomplete: dict[bytes, str] = {}  # why the last record of a key cannot be stored
@@ -201,6 +204,8 @@ class Refill:
                 if not self._is_ready(ends):
                     continue
                 self._check_incomplete(0)
+                if self._may_be_compacted and self._has_used_rows:
+                    self._check_compaction()
                 previous_count = self._key_count()
                 skipped_count = sum(one.skipped for one in self._contents.positions.values())
                 if self._is_guarded and skipped_count:
@@ -254,6 +259,7 @@ class Refill:
             now_ms = expiry_time_ms(self._engine) if self._ttl_ms else 0
             log_skips([(self._topic, *place, reason) for place, reason in piece.skips.items()])
             self._source_table = merged_tables(self._source_table, piece.source_table)
+            self._has_used_rows |= piece.reuses_rows
             self._commands += self._contents.add(piece.messages, now_ms)
             for record in piece.messages if self._incomplete else ():
                 self._incomplete.pop(record.key() or b"", None)
@@ -282,6 +288,22 @@ class Refill:
         if len(self._incomplete) > count_max:
             raise FailedPrecondition(f"the refill {next(iter(self._incomplete.values()))}")
 
+    def _check_compaction(self) -> None:
+        """Raise Aborted if records were compacted between a row and its placeholder.
+
+        Compaction has then removed the row's own record too, after it was read.
+        """
+        self._may_be_compacted = False  # what is read after this check is too new
+        for one in self._contents.positions.values():
+            if not self._contents.has_gaps(one.partition):
+                continue
+            if one.applied + one.skipped != record_count(self._properties, one, self._stopping):
+                raise Aborted(
+                    "the brokers compacted the topic during the refill, which may have missed the "
+                    "value of a placeholder, so nothing was changed: try again, if necessary with "
+                    "a longer min.compaction.lag.ms"
+                )
+
     def _append(self) -> None:
         """Apply the commands to the new table."""
         assert self._incoming is not None
@@ -300,29 +322,40 @@ class Refill:
         self._append()
         staged = self._run_on_loop(self._incoming.stored())
         with self._engine.snapshot() as snapshot:
-            old, ends = self._old_state(snapshot)
+            old, applied = self._old_state(snapshot)
+            loss_revision = max((one.loss_revision for one in applied.values()), default=0)
 
             def read(key: bytes) -> bytes | None:
+                if staged.position and (record := record_in(snapshot, staged.table_id, key)):
+                    self._has_used_rows = True
+                    return record.value
                 partition, offset = place_of(wanted[key])
-                record = record_in(snapshot, staged.table_id, key) if staged.position else None
-                if record is None and old and offset < ends.get(partition, 0):
-                    record = record_in(snapshot, old.table_id, key)
-                return record.value if record else None
+                position = applied.get(partition)
+                if old is None or position is None or offset >= position.next:
+                    return None
+                # The old table may have skipped the record, because its row had missed a change.
+                is_doubtful = position.skipped and not self._is_kept(wanted[key])
+                revision = max(loss_revision, position.gap_revision) if is_doubtful else 0
+                record = record_in(snapshot, old.table_id, key)
+                return record.value if record and record.mod_revision > revision else None
 
             return limited_rows(wanted, read)
 
     def _is_obsolete(self, record: Message, _: bytes) -> bool:
-        """Return whether a record has expired, or its key gets its value from the old table."""
-        partition, offset = place_of(record)
-        is_kept = offset < self._applied_below.get(partition, 0)
-        return is_kept or has_expired(self._engine, record, self._ttl_ms)
+        """Return whether a record has expired, or its value is not used."""
+        return self._is_kept(record) or has_expired(self._engine, record, self._ttl_ms)
 
-    def _old_state(self, snapshot: ReadSnapshot) -> tuple[TableState | None, dict[int, int]]:
+    def _is_kept(self, record: Message) -> bool:
+        """Return whether a record's key gets its value from the old table."""
+        partition, offset = place_of(record)
+        return offset < self._applied_below.get(partition, 0)
+
+    def _old_state(self, snapshot: ReadSnapshot) -> tuple[TableState | None, dict[int, Position]]:
         """Return the old table, and its positions in those partitions that it has read as we do."""
         old = snapshot.find(self._table)
         stored = snapshot.positions(old.group) if old else []
         return old, {
-            one.partition: one.next
+            one.partition: one
             for one in stored
             if one.settings == self._fingerprint
             and one.topic_id in (b"", self._topic_id or one.topic_id)

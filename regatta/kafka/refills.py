@@ -135,6 +135,7 @@ class Refills:
             *(topic.incomplete_ms_max, topic.ttl_ms),
             distrusts_table=topic.has_lost or is_confirmed or is_outdated,
             is_guarded=is_guarded,
+            is_compacted=topic.is_compacted,
             settings=topic.settings,
             registry=self._registry,
         )

@@ -64,6 +64,7 @@ class Topic:
         default_factory=dict
     )  # not stored yet, by partition
     is_compacted: bool = False
+    sparse_partitions: set[int] = field(default_factory=set)  # whose last poll had gaps
     has_transactions: bool | None = None  # None until that matters
     # In a cluster: the backlog that one node reads for all, whether to look for one before reading
     # continues, and the sum of the stored positions of all partitions, which a reset lowers.
@@ -96,10 +97,10 @@ class Topic:
             stored.complete_ms if stored else 0
         )
         self.move(cursor, 0 if self.is_of_another(stored) else cursor.previous)
-        cursor.gap_revision = cursor.gap_end = 0
+        cursor.loss_revision = cursor.gap_end = 0
+        self.sparse_partitions.discard(partition)
         if stored and cursor.position == stored.next:
             cursor.leader_epoch = stored.leader_epoch
-            cursor.gap_revision, cursor.gap_end = stored.gap_revision, stored.gap_end
         return cursor
 
     def move(self, cursor: Cursor, position: int) -> None:
@@ -223,6 +224,16 @@ class Topic:
         end = self.ends.get(partition, 0)
         return end if applied == cursor.position <= end else applied
 
+    def pass_markers(self, partition: int, oldest: int) -> None:
+        """Move to the *oldest* offset if only transaction markers were removed before it.
+
+        Otherwise they would look like lost records after a restart.
+        """
+        cursor = self.cursors[partition]
+        if not self.held and 0 < cursor.position < oldest <= self.done(partition):
+            cursor.position = self.applied[partition] = oldest
+            cursor.leader_epoch = -1
+
     def uncommitted(self) -> dict[int, int]:
         """Return the offsets to commit to the group, by partition."""
         done = {partition: self.done(partition) for partition in self.cursors}
@@ -325,9 +336,10 @@ class Topic:
                 settings=cursor.settings,
                 decoding=cursor.decoding,
                 source_table=cursor.source_table,
-                gap_revision=cursor.gap_revision,
                 gap_end=cursor.gap_end,
+                loss_revision=cursor.loss_revision,
             )
+            cursor.gap_end = 0
             parts.append(Command(type=Command.SEQUENCE, source=source))
             cursor.previous, self.proposed_complete_ms[cursor.partition] = (
                 cursor.position,

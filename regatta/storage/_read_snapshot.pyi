@@ -58,8 +58,9 @@ class Position(NamedTuple):
     settings: int = 0  # fingerprint of the topic's settings; 0 for the defaults
     decoding: int = 0  # a Command.Source.Decoding other than KEEP
     source_table: int = 0  # hash of the change events' database table, as in Command.Source
-    gap_revision: int = 0  # this and the next field are as in Command.Source
+    gap_revision: int = 0  # this and the next fields are as in Command.Source
     gap_end: int = 0
+    loss_revision: int = 0
 
 class HistoryState(NamedTuple):
     """The indexes after which a table's log entries have known effects."""

@@ -85,8 +85,8 @@ cdef struct Piece:              # the records of one partition in a draft
     uint64_t settings
     uint64_t decoding
     uint64_t source_table
-    uint64_t gap_revision
     uint64_t gap_end
+    uint64_t loss_revision
     size_t runs_bytes           # size of the finished runs
     size_t source_bytes         # this and *bytes* are set by piece_close
     size_t bytes
@@ -109,8 +109,8 @@ cdef class Cursor:
     cdef public uint64_t settings
     cdef public uint64_t decoding
     cdef public uint64_t source_table
-    cdef public uint64_t gap_revision
     cdef public uint64_t gap_end
+    cdef public uint64_t loss_revision
 
     def __init__(self, str topic not None, int32_t partition, int64_t position=0,
                  bytes topic_id not None=b""):
@@ -174,6 +174,7 @@ def encode(list messages not None, dict cursors not None, size_t batch_bytes_max
         partition_records.cursor.position = partition_records.next
         partition_records.cursor.previous = partition_records.next
         partition_records.cursor.leader_epoch = epoch_of(partition_records.last)
+        partition_records.cursor.gap_end = 0
     return polled
 
 
@@ -424,8 +425,8 @@ cdef class BatchBuilder:
         piece.settings = partition_records.cursor.settings
         piece.decoding = partition_records.cursor.decoding
         piece.source_table = partition_records.cursor.source_table
-        piece.gap_revision = partition_records.cursor.gap_revision
         piece.gap_end = partition_records.cursor.gap_end
+        piece.loss_revision = partition_records.cursor.loss_revision
         self.piece_count += 1
         self.partition_records = partition_records
         return 0
@@ -494,7 +495,7 @@ cdef void piece_close(Piece *piece, size_t topic_bytes) noexcept nogil:
         + number_size(piece.skipped) + bytes_size(piece.topic_id.size)
         + number_size(<uint64_t>piece.complete_ms) + number_size(<uint64_t>piece.stored_ttl_ms)
         + number_size(piece.settings) + number_size(piece.decoding) + number_size(piece.source_table)
-        + number_size(piece.gap_revision) + number_size(piece.gap_end))
+        + number_size(piece.gap_end) + far_number_size(piece.loss_revision))
     if piece.leader_epoch >= 0:
         piece.source_bytes += 1 + varint_size(<uint64_t>piece.leader_epoch)
     piece.bytes = (TYPE_BYTES + piece.runs_bytes + SOURCE_TAG_BYTES
@@ -538,5 +539,5 @@ cdef uint8_t *source_write(uint8_t *at, const Piece *piece, Slice topic) noexcep
     at = number_write(at, 11, piece.settings)
     at = number_write(at, 12, piece.decoding)
     at = number_write(at, 13, piece.source_table)
-    at = number_write(at, 14, piece.gap_revision)
-    return number_write(at, 15, piece.gap_end)
+    at = number_write(at, 15, piece.gap_end)
+    return far_number_write(at, 16, piece.loss_revision)

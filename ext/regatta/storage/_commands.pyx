@@ -338,7 +338,7 @@ cdef int run_from_source(Execution *run, MDB_txn *txn, Group *group, Slice messa
     if group.meta.role == ROLE_ORDINARY:
         group.meta.role = ROLE_KAFKA
     return position_advance(txn, run.tables.meta, group.id, &command.source, &position,
-                            run.record_count - count_before)
+                            run.record_count - count_before, revision - 1)
 
 
 cdef int execute(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,

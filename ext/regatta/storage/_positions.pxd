@@ -30,8 +30,9 @@ cdef struct SourcePosition:
     uint64_t settings           # fingerprint of the topic's settings; 0 for the defaults
     uint8_t decoding            # a Command.Source.Decoding other than KEEP
     uint64_t source_table       # hash of the change events' database table, as in Command.Source
-    uint64_t gap_revision       # this and the next field are as in Command.Source
+    uint64_t gap_revision       # this and the next fields are as in Command.Source
     uint64_t gap_end
+    uint64_t loss_revision
 
 # Load the stored position of *source* in the table of *group*, and check that the batch continues
 # it. Otherwise *status* is set: ABORTED if *source* begins elsewhere or has other settings,
@@ -39,8 +40,10 @@ cdef struct SourcePosition:
 cdef int position_claim(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Source *source,
                         SourcePosition *position, CommandStatus *status) noexcept nogil
 # Advance a claimed *position* after its batch, which put or deleted *record_count* records.
+# *gap_revision* is stored if the source has a gap.
 cdef int position_advance(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Source *source,
-                          SourcePosition *position, uint64_t record_count) noexcept nogil
+                          SourcePosition *position, uint64_t record_count,
+                          uint64_t gap_revision) noexcept nogil
 cdef int has_positions(MDB_txn *txn, MDB_dbi meta, uint64_t group, bint *found) noexcept nogil
 cdef int positions_drop(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil
 # Replace all positions of a group by those that the encoded *command* lists.

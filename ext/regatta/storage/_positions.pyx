@@ -36,12 +36,13 @@ cdef packed struct End:         # describes the applied records; omitted if all 
     uint64_t source_table
     uint64_t gap_revision
     uint64_t gap_end
+    uint64_t loss_revision
 
 cdef enum:
     SHORT_END_SIZE = 12         # size of an End without its TTL
     TTL_END_SIZE = 20           # size of an End without its settings
     SETTINGS_END_SIZE = 28      # size of an End without its decoding
-    RECORD_SIZE_MAX = 32 + TOPIC_ID_SIZE_MAX + 53
+    RECORD_SIZE_MAX = 32 + TOPIC_ID_SIZE_MAX + 61
 
 cdef enum:                      # as in Command.Source
     UNCHECKED, CURRENT, OUTDATED, KEEP
@@ -68,11 +69,14 @@ cdef int position_claim(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Source
 
 
 cdef int position_advance(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Source *source,
-                          SourcePosition *position, uint64_t record_count) noexcept nogil:
+                          SourcePosition *position, uint64_t record_count,
+                          uint64_t gap_revision) noexcept nogil:
     position.decoding = _decoding_after(position, source)
     if source.source_table and source.source_table != position.source_table:
         position.source_table = <uint64_t>SEVERAL_TABLES if position.source_table else source.source_table
-    position.gap_revision, position.gap_end = source.gap_revision, source.gap_end
+    if source.gap_end:
+        position.gap_revision, position.gap_end = gap_revision, source.gap_end
+    position.loss_revision = max(position.loss_revision, source.loss_revision)
     position.next = source.next
     position.applied += record_count
     position.skipped += <uint64_t>source.skipped
@@ -117,7 +121,8 @@ cdef int positions_replace(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice com
     while code == 0 and next_source(&command, &source):
         code = _load(txn, meta, group, &source, &position)
         if code == 0:
-            code = position_advance(txn, meta, group, &source, &position, source.applied)
+            code = position_advance(txn, meta, group, &source, &position, source.applied,
+                                    source.gap_revision)
     return code
 
 
@@ -199,8 +204,9 @@ cdef int _store(MDB_txn *txn, MDB_dbi meta, uint64_t group,
     end.ttl_ms, end.settings = position.ttl_ms, position.settings
     end.decoding, end.source_table = position.decoding, position.source_table
     end.gap_revision, end.gap_end = position.gap_revision, position.gap_end
+    end.loss_revision = position.loss_revision
     record.checksum = 0
-    if end.decoding or end.source_table or end.gap_revision or end.gap_end:
+    if end.decoding or end.source_table or end.gap_end or end.loss_revision:
         record.end_size = sizeof(end)
     elif end.settings:
         record.end_size = SETTINGS_END_SIZE
@@ -256,6 +262,7 @@ cdef int position_parse(const MDB_val *key, const MDB_val *value, uint64_t group
     position.ttl_ms, position.settings = end.ttl_ms, end.settings
     position.decoding, position.source_table = end.decoding, end.source_table
     position.gap_revision, position.gap_end = end.gap_revision, end.gap_end
+    position.loss_revision = end.loss_revision
     return 0
 
 

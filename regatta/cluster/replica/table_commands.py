@@ -81,6 +81,7 @@ def sources_of(positions: Iterable[Position], *, in_turn: bool = False) -> list[
             source_table=one.source_table,
             gap_revision=one.gap_revision,
             gap_end=one.gap_end,
+            loss_revision=one.loss_revision,
         )
         for one in positions
     ]

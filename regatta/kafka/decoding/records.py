@@ -56,7 +56,7 @@ class RecordDecoder:
         self._placeholders = Placeholders(settings.placeholder) if settings.placeholder else None
         self._has_placeholder = self._placeholders.is_in if self._placeholders else None
         self._source: Any = None  # of the previous event of the request
-        self._source_table = 0
+        self._source_table, self._reuses_rows = 0, False
         self._faults: set[str] = set()  # whose stack traces were printed
 
     def decode(
@@ -71,10 +71,10 @@ class RecordDecoder:
         *rows* has the values that some keys have before the first record. The records at the
         indexes in *obsolete* delete their keys if their placeholders cannot be replaced.
         """
-        self._source, self._source_table = None, 0
+        self._source, self._source_table, self._reuses_rows = None, 0, False
         found = Decoded([], [], {})
         try:
-            found = self._decode(found, keys, values, dict(rows), obsolete)
+            found = self._decode(found, keys, values, rows, obsolete)
         except SchemaUnavailable as error:
             found = found._replace(cause=protocol.REGISTRY, problem=str(error))
         except OtherSerializer:
@@ -87,16 +87,18 @@ class RecordDecoder:
                 self._faults.add(type(fault).__name__)
                 traceback.print_exc()
             found = found._replace(cause=protocol.DECODER, problem=problem)
-        return found._replace(source_table=self._source_table, corrections=corrections.take())
+        found = found._replace(source_table=self._source_table, reuses_rows=self._reuses_rows)
+        return found._replace(corrections=corrections.take())
 
     def _decode(
         self,
         found: Decoded,
         keys: Sequence[bytes | None],
         values: Sequence[bytes | None],
-        rows: dict[Any, bytes | None],
+        given: Rows,
         obsolete: Container[int],
     ) -> Decoded:
+        rows: dict[Any, bytes | None] = dict(given)
         size, merged_count, has_rows = 0, 0, bool(rows)  # with rows come the obsolete records
         value_bytes_max, response_bytes = limits.value_bytes_max, protocol.response_bytes
         new_keys: list[bytes | None] = found.keys
@@ -114,6 +116,7 @@ class RecordDecoder:
                     if key not in rows or (rows[key] is None and not has_rows):
                         wanted = self._wanted(keys[count:], values[count:])
                         return found._replace(cause=protocol.PREVIOUS_ROWS, wanted=wanted)
+                    self._reuses_rows |= rows[key] is not given.get(key)
                     value = self._completed(gap, rows[key], old_value or b"", count in obsolete)
                 if value is not None and len(value) > value_bytes_max:
                     raise Undecodable(f"its value has {len(value):,} bytes")

@@ -14,6 +14,7 @@ from testing.broker import Broker
 from testing.daemon import Daemon
 from testing.waiting import TIMEOUT_S, wait_until_async
 from tests.integration.kafka.consuming import TOPIC, properties_of
+from tests.integration.kafka.decoding import PLACEHOLDER
 from tests.integration.kafka.faults import TopicDaemon
 from tests.integration.kafka.mock_cluster import MockCluster
 from tests.unit.cluster.replica.nodes import pairs
@@ -71,6 +72,10 @@ def row(number: int) -> tuple[bytes, bytes]:
 
 def rows(*numbers: int) -> dict[bytes, bytes]:
     return {b"%d" % number: b'{"id":%d}' % number for number in numbers}
+
+
+def record(key: bytes, number: int, big: str = PLACEHOLDER) -> tuple[bytes, bytes]:
+    return key, b'{"n":%d,"big":"%b"}' % (number, big.encode())
 
 
 def run(node: TopicDaemon, *words: str) -> subprocess.CompletedProcess[str]:

@@ -3,25 +3,29 @@
 import asyncio
 import json
 from base64 import b64encode
-from contextlib import closing
 from random import Random
 
 import pytest
-from confluent_kafka import OFFSET_BEGINNING, Consumer, Message, TopicPartition
+from confluent_kafka import Message
 
 from regatta.base.errors import FailedPrecondition
 from regatta.kafka.decoder import NO_ROWS, Decoder
-from regatta.kafka.descriptions import Description
 from regatta.kafka.previous_rows import limited_rows
-from testing.broker import COMPACTED
 from testing.serializing import avro_record, avro_writer, frame
-from testing.waiting import TIMEOUT_S, wait_until, wait_until_async
+from testing.waiting import wait_until_async
 from tests.integration.kafka import confluent_schemas, connect_rows
-from tests.integration.kafka.consuming import TOPIC, properties_of
-from tests.integration.kafka.decoded_topics import JSON, TABLE, blocked, consuming, counts, wait_for
+from tests.integration.kafka.consuming import TOPIC
+from tests.integration.kafka.decoded_topics import (
+    JSON,
+    TABLE,
+    blocked,
+    consuming,
+    counts,
+    record,
+    wait_for,
+)
 from tests.integration.kafka.decoding import PLACEHOLDER, decoding, settings, stored
 from tests.integration.kafka.mock_cluster import MockCluster
-from tests.integration.kafka.records import Writer
 from tests.unit.cluster.replica.nodes import engine_in
 
 BYTES = PLACEHOLDER.encode()
@@ -157,10 +161,6 @@ def test_consumer_and_refill_keep_columns_across_restarts(tmp_path):
     asyncio.run(scene())
 
 
-def record(key, number, big=PLACEHOLDER):
-    return key, b'{"n":%d,"big":"%b"}' % (number, big.encode())
-
-
 @pytest.mark.long
 def test_placeholder_without_row_stops_topic_and_refill(tmp_path):
     cluster = MockCluster()
@@ -191,91 +191,6 @@ def test_repeated_update_of_a_deleted_row_is_passed(tmp_path):
             await wait_until_async(lambda: not consumer.notice)
             assert await consumer.refill(TABLE) == (2, 2, 0)
             await wait_for(engine, dict([record(b"1", 4, "c"), record(b"2", 3, "b")]))
-
-    asyncio.run(scene())
-
-
-@pytest.mark.long
-def test_compaction_of_the_row_before_a_placeholder(tmp_path, broker, topic, writer):
-    """The table may have a column's value from before a record that it never gets to see."""
-    broker.create_topic(topic, 1, COMPACTED | {"delete.retention.ms": "86400000"})
-    one, described = JSON._replace(topic=topic), Description(is_compacted=True)
-
-    def compact(*records):
-        """Produce records, and wait until only the last one of each key is left."""
-        writer.send_all(topic, 0, records)
-
-        def is_compacted():
-            writer.send_all(topic, 0, [(b"0", None)])  # closes the segment
-            return len(keys := offered_keys(broker, topic)) == len(set(keys))
-
-        wait_until(is_compacted)
-
-    async def scene():
-        async with engine_in(tmp_path) as engine:
-            async with consuming(engine, broker, one, description=described) as consumer:
-                for number, big in enumerate(["a", PLACEHOLDER]):
-                    writer.send_all(topic, 0, [record(b"1", number, big)])
-                    await wait_for(engine, dict([record(b"1", number, "a")]))
-                await asyncio.to_thread(compact)
-                assert await consumer.refill(TABLE) == (1, 1, 0)
-                await wait_for(engine, dict([record(b"1", 1, "a")]))
-            await asyncio.to_thread(compact, record(b"1", 2, "b"), (b"2", b"2"), record(b"1", 3))
-            for _ in range(2):  # the second consumer starts behind the gap
-                async with consuming(engine, broker, one, description=described) as consumer:
-                    assert "may have missed a change" in await blocked(consumer, "record")
-                    with pytest.raises(FailedPrecondition, match="placeholder"):
-                        await consumer.refill(TABLE)
-                    await wait_for(engine, dict([record(b"1", 1, "a"), (b"2", b"2")]))
-
-    asyncio.run(scene())
-
-
-def offered_keys(broker, topic):
-    """Return the keys of the records with values that a topic has."""
-    client, keys = Consumer(properties_of(broker)), []
-    client.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
-    with closing(client):
-        while (message := client.poll(TIMEOUT_S)).error() is None:
-            keys += [message.key()] if message.value() else []
-    return keys
-
-
-@pytest.mark.long
-def test_markers_of_transactions_are_no_gaps(tmp_path, broker, topic, account):
-    broker.create_topic(topic, 1, {"cleanup.policy": "compact"})
-    one, described = JSON._replace(topic=topic), Description(is_compacted=True)
-    writer = Writer(broker.address, account, {"transactional.id": topic})
-
-    async def scene():
-        async with engine_in(tmp_path) as engine:
-            for number, big in enumerate(["a", PLACEHOLDER]):
-                with writer.transaction():
-                    writer.send(topic, 0, *record(b"1", number, big))
-                async with consuming(engine, broker, one, description=described):
-                    await wait_for(engine, dict([record(b"1", number, "a")]))
-
-    asyncio.run(scene())
-
-
-@pytest.mark.long
-def test_rows_from_before_lost_records_are_distrusted(tmp_path, broker, topic, writer):
-    broker.create_topic(topic)
-    one = JSON._replace(topic=topic)
-
-    async def scene():
-        async with engine_in(tmp_path) as engine:
-            writer.send_all(topic, 0, [record(b"1", 1, "a"), record(b"2", 1, "a")])
-            async with consuming(engine, broker, one):
-                await wait_until_async(lambda: counts(engine) == (2, 0))
-            writer.send_all(topic, 0, [record(b"1", 2, "b"), record(b"2", 2, "b")])
-            broker.delete_records(topic, 0, 3)
-            async with consuming(engine, broker, one):
-                await wait_until_async(lambda: counts(engine) == (3, 0))
-            writer.send_all(topic, 0, [record(b"2", 3), record(b"1", 3)])
-            async with consuming(engine, broker, one) as consumer:
-                assert "offset 5" in await blocked(consumer, "record")
-                await wait_for(engine, dict([record(b"1", 1, "a"), record(b"2", 3, "b")]))
 
     asyncio.run(scene())
 

@@ -1,11 +1,14 @@
 import random
+from contextlib import closing
 
 import pytest
+from confluent_kafka import Consumer, Message
 
 from regatta.config.topic_settings import TopicSettings
 from regatta.kafka._topic_batch import Cursor
 from regatta.kafka.backoff import Backoff
 from regatta.kafka.catch_up import CatchUp
+from regatta.kafka.gaps import split
 from regatta.kafka.topic import Topic
 from regatta.pb.mvcc_pb2 import Command
 from regatta.tables.engine import Position
@@ -145,3 +148,17 @@ def test_rewound_position_is_proposed_immediately(topic):
     assert (part.source.previous, part.source.next) == (500, 400)
     assert not part.source.HasField("leader_epoch")
     assert topic.unproposed() == []
+
+
+def test_poll_is_split_where_a_compacted_range_begins(topic):
+    cursor = topic.set_cursor(0, None)
+
+    def parts(*offsets):
+        messages = [Message("orders", 0, offset, b"k", b"v") for offset in offsets]
+        for part in split(client, topic, messages, {0: 2}):
+            yield [one.offset() for one in part], cursor.gap_end
+            cursor.gap_end = 0
+
+    with closing(Consumer({"group.id": "none", "log_level": 0})) as client:
+        assert list(parts(0, 1, 5, 7)) == [([0, 1], 0), ([5, 7], 6)]
+        assert list(parts(8, 9, 12)) == [([8, 9, 12], 13)]

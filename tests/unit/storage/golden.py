@@ -125,7 +125,7 @@ def checked_batch() -> bytes:
     cursor = Cursor("orders", 3, topic_id=ID)
     cursor.table = b"topic"
     cursor.settings = TopicSettings("orders", "topic", "json", "json", is_debezium=True).fingerprint
-    cursor.decoding, cursor.gap_revision, cursor.gap_end = Command.Source.KEEP, 5, 2**63 - 1
+    cursor.decoding, cursor.gap_end, cursor.loss_revision = Command.Source.KEEP, 9, 5
     cursor.source_table = table_of({"name": "shop", "db": "shop", "table": "orders"})
     records = [record(b"43", b'{"id":43}', 0, partition=3)]
     (found,) = encode(records, cursors_of(cursor), 1 << 20).batches

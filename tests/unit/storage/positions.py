@@ -18,6 +18,8 @@ def source(
     settings: int = 0,
     decoding: str = "UNCHECKED",
     source_table: int = 0,
+    gap_end: int = 0,
+    loss_revision: int = 0,
 ) -> Command.Source:
     return Command.Source(
         topic=topic,
@@ -31,6 +33,8 @@ def source(
         settings=settings,
         decoding=decoding,
         source_table=source_table,
+        gap_end=gap_end,
+        loss_revision=loss_revision,
     )
 
 

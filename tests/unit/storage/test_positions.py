@@ -100,6 +100,15 @@ def test_position_stores_one_source_table_or_several(applier: Applier, tables, s
     assert positions(applier)[0].source_table == stored
 
 
+def test_position_keeps_its_last_gap_and_its_highest_loss(applier: Applier) -> None:
+    batches = [{}, {"gap_end": 9, "loss_revision": 7}, {"gap_end": 12}, {"loss_revision": 3}, {}]
+    for offset, fields in enumerate(batches):
+        applier.apply(sequence(puts(b"%d" % offset), source=source(offset, offset + 1, **fields)))
+    (position,), after_gap = positions(applier), applier.key_values()[2]
+    assert position.gap_revision == after_gap.mod_revision - 1
+    assert (position.gap_end, position.loss_revision) == (12, 7)
+
+
 def test_truncate_keeps_its_position(applier: Applier) -> None:
     applier.apply(sequence(puts(b"a", b"b"), source=source(0, 2, topic_id=b"id", settings=7)))
     truncate = Command(type=Command.DELETE, kv=KeyValue(key=b"\0"), range_end=b"\0")

@@ -127,6 +127,7 @@ cdef struct Source:             # the origin of a Kafka batch; the numbers may b
     uint64_t source_table       # hash of the change events' database table, as in mvcc.proto
     uint64_t gap_revision
     uint64_t gap_end
+    uint64_t loss_revision
 
 cdef struct Restore:            # one part of a restore
     Slice id                    # identifies the restore

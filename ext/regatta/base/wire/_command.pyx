@@ -217,6 +217,8 @@ cdef int _source_merge(Slice message, Source *source) noexcept nogil:
                 source.gap_revision = field.value
             elif field.number == 15:
                 source.gap_end = field.value
+            elif field.number == 16:
+                source.loss_revision = field.value
         elif field.kind == KIND_BYTES:
             if field.number == 1:
                 source.topic = field.bytes

@@ -1,0 +1,153 @@
+"""Notices missed records, after which a stored row may not be the previous one of its key.
+
+Retention removes the oldest records, so after such a loss, no earlier row can be trusted.
+Compaction removes a record only if its key has a later one, so such a gap concerns only the
+records that exist by then.
+"""
+
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing
+from typing import Any
+
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    Consumer as Client,
+    KafkaException,
+    Message,
+    TopicPartition,
+)
+
+from regatta.base import clock
+from regatta.base.errors import Unavailable
+from regatta.kafka.client import SILENT, new_consumer, partitions_in
+from regatta.kafka.decoder import place_of
+from regatta.kafka.ordering import is_failure
+from regatta.kafka.partitions import watermark_timeout_s
+from regatta.kafka.polling import SECOND_CLIENT, poll
+from regatta.kafka.topic import Topic
+from regatta.pb.members_pb2 import CHECKED_TOPICS
+from regatta.tables.engine import Engine, Position
+
+silence_s_max = 30.0  # wait for the next record of a count
+
+
+class Gaps:
+    """Marks the cursors, whose next batches store that. Use it from the consumer's thread."""
+
+    def __init__(self, engine: Engine, properties: Mapping[str, Any]) -> None:
+        self._engine, self._properties = engine, properties
+
+    def note_loss(self, topic: Topic) -> None:
+        """Distrust the table's present rows for good. No batch may be in flight."""
+        if self._applies_to(topic):
+            with self._engine.snapshot() as snapshot:
+                table = snapshot.find(topic.table)
+            for cursor in topic.cursors.values():
+                cursor.loss_revision = table.local_revision if table else 0
+
+    def parts(
+        self, client: Client, topic: Topic, messages: list[Message]
+    ) -> Iterator[list[Message]]:
+        """Split the next *messages* where gaps begin. Submit each part before taking the next.
+
+        The call itself raises KafkaException or Unavailable.
+        """
+        if not self._applies_to(topic):
+            return iter([messages])
+        if self._has_foreign_rows(topic) and has_dropped_records(client, topic.name):
+            self.note_loss(topic)
+        return split(client, topic, messages, self._first_gaps(topic, messages))
+
+    def _applies_to(self, topic: Topic) -> bool:
+        is_decoded = bool(topic.settings.formats and topic.settings.placeholder)
+        return is_decoded and self._engine.peers.all_have(CHECKED_TOPICS)
+
+    def _has_foreign_rows(self, topic: Topic) -> bool:
+        """Return whether the topic begins to fill a table that has keys, as after a restore."""
+        if any(cursor.previous for cursor in topic.cursors.values()):
+            return False
+        with self._engine.snapshot() as snapshot:
+            table = snapshot.find(topic.table)
+            if table is None or not table.key_count:
+                return False
+            return not any(one.next for one in snapshot.positions(table.group))
+
+    def _first_gaps(self, topic: Topic, messages: Sequence[Message]) -> dict[int, int]:
+        """Return the index of the first record after a gap, by partition and in ascending order."""
+        # Compaction leaves the newest records alone.
+        expected = {
+            partition: cursor.position
+            for partition, cursor in topic.cursors.items()
+            if topic.is_compacted and topic.is_catching_up(partition)
+        }
+        found = {}
+        for index, message in enumerate(messages if expected else ()):
+            partition, offset = message.partition(), message.offset()
+            if partition not in expected or offset is None or message.error() is not None:
+                continue
+            missing_count, expected[partition] = offset - expected[partition], offset + 1
+            # The marker that ends a transaction has an offset, too.
+            if missing_count > 1 or (
+                missing_count == 1 and not self._has_markers(topic, partition)
+            ):
+                found[partition] = index
+                del expected[partition]
+        return found
+
+    def _has_markers(self, topic: Topic, partition: int) -> bool:
+        """Return whether transactions write the topic: then its last offset has no record."""
+        if topic.has_transactions is None:
+            place = TopicPartition(topic.name, partition)
+            with closing(new_consumer(self._properties, logger=SILENT)) as client:
+                place.offset = (
+                    client.get_watermark_offsets(place, timeout=watermark_timeout_s)[1] - 1
+                )
+                client.assign([place])
+                if (last := client.poll(watermark_timeout_s)) is None:
+                    raise Unavailable("no broker delivers its last record")
+                if is_failure(last):
+                    raise KafkaException(last.error())
+                topic.has_transactions = last.error() is not None or last.offset() != place.offset
+        return topic.has_transactions
+
+
+def split(
+    client: Client, topic: Topic, messages: list[Message], gaps: Mapping[int, int]
+) -> Iterator[list[Message]]:
+    """Yield the parts of *messages*, given their first *gaps*, and mark the cursors in between.
+
+    The records before a gap may have been fetched before the compaction. In a compacted range,
+    every poll has gaps, and splitting them all would make the batches tiny.
+    """
+    start, sparse, topic.sparse_partitions = 0, topic.sparse_partitions, set(gaps)
+    for partition, index in gaps.items():
+        if partition not in sparse and index > start:
+            yield messages[start:index]
+            start = index
+        end = client.get_watermark_offsets(TopicPartition(topic.name, partition), cached=True)[1]
+        topic.cursors[partition].gap_end = max(end, (messages[index].offset() or 0) + 1)
+    yield messages[start:]
+
+
+def has_dropped_records(client: Client, topic: str) -> bool:
+    """Return whether any partition lacks its first record. Raises KafkaException or Unavailable."""
+    return any(
+        client.get_watermark_offsets(TopicPartition(topic, one), timeout=watermark_timeout_s)[0]
+        for one in partitions_in(client, topic)
+    )
+
+
+def record_count(properties: Mapping[str, Any], end: Position, stopping: threading.Event) -> int:
+    """Count the records before a position. Raises KafkaException or Unavailable."""
+    count, deadline_s = 0, clock.monotonic() + silence_s_max
+    with closing(new_consumer(dict(properties) | SECOND_CLIENT, logger=SILENT)) as client:
+        client.assign([TopicPartition(end.topic, end.partition, OFFSET_BEGINNING)])
+        while not stopping.is_set() and clock.monotonic() < deadline_s:
+            for message in (messages := poll(client)):
+                if message.error() is not None or place_of(message)[1] >= end.next:
+                    return count
+                count += 1
+            if messages:
+                deadline_s = clock.monotonic() + silence_s_max
+    raise Unavailable("no broker delivers the topic's records")
