@@ -16,6 +16,8 @@ import java.lang.reflect.Method;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -86,7 +88,9 @@ public class Producers {
             List.of(), new Object[] {},
             List.of(int.class), new Object[] {3},
             List.of(String.class), new Object[] {"a,b"});
-    for (Method method : type.getDeclaredMethods()) {
+    Method[] methods = type.getDeclaredMethods();
+    Arrays.sort(methods, Comparator.comparing(Method::toString));
+    for (Method method : methods) {
       Object[] example = examples.get(List.of(method.getParameterTypes()));
       if (method.getName().equals("builder") && example != null) {
         found.add(WRAPPED.asJsonSchema(((SchemaBuilder) method.invoke(null, example)).build()));

@@ -123,22 +123,27 @@ def entry_of(schema):
     return {"type": "struct", "name": f"{schema['field']}Entry", "fields": fields}
 
 
-def with_lists(schema, row):
-    """Return a schema and a row in which maps are lists, and lists are never null."""
+def with_lists(schema):
+    """Return a schema in which maps are lists."""
+    if schema["type"] == "map":
+        schema = {"type": "array", "items": entry_of(schema), "field": schema["field"]}
+    if schema["type"] == "array":
+        return schema | {"items": with_lists(schema["items"])}
+    if schema["type"] == "struct":
+        return schema | {"fields": [with_lists(one) for one in schema["fields"]]}
+    return schema
+
+
+def row_with_lists(schema, row):
+    """Return a row in which maps are lists, and neither lists nor their items are null."""
     if schema["type"] == "map":
         pairs = row.items() if isinstance(row, dict) else row or ()
-        schema = {"type": "array", "items": entry_of(schema), "field": schema["field"]}
-        row = [as_object(*one) for one in pairs]
+        return [row_with_lists(entry_of(schema), as_object(*one)) for one in pairs]
     if schema["type"] == "array":
-        items = [with_lists(schema["items"], one) for one in row or ()]
-        return schema | {"items": items[0][0] if items else schema["items"]}, [
-            one for _, one in items
-        ]
+        return [row_with_lists(schema["items"], one) for one in row or () if one is not None]
     if schema["type"] == "struct" and row is not None:
-        parts = {one["field"]: with_lists(one, row[one["field"]]) for one in schema["fields"]}
-        fields = [one for one, _ in parts.values()]
-        return schema | {"fields": fields}, {name: one for name, (_, one) in parts.items()}
-    return schema, row
+        return {one["field"]: row_with_lists(one, row[one["field"]]) for one in schema["fields"]}
+    return row
 
 
 def protobuf_row(schema, row):

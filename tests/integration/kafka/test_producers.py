@@ -146,7 +146,8 @@ def test_protobuf_converter_of_confluent(producers, registry, cases):
     for schema, row in cases:
         outer = connect_rows.struct_of("shop.Value", column=schema)
         file = confluent_schemas.protobuf_file(outer)
-        outer, row = confluent_schemas.with_lists(outer, {"column": row})
+        row = confluent_schemas.row_with_lists(outer, {"column": row})
+        outer = confluent_schemas.with_lists(outer)
         message = confluent_schemas.protobuf_row(outer, row)
         data = producers.protobuf([*confluent_schemas.IMPORTS, file], [0], message)
         head = framed(registry, "t-value", serialized(file), schemaType="PROTOBUF")
