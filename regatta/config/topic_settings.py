@@ -32,6 +32,11 @@ class TopicSettings(NamedTuple):
         return {self.key_format, self.value_format} - {RAW}
 
     @property
+    def has_placeholders(self) -> bool:
+        """Whether Debezium's placeholders are replaced."""
+        return self.value_format != RAW and bool(self.placeholder)
+
+    @property
     def fingerprint(self) -> int:
         """A hash of the settings that determine the table's contents; 0 for the defaults.
 

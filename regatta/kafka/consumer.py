@@ -566,8 +566,8 @@ class Consumer:
                     "the table's existing data",
                     *(topic.name, partition),
                 )
-        if any(stored[one].next for one in partitions if topic.is_of_another(stored.get(one))):
-            self._gaps.note_loss(topic)
+                if stored[partition].next:
+                    self._gaps.note_loss(topic, [partition])
         if partitions and not stored and (warning := foreign_keys_warning(self._engine, topic)):
             self._warn(warning)
         self._set_stored_ttls(topic)
@@ -754,7 +754,7 @@ class Consumer:
                 log.warning("topic %s, partition %d%s", topic.name, partition, text)
             if position != cursor.position:
                 topic.has_lost = topic.has_lost or position < cursor.position
-                self._gaps.note_loss(topic)
+                self._gaps.note_loss(topic, [partition])
                 topic.move(cursor, position)
                 self._lookaheads.cancel(topic.name)
             self._assign(client)

@@ -6,7 +6,7 @@ records that exist by then.
 """
 
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from typing import Any
 
@@ -29,6 +29,7 @@ from regatta.kafka.topic import Topic
 from regatta.pb.members_pb2 import CHECKED_TOPICS
 from regatta.tables.engine import Engine, Position
 
+ALL_OFFSETS = 2**63 - 1  # as the end of a gap
 silence_s_max = 30.0  # wait for the next record of a count
 
 
@@ -38,13 +39,12 @@ class Gaps:
     def __init__(self, engine: Engine, properties: Mapping[str, Any]) -> None:
         self._engine, self._properties = engine, properties
 
-    def note_loss(self, topic: Topic) -> None:
+    def note_loss(self, topic: Topic, partitions: Iterable[int]) -> None:
         """Distrust the table's present rows for good. No batch may be in flight."""
-        if self._applies_to(topic):
+        for partition in partitions if self._applies_to(topic) else ():
             with self._engine.snapshot() as snapshot:
                 table = snapshot.find(topic.table)
-            for cursor in topic.cursors.values():
-                cursor.loss_revision = table.local_revision if table else 0
+            topic.cursors[partition].loss_revision = table.local_revision if table else 0
 
     def parts(
         self, client: Client, topic: Topic, messages: list[Message]
@@ -56,12 +56,11 @@ class Gaps:
         if not self._applies_to(topic):
             return iter([messages])
         if self._has_foreign_rows(topic) and has_dropped_records(client, topic.name):
-            self.note_loss(topic)
+            self.note_loss(topic, topic.cursors)
         return split(client, topic, messages, self._first_gaps(topic, messages))
 
     def _applies_to(self, topic: Topic) -> bool:
-        is_decoded = bool(topic.settings.formats and topic.settings.placeholder)
-        return is_decoded and self._engine.peers.all_have(CHECKED_TOPICS)
+        return topic.settings.has_placeholders and self._engine.peers.all_have(CHECKED_TOPICS)
 
     def _has_foreign_rows(self, topic: Topic) -> bool:
         """Return whether the topic begins to fill a table that has keys, as after a restore."""
@@ -75,11 +74,10 @@ class Gaps:
 
     def _first_gaps(self, topic: Topic, messages: Sequence[Message]) -> dict[int, int]:
         """Return the index of the first record after a gap, by partition and in ascending order."""
-        # Compaction leaves the newest records alone.
         expected = {
             partition: cursor.position
             for partition, cursor in topic.cursors.items()
-            if topic.is_compacted and topic.is_catching_up(partition)
+            if topic.is_compacted or not cursor.position
         }
         found = {}
         for index, message in enumerate(messages if expected else ()):
@@ -87,13 +85,22 @@ class Gaps:
             if partition not in expected or offset is None or message.error() is not None:
                 continue
             missing_count, expected[partition] = offset - expected[partition], offset + 1
-            # The marker that ends a transaction has an offset, too.
-            if missing_count > 1 or (
-                missing_count == 1 and not self._has_markers(topic, partition)
-            ):
+            if missing_count > 0 and self._is_gap(topic, partition, missing_count):
                 found[partition] = index
+            if partition in found or not topic.is_compacted:
                 del expected[partition]
         return found
+
+    def _is_gap(self, topic: Topic, partition: int, missing_count: int) -> bool:
+        """Return whether missing offsets had records, and not only markers of transactions."""
+        if not topic.is_compacted:
+            return True  # before the oldest record
+        if topic.is_catching_up(partition):
+            return missing_count > 1 or not self._has_markers(topic, partition)
+        # Among the newest records, an aborted transaction is far more likely than compaction.
+        if not topic.has_transactions:
+            topic.has_transactions = None  # the producer may have begun to use them
+        return not self._has_markers(topic, partition)
 
     def _has_markers(self, topic: Topic, partition: int) -> bool:
         """Return whether transactions write the topic: then its last offset has no record."""
@@ -126,7 +133,8 @@ def split(
             yield messages[start:index]
             start = index
         end = client.get_watermark_offsets(TopicPartition(topic.name, partition), cached=True)[1]
-        topic.cursors[partition].gap_end = max(end, (messages[index].offset() or 0) + 1)
+        end = max(end, place_of(messages[index])[1] + 1)
+        topic.cursors[partition].gap_end = end if topic.is_compacted else ALL_OFFSETS
     yield messages[start:]
 
 

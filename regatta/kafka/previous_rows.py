@@ -25,6 +25,15 @@ def limited_rows(keys: Iterable[bytes], read: Callable[[bytes], bytes | None]) -
     return found
 
 
+def loss_revision(losses: Mapping[int, int], partition: int) -> int:
+    """Return the revision up to which a partition's rows are doubtful, given those of all losses.
+
+    A key may have come from another partition. But partitions that lose records together notice
+    that at different times, and the rows that one has stored by then are sound.
+    """
+    return losses.get(partition) or max(losses.values(), default=0)
+
+
 def stored_rows(engine: Engine, topic: Topic, wanted: Mapping[bytes, Message]) -> Rows:
     """Return the rows of a topic's table that have missed no change.
 
@@ -35,10 +44,9 @@ def stored_rows(engine: Engine, topic: Topic, wanted: Mapping[bytes, Message]) -
         if table is None:
             return dict.fromkeys(wanted)
         stored = {one.partition: one for one in snapshot.positions(table.group)}
-        # A key may have come from any partition.
-        losses = [one.loss_revision for one in stored.values()]
-        losses += [cursor.loss_revision for cursor in topic.cursors.values()]
-        loss_revision = max(losses, default=0)
+        losses = {partition: one.loss_revision for partition, one in stored.items()}
+        for partition, one in topic.cursors.items():
+            losses[partition] = max(losses.get(partition, 0), one.loss_revision)
 
         def read(key: bytes) -> bytes | None:
             partition, offset = place_of(wanted[key])
@@ -46,10 +54,9 @@ def stored_rows(engine: Engine, topic: Topic, wanted: Mapping[bytes, Message]) -
             if cursor is None or cursor.gap_end:  # all rows precede a gap that is not stored yet
                 return None
             gap_revision = position.gap_revision if position and offset < position.gap_end else 0
+            revision = max(loss_revision(losses, partition), gap_revision)
             record = record_in(snapshot, table.table_id, key)
-            if record is None or record.mod_revision <= max(loss_revision, gap_revision):
-                return None
-            return record.value
+            return record.value if record and record.mod_revision > revision else None
 
         return limited_rows(wanted, read)
 

@@ -43,12 +43,13 @@ from regatta.kafka.decoder import Decoder, Piece, PreviousRows, place_of
 from regatta.kafka.decoding.protocol import TRUNCATE, Rows, merged_tables
 from regatta.kafka.descriptions import unix_ms
 from regatta.kafka.gaps import record_count
+from regatta.kafka.moved_keys import MovedKeys
 from regatta.kafka.obstacles import obstacle_at
 from regatta.kafka.old_table import OldTable, record_in
 from regatta.kafka.ordering import Ordering
 from regatta.kafka.patience import patient_pieces
 from regatta.kafka.polling import SECOND_CLIENT, poll, poll_s, records_max
-from regatta.kafka.previous_rows import has_expired, limited_rows
+from regatta.kafka.previous_rows import has_expired, limited_rows, loss_revision
 from regatta.kafka.skips import log_skips
 from regatta.kafka.truncates import truncate_obstacle
 from regatta.kafka.ttl import expiry_time_ms, stored_ttls
@@ -127,6 +128,8 @@ class Refill:
         self._source_table = reduce(merged_tables, (one.source_table for one in kept), 0)
         self._is_guarded, self._may_be_compacted = is_guarded, is_compacted
         self._has_used_rows = False  # placeholders were replaced from the new table
+        can_move = len(positions) > 1 and self._settings.has_placeholders
+        self._moved_keys = MovedKeys() if can_move else None
         self._incoming: StagedTable | None = None
         self._commands: list[Command] = []  # that are not appended to the new table yet
         self._incomplete: dict[bytes, str] = {}  # why the last record of a key cannot be stored
@@ -199,7 +202,8 @@ class Refill:
                 check_brokers(statistics)
                 order.add(poll(client))
                 for chunk in order.chunks():
-                    self._add(chunk)
+                    for part in self._moved_keys.parts(chunk) if self._moved_keys else [chunk]:
+                        self._add(part)
                 self._append()
                 if not self._is_ready(ends):
                     continue
@@ -323,19 +327,21 @@ class Refill:
         staged = self._run_on_loop(self._incoming.stored())
         with self._engine.snapshot() as snapshot:
             old, applied = self._old_state(snapshot)
-            loss_revision = max((one.loss_revision for one in applied.values()), default=0)
+            losses = {partition: one.loss_revision for partition, one in applied.items()}
+            moved = self._moved_keys.places if self._moved_keys else set()
 
             def read(key: bytes) -> bytes | None:
-                if staged.position and (record := record_in(snapshot, staged.table_id, key)):
+                partition, offset = place = place_of(wanted[key])
+                is_staged = staged.position and place not in moved
+                if is_staged and (record := record_in(snapshot, staged.table_id, key)):
                     self._has_used_rows = True
                     return record.value
-                partition, offset = place_of(wanted[key])
                 position = applied.get(partition)
                 if old is None or position is None or offset >= position.next:
                     return None
                 # The old table may have skipped the record, because its row had missed a change.
                 is_doubtful = position.skipped and not self._is_kept(wanted[key])
-                revision = max(loss_revision, position.gap_revision) if is_doubtful else 0
+                revision = loss_revision(losses, partition) if is_doubtful else 0
                 record = record_in(snapshot, old.table_id, key)
                 return record.value if record and record.mod_revision > revision else None
 

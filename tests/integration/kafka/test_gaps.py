@@ -1,6 +1,7 @@
 """A stored row that may have missed a change never replaces a placeholder."""
 
 import asyncio
+import threading
 from contextlib import closing
 from functools import partial
 
@@ -8,6 +9,7 @@ import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 
 from regatta.base.errors import Aborted, FailedPrecondition
+from regatta.kafka.consumer import Consumer as TopicConsumer
 from regatta.kafka.descriptions import Description
 from regatta.kafka.polling import poll
 from regatta.kafka.refill import Refill
@@ -165,6 +167,88 @@ def test_loss_concerns_all_later_records(tmp_path, broker, topic, writer, event)
             async with consuming(engine, broker, one, description=described) as consumer:
                 assert "may have missed a change" in await blocked(consumer, "record")
                 assert pairs(engine, TABLE) == dict([record(b"1", 1, "a")])
+
+    asyncio.run(scene())
+
+
+def test_partitions_notice_a_loss_one_after_another(tmp_path, broker, topic, writer):
+    broker.create_topic(topic, 2)
+    one, keys = JSON._replace(topic=topic), [b"0", b"1"]
+
+    async def scene():
+        async with engine_in(tmp_path) as engine:
+            for partition, key in enumerate(keys):
+                writer.send_all(topic, partition, [record(key, 1, "a")])
+            async with consuming(engine, broker, one):
+                await wait_until_async(lambda: counts(engine) == (2, 0))
+            for partition, key in enumerate(keys):
+                writer.send_all(topic, partition, [record(key, 2, "b"), record(key, 3, "c")])
+                broker.delete_records(topic, partition, 2)
+                async with consuming(engine, broker, one):
+                    await wait_until_async(lambda count=3 + partition: counts(engine)[0] == count)
+            for partition, key in enumerate(keys):
+                writer.send_all(topic, partition, [record(key, 4)])
+            async with consuming(engine, broker, one):
+                await wait_for(engine, dict(record(key, 4, "c") for key in keys))
+
+    asyncio.run(scene())
+
+
+def test_key_that_has_moved_past_removed_records(tmp_path, broker, topic, writer):
+    broker.create_topic(topic, 2)
+    one = JSON._replace(topic=topic)
+
+    async def scene():
+        async with (
+            engine_in(tmp_path / "early") as engine,
+            consuming(engine, broker, one) as consumer,
+        ):
+            for number, (partition, big) in enumerate([(0, "a"), (1, "b"), (1, PLACEHOLDER)]):
+                writer.send_all(topic, partition, [record(b"1", number, big)])
+                await wait_until_async(lambda count=number + 1: counts(engine)[0] == count)
+            broker.delete_records(topic, 1, 1)
+            assert await consumer.refill(TABLE) == (1, 1, 0)
+            assert pairs(engine, TABLE) == dict([record(b"1", 2, "b")])
+        async with (
+            engine_in(tmp_path / "late") as engine,
+            consuming(engine, broker, one) as consumer,
+        ):
+            assert "may have missed a change" in await blocked(consumer, "record")
+            with pytest.raises(FailedPrecondition, match="placeholder"):
+                await consumer.refill(TABLE)
+            assert pairs(engine, TABLE) == dict([record(b"1", 0, "a")])
+
+    asyncio.run(scene())
+
+
+def test_compaction_overtakes_a_node_that_had_caught_up(
+    tmp_path, broker, topic, writer, monkeypatch
+):
+    broker.create_topic(topic, 1, EAGER)
+    writer.send_all(topic, 0, [record(b"1", 1, "a")])
+    is_due, poll_records = threading.Event(), TopicConsumer._poll
+
+    def poll_after_pause(consumer, client):
+        if is_due.is_set():
+            is_due.clear()
+            client.pause(client.assignment())
+            compact(broker, topic, writer, record(b"1", 2, "b"), record(b"1", 3))
+            client.resume(client.assignment())
+        return poll_records(consumer, client)
+
+    monkeypatch.setattr(TopicConsumer, "_poll", poll_after_pause)
+
+    async def scene():
+        async with (
+            engine_in(tmp_path) as engine,
+            consuming(
+                engine, broker, JSON._replace(topic=topic), description=DESCRIBED
+            ) as consumer,
+        ):
+            await wait_until_async(lambda: broker.committed(consumer.group_id, topic) == {0: 1})
+            is_due.set()
+            assert "may have missed a change" in await blocked(consumer, "record")
+            assert pairs(engine, TABLE) == dict([record(b"1", 1, "a")])
 
     asyncio.run(scene())
 
