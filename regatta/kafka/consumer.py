@@ -567,7 +567,7 @@ class Consumer:
                     *(topic.name, partition),
                 )
                 if stored[partition].next:
-                    self._gaps.note_loss(topic, [partition])
+                    self._gaps.note_loss(topic, partition)
         if partitions and not stored and (warning := foreign_keys_warning(self._engine, topic)):
             self._warn(warning)
         self._set_stored_ttls(topic)
@@ -754,7 +754,7 @@ class Consumer:
                 log.warning("topic %s, partition %d%s", topic.name, partition, text)
             if position != cursor.position:
                 topic.has_lost = topic.has_lost or position < cursor.position
-                self._gaps.note_loss(topic, [partition])
+                self._gaps.note_loss(topic, partition)
                 topic.move(cursor, position)
                 self._lookaheads.cancel(topic.name)
             self._assign(client)

@@ -6,7 +6,7 @@ records that exist by then.
 """
 
 import threading
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from typing import Any
 
@@ -39,9 +39,9 @@ class Gaps:
     def __init__(self, engine: Engine, properties: Mapping[str, Any]) -> None:
         self._engine, self._properties = engine, properties
 
-    def note_loss(self, topic: Topic, partitions: Iterable[int]) -> None:
+    def note_loss(self, topic: Topic, partition: int) -> None:
         """Distrust the table's present rows for good. No batch may be in flight."""
-        for partition in partitions if self._applies_to(topic) else ():
+        if self._applies_to(topic):
             with self._engine.snapshot() as snapshot:
                 table = snapshot.find(topic.table)
             topic.cursors[partition].loss_revision = table.local_revision if table else 0
@@ -55,22 +55,23 @@ class Gaps:
         """
         if not self._applies_to(topic):
             return iter([messages])
-        if self._has_foreign_rows(topic) and has_dropped_records(client, topic.name):
-            self.note_loss(topic, topic.cursors)
+        if (revision := self._foreign_revision(topic)) and has_dropped_records(client, topic.name):
+            for cursor in topic.cursors.values():
+                cursor.loss_revision = revision
         return split(client, topic, messages, self._first_gaps(topic, messages))
 
     def _applies_to(self, topic: Topic) -> bool:
         return topic.settings.has_placeholders and self._engine.peers.all_have(CHECKED_TOPICS)
 
-    def _has_foreign_rows(self, topic: Topic) -> bool:
-        """Return whether the topic begins to fill a table that has keys, as after a restore."""
+    def _foreign_revision(self, topic: Topic) -> int:
+        """Return the revision of a table with keys but no records, as after a restore, or 0."""
         if any(cursor.previous for cursor in topic.cursors.values()):
-            return False
+            return 0
         with self._engine.snapshot() as snapshot:
             table = snapshot.find(topic.table)
-            if table is None or not table.key_count:
-                return False
-            return not any(one.next for one in snapshot.positions(table.group))
+            if table is None or any(one.next for one in snapshot.positions(table.group)):
+                return 0
+        return table.local_revision if table.key_count else 0
 
     def _first_gaps(self, topic: Topic, messages: Sequence[Message]) -> dict[int, int]:
         """Return the index of the first record after a gap, by partition and in ascending order."""
