@@ -29,13 +29,16 @@ class Ending(Enum):
 class HalfClosed:
     """A connection on which everything has been sent."""
 
-    def __init__(self, port: int, ending: Ending, data: bytes) -> None:
+    def __init__(
+        self, port: int, ending: Ending, data: bytes, before_closing: Callable[[], object] = bool
+    ) -> None:
         """Connect to a port of 127.0.0.1, send *data*, and close the sending side."""
         self.socket = socket.create_connection(("127.0.0.1", port), TIMEOUT_S)
         self._tls: ssl.SSLObject | None = None
         if ending is not Ending.PLAIN:
             data = self._encrypted(ending, data)
         self.socket.sendall(data)
+        before_closing()
         if ending is not Ending.CLOSE_NOTIFY:
             self.socket.shutdown(socket.SHUT_WR)
 

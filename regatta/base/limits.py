@@ -121,6 +121,7 @@ slots_examined_max = 64  # connections examined to find one to close
 # sixteenth of the bytes that the node holds for them.
 headers_s_max = 10.0  # to receive a whole header block
 request_idle_s_max = 30.0
+half_closed_wait_s_max = 2.0  # for a watch or a long poll, once its client has closed its side
 answer_idle_s_max = 60.0
 answer_idle_tight_s_max = 10.0  # under memory pressure
 queue_s_max = 600.0  # how long a call may be queued after other calls of its connection

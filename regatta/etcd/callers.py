@@ -43,6 +43,8 @@ class Caller:
     author: bytes
     reserve: Reserve = lambda size: nullcontext()  # waits for memory for a response of that size
     is_cancelled: Callable[[], bool] = bool  # whether the client has given up the request
+    # Makes a half-close cancel the request at once, since the client may have left.
+    require_presence: Callable[[], None] = lambda: None
 
     @property
     def client(self) -> Hashable:

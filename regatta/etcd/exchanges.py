@@ -65,8 +65,8 @@ class EtcdExchange(Exchange):
 
     @property
     def is_given_up(self) -> bool:
-        """Whether the client has cancelled the call, or its deadline has passed."""
-        return self.call.cancelled or self.context.left_s(1.0) <= 0.1
+        """Whether the client has cancelled or abandoned the call, or its deadline has passed."""
+        return self.call.cancelled or self.is_abandoned or self.context.left_s(1.0) <= 0.1
 
     def end_with(self, text: str) -> None:
         """End the call with UNAVAILABLE."""

@@ -91,6 +91,7 @@ class KeyQueues:
             header, predecessor = await self._predecessor(name, own, caller)
             if predecessor is None:
                 return header
+            caller.require_presence()
             awaited = WatchCreateRequest(key=predecessor, filters=[WatchCreateRequest.NOPUT])
             async with aclosing(self.events(awaited, header.revision, caller)) as events:
                 await anext(events, None)

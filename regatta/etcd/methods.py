@@ -15,7 +15,7 @@ from regatta.etcd.callers import Authenticator, Caller
 from regatta.etcd.key_space import KeySpace
 from regatta.etcd.kv import decode_txn
 from regatta.etcd.request_limits import RequestLimits
-from regatta.etcd.routes import ENDLESS
+from regatta.etcd.routes import ENDLESS, OPEN_ENDED
 from regatta.etcd.stream_limit import Cancellations, StreamLimit
 from regatta.server.api.call_context import Context
 from regatta.server.api.responses import explain
@@ -35,9 +35,11 @@ def etcd_methods(
     methods = {}
     for service, handlers in services:
         for description in service.methods:
-            is_endless = f"/{service.full_name}/{description.name}" in ENDLESS
+            path = f"/{service.full_name}/{description.name}"
             policy = Policy(
-                None if is_endless else limits.call_s_max, request_bytes_max=allowed.message_bytes
+                None if path in ENDLESS else limits.call_s_max,
+                request_bytes_max=allowed.message_bytes,
+                is_open_ended=path in OPEN_ENDED,
             )
             if description.name == "Txn":
                 policy = replace(policy, decode=partial(decode_txn, allowed))
@@ -60,10 +62,13 @@ class Gate:
             raise Unavailable(errors.NO_LEADER)
         if method.path.rpartition("/")[2] not in OPEN:
             self._authenticator.admit(context)
+        if method.policy.is_open_ended:
+            exchange.set_open_ended()
         return Caller(
             *(context, self._space.name, context.author()),
             lambda size: exchange.reserve(size, 0),
             lambda: exchange.is_given_up,
+            lambda: exchange.set_open_ended(ends_at_once=True),
         )
 
     @contextmanager

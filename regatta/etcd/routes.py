@@ -41,7 +41,10 @@ RESPONSE_STREAMS = (
     *REQUEST_STREAMS,
     *("/v3electionpb.Election/Observe", "/etcdserverpb.Maintenance/Snapshot"),
 )
-ENDLESS = *RESPONSE_STREAMS, "/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"
+QUEUEING = "/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"
+ENDLESS = *RESPONSE_STREAMS, *QUEUEING
+# Those that wait for other clients.
+OPEN_ENDED = "/etcdserverpb.Watch/Watch", "/v3electionpb.Election/Observe", *QUEUEING
 HEALTH_SERVICE = b"/grpc.health.v1.Health/"
 
 

@@ -51,6 +51,8 @@ class Client:
         """Whether nothing is left to read or write, so that the transport can be closed."""
     def widen_window(self, size: int) -> None:
         """Accept up to *size* bytes of responses that were not allowed yet, instead of 1 MiB."""
+    def ping(self) -> None:
+        """Send a PING."""
     def ask(self, headers: _Pairs, listener: Callable[[], None] | None) -> ClientRequest:
         """Begin a request; pseudo-headers come first. It has a body, which may be empty."""
     def receive(self, data: bytes) -> bool:

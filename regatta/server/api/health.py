@@ -21,7 +21,7 @@ class HealthService:
     policies: ClassVar[Mapping[str, Policy]] = {
         "Check": Policy(limits.read_timeout_s, request_bytes_max=limits.short_request_bytes_max),
         "List": Policy(limits.read_timeout_s, request_bytes_max=limits.short_request_bytes_max),
-        "Watch": Policy(None, request_bytes_max=limits.short_request_bytes_max),
+        "Watch": Policy(None, request_bytes_max=limits.short_request_bytes_max, is_open_ended=True),
     }
 
     def __init__(self) -> None:

@@ -66,7 +66,7 @@ class Leader:
 
     descriptor = DESCRIPTOR.services_by_name["Leader"]
     policies: ClassVar[Mapping[str, Policy]] = {
-        "Follow": Policy(None, decode=decode_follow),
+        "Follow": Policy(None, decode=decode_follow, is_open_ended=True),
         "Copy": Policy(None, request_bytes_max=limits.short_request_bytes_max),
         "Digests": Policy(limits.read_timeout_s, request_bytes_max=limits.short_request_bytes_max),
         "Report": Policy(limits.read_timeout_s, request_bytes_max=limits.follower_report_bytes_max),

@@ -124,13 +124,14 @@ class Rest:
         client: Hashable = None,
         reserve: Reserve | None = None,
         on_wait: Callable[[], None] = lambda: None,
+        on_poll: Callable[[], None] = lambda: None,
     ) -> Response:
         """Return the response to an HTTP request, including error responses.
 
         Requests with the same *client* share its limits; without *client*, the request has its own.
         *reserve* reserves memory on the client's connection; without it, large responses only count
-        towards the process-wide limit. *on_wait* is called when a long poll begins to wait, and
-        before a method without a timeout.
+        towards the process-wide limit. *on_wait* is called before a method without a timeout, and
+        *on_poll* when a long poll begins to wait.
         """
         if reserve is None:
             memory = MemoryBudget(limits.txn_answer_bytes_max, self.response_memory)
@@ -139,7 +140,9 @@ class Rest:
             body = b""  # or it would stay in memory throughout a long poll
         path, _, query = url.partition("?")
         lowered = {name.lower(): value for name, value in headers.items()}
-        request = RestRequest(method, path, query, lowered, body, peer, client, reserve, on_wait)
+        request = RestRequest(
+            method, path, query, lowered, body, peer, client, reserve, on_wait, on_poll
+        )
         try:
             response = await self._dispatch(request)
         except StatusError as error:

@@ -64,6 +64,7 @@ class RestRequest:
     client: Hashable  # requests with the same client share its limits
     reserve: Reserve
     on_wait: Callable[[], None]  # to be called before a wait that a shutdown must not wait for
+    on_poll: Callable[[], None]  # the same, for a wait that only another client ends
     hint: str = ""  # see Context.hint
 
     @property

@@ -82,7 +82,7 @@ class KeyRoutes:
         ahead = next((tag for tag in known if tag.revision > found.table_revision), None)
         if ahead or (wait_s and not found.is_news(conditions)):
             del found  # the value must not stay in memory
-            request.on_wait()
+            request.on_poll()
             if ahead:
                 await self._catch_up(request, table, key, ahead)
             with suppress(TimeoutError):

@@ -35,6 +35,7 @@ from regatta.server.api.service import Method
 from regatta.server.api.timeouts import TimerWheel
 from regatta.server.net.client_identity import Peer
 from regatta.server.net.events import last_event
+from regatta.server.net.half_close import HalfClose, half_closed
 from regatta.server.net.refusals import refuse
 
 if TYPE_CHECKING:
@@ -88,6 +89,11 @@ class CallDispatcher:
         self.decompressing = asyncio.Lock()
         self.decoding = asyncio.Lock()
         self.admitting = asyncio.Lock()
+        self.half_close = HalfClose()
+
+    def on_half_close(self) -> None:
+        """End the calls that wait for others, since the client has closed its side."""
+        self.half_close.begin()
 
     def __call__(self, call: "Call") -> None:
         """Start a task that handles *call*, or reject the call if its method does not exist."""
@@ -106,6 +112,7 @@ class Exchange:
     """One call and the task that handles it."""
 
     endless = False
+    is_abandoned = False  # it was ended for a half-close
 
     def __init__(self, connection: CallDispatcher, call: "Call") -> None:
         self.connection = connection
@@ -173,6 +180,14 @@ class Exchange:
         """Cancel the task."""
         self.task.cancel()
 
+    def set_open_ended(self, *, ends_at_once: bool = False) -> None:
+        """Mark the call as waiting for others, so that a half-close ends it."""
+        self.connection.half_close.add(self._abandon, at_once=ends_at_once)
+
+    def _abandon(self) -> None:
+        self.is_abandoned = True
+        self.cancel()
+
     def _on_change(self) -> None:
         if self.call.cancelled:
             self.call.listener = None  # cancel the task only once
@@ -189,6 +204,7 @@ class Exchange:
 
     def _done(self, task: "asyncio.Task[None]") -> None:
         self.connection.router.exchanges.discard(self)
+        self.connection.half_close.discard(self._abandon)
         self.call.listener = None
         # A cancelled task keeps its frames, which refer to this object and to read snapshots: avoid
         # a reference cycle.
@@ -196,7 +212,8 @@ class Exchange:
         if task.cancelled() and self.call.cancelled:
             self.on_cancelled()
         elif task.cancelled():
-            self.refuse(self._effects.settle(self.stop_error()))
+            error = half_closed() if self.is_abandoned else self.stop_error()
+            self.refuse(self._effects.settle(error))
 
     def on_cancelled(self) -> None:
         """Handle the client's cancellation of the call."""
@@ -232,6 +249,8 @@ class GrpcExchange(Exchange):
 
     async def answer(self) -> None:
         """Read the requests, run the handler and send its responses."""
+        if self.method.policy.is_open_ended:
+            self.set_open_ended()
         if self.method.streams_answers:
             await self._stream()
         else:
@@ -364,6 +383,7 @@ class RestExchange(Exchange):
             client=self.connection,
             reserve=self.reserve,
             on_wait=self._set_endless,
+            on_poll=self._wait_for_changes,
         )
         if not isinstance(body, bytes):
             await self._respond_with_stream(status, headers, body)
@@ -376,13 +396,17 @@ class RestExchange(Exchange):
         self.endless = True
         self.call.set_endless()
 
+    def _wait_for_changes(self) -> None:
+        self._set_endless()
+        self.set_open_ended()
+
     async def _respond_with_stream(
         self, status: int, headers: list[tuple[str, str]], parts: AsyncGenerator[bytes]
     ) -> None:
         """Send events or lines, each part once the client has read the previous ones."""
         self.has_begun, self.sends_lines = True, headers != event_stream.HEADERS
         if not self.sends_lines:
-            self._set_endless()
+            self._wait_for_changes()
         self.call.send_head(status, encoded(headers))
         async with aclosing(parts):
             async for part in parts:
@@ -399,6 +423,7 @@ class RestExchange(Exchange):
     ) -> None:
         """Send a large body in chunks, one per event loop iteration."""
         self.has_begun, self.endless, is_complete = True, False, False
+        self.connection.half_close.discard(self._abandon)
         self.call.send_head(status, encoded(headers))
         try:
             for start in range(0, len(body), limits.answer_piece_bytes):

@@ -50,6 +50,8 @@ class Policy:
     # Server streams only: the time for the client to read a response. After that the call ends with
     # RESOURCE_EXHAUSTED.
     idle_s_max: float | None = None
+    # The call waits for others for as long as its client wants, so a half-close ends it.
+    is_open_ended: bool = False
 
 
 class Service(Protocol):

@@ -48,7 +48,7 @@ class Watch:
     """Handlers of regatta.v1.Watch."""
 
     descriptor = DESCRIPTOR.services_by_name["Watch"]
-    policies: Mapping[str, Policy] = {"Watch": Policy(timeout_s=None)}
+    policies: Mapping[str, Policy] = {"Watch": Policy(timeout_s=None, is_open_ended=True)}
 
     def __init__(self, engine: Engine, follower: "Follower | None" = None) -> None:
         self._engine, self._resuming = engine, Resuming(engine, follower)

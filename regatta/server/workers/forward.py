@@ -19,6 +19,7 @@ from regatta.base.http2._client import ClientRequest
 from regatta.server.api.fair_queue import FairQueue
 from regatta.server.api.responses import server_stopping, text_of, unknown_method
 from regatta.server.net.client_identity import Peer
+from regatta.server.net.half_close import HalfClose, half_closed
 from regatta.server.net.refusals import refuse
 from regatta.server.workers.relay import Relay
 
@@ -95,6 +96,7 @@ class ForwardedConnection:
         self._relay: Relay | None = None
         self._calls: set[ForwardedCall] = set()
         self._held_back: deque[ForwardedCall] = deque()
+        self.half_close = HalfClose()
         forwarder.connections.add(self)
 
     def __call__(self, call: Call) -> None:
@@ -111,12 +113,17 @@ class ForwardedConnection:
             forwarded = ForwardedGrpc(self, call) if call.is_grpc else ForwardedHttp(self, call)
             self._calls.add(forwarded)
             forwarded.step()
+            # The node ends other open-ended calls itself, but hands watches over to native code.
+            if call.path == WATCH and forwarded in self._calls:
+                self.half_close.add(forwarded.abandon)
 
     @property
     def relay(self) -> Relay:
         """The connection to the node, opened when first needed and again after it was closed."""
         if self._relay is None or not self._relay.usable:
             self._relay = Relay(self.forwarder.socket_path, self._peer)
+            if self.half_close.has_begun:
+                self._relay.report_half_close()
         return self._relay
 
     def set_endless(self, call: Call) -> None:
@@ -151,6 +158,12 @@ class ForwardedConnection:
         for forwarded in list(self._calls):
             forwarded.stop()
         self.on_disconnect()
+
+    def on_half_close(self) -> None:
+        """End the calls that wait for others, since the client has closed its side."""
+        if self._relay is not None:
+            self._relay.report_half_close()
+        self.half_close.begin()
 
     def on_disconnect(self) -> None:
         """Drop all calls, since the client's connection is closed."""
@@ -188,10 +201,16 @@ class ForwardedStream:
         self.refuse(server_stopping())
         self.end()
 
+    def abandon(self) -> None:
+        """End the call, since the client has closed its side."""
+        self.refuse(half_closed())
+        self.end()
+
     def end(self) -> None:
         """Remove the call, which is complete or cancelled."""
         self.call.listener = None
         self.upstream.drop()
+        self._connection.half_close.discard(self.abandon)
         self._connection.ended(self)
         self._connection.admit()
 

@@ -38,6 +38,13 @@ class Relay(Carrier):
         """Whether the connection accepts further requests."""
         return not self.client.leaving
 
+    def report_half_close(self) -> None:
+        """Tell the node that the client has closed its side. A relay sends no other PING.
+
+        Closing this side, too, would stop the window updates that long responses need.
+        """
+        self.client.ping()
+
     def close(self) -> None:
         """Close the connection, which ends its requests."""
         self._closed = True

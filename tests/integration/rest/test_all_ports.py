@@ -2,25 +2,30 @@
 
 import json
 import time
+from base64 import b64encode
 from collections.abc import Iterator
 from email.utils import parsedate_to_datetime
 from typing import NamedTuple
 
 import pytest
 
+from regatta.base.errors import Code
 from regatta.base.limits import MIB
 from regatta_client import Client
 from testing.daemon import Certificate, Daemon, free_port
 from testing.h1peer import parse_responses, request
-from testing.h2peer import frame, http_headers, request_headers
+from testing.h2peer import Answer, frame, http_headers, request_headers
 from testing.half_close import Ending, HalfClosed, Http2Requests
 from testing.hostile_http2 import Endpoint
+from testing.waiting import wait_until
 from tests.integration.rest.connections import PROTOCOLS, Http1
 
 pytestmark = pytest.mark.long
 
 KEYS = "/v1/tables/t/keys"
 VALUE = b"v" * MIB
+TABLE = b"\x0a\x01t"  # the first field of a request
+HALF_CLOSED = b"the client has closed its side of the connection"
 TLS_ENDINGS = [ending for ending in Ending if ending is not Ending.PLAIN]
 
 
@@ -91,6 +96,77 @@ def test_grpc_responds_after_half_close(ports: Ports, ending: Ending, port: str)
     sent = Http2Requests((request_headers(b"/grpc.health.v1.Health/Check"), frame(b"")))
     (answer,) = sent.answers(HalfClosed(getattr(ports, port), ending, sent.data).read_all())
     assert (answer.status, answer.messages) == (0, [b"\x08\x01"])
+
+
+def call(port: int, path: str, message: bytes = b"") -> Answer:
+    sent = Http2Requests((request_headers(path.encode()), frame(message)))
+    (answer,) = sent.answers(HalfClosed(port, Ending.FIN, sent.data).read_all())
+    return answer
+
+
+@pytest.mark.parametrize(
+    ("port", "path", "message"),
+    [
+        ("api", "/maintenance.v1.Maintenance/Backup", TABLE),
+        ("replication", "/replication.v1.Snapshot/Stream", TABLE),
+        ("etcd", "/etcdserverpb.Maintenance/Snapshot", b""),
+        ("etcd", "/etcdserverpb.Lease/LeaseKeepAlive", b"\x08\x05"),
+    ],
+)
+def test_finite_stream_is_complete_after_half_close(
+    ports: Ports, port: str, path: str, message: bytes
+) -> None:
+    answer = call(getattr(ports, port), path, message)
+    assert (answer.status, bool(answer.messages)) == (0, True)
+
+
+@pytest.mark.parametrize(
+    ("port", "path", "message"),
+    [
+        ("api", "/grpc.health.v1.Health/Watch", b""),
+        ("api", "/regatta.v1.Watch/Watch", TABLE + b"\x12\x01a"),
+        ("etcd", "/etcdserverpb.Watch/Watch", b"\x0a\x03\x0a\x01w"),
+        ("etcd", "/v3electionpb.Election/Observe", b"\x0a\x01w"),
+    ],
+)
+def test_watch_ends_after_half_close(ports: Ports, port: str, path: str, message: bytes) -> None:
+    answer = call(getattr(ports, port), path, message)
+    assert not answer.closed or answer.status == Code.FAILED_PRECONDITION
+
+
+@pytest.mark.parametrize("url", [f"{KEYS}/missing?wait=10m", "/v1/watch?table_text=t&key_text=a"])
+def test_rest_wait_ends_after_half_close(ports: Ports, url: str) -> None:
+    sent = Http2Requests((http_headers(b"GET", url.encode()), b""))
+    (answer,) = sent.answers(HalfClosed(ports.api, Ending.FIN, sent.data).read_all())
+    assert HALF_CLOSED in answer.body
+
+
+@pytest.mark.parametrize("route", ["lock/lock", "election/campaign"])
+@pytest.mark.parametrize("protocol", ["http/1.1", "h2"])
+@pytest.mark.parametrize("is_queued", [False, True], ids=["at-once", "queued"])
+def test_half_close_gets_a_free_lock_but_leaves_a_queue(
+    ports: Ports, route: str, protocol: str, is_queued: bool
+) -> None:
+    name = f"{route}-{protocol}-{is_queued}".encode()
+    url, body = f"/v3/{route}", json.dumps({"name": b64encode(name).decode()}).encode()
+    queue = {"key": b64encode(name + b"/").decode(), "range_end": b64encode(name + b"0").decode()}
+
+    def queue_length() -> int:
+        asked = "POST", "/v3/kv/range", json.dumps(queue).encode()
+        return int(json.loads(over_http1(ports.etcd, Ending.FIN, asked)[0]).get("count", 0))
+
+    (over_http2 if protocol == "h2" else over_http1)(ports.etcd, Ending.FIN, ("POST", url, body))
+    data = request(b"POST", url.encode(), body=body)
+    if protocol == "h2":
+        data = Http2Requests((http_headers(b"POST", url.encode()), body)).data
+    waiter = HalfClosed(
+        ports.etcd,
+        Ending.FIN,
+        data,
+        before_closing=lambda: wait_until(lambda: not is_queued or queue_length() == 2),
+    )
+    assert HALF_CLOSED in waiter.read_all()
+    wait_until(lambda: queue_length() == 1, "the waiter to leave the queue")
 
 
 @pytest.mark.parametrize("ending", TLS_ENDINGS)

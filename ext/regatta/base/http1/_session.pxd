@@ -18,7 +18,6 @@ cdef class Http1Call(Call):
     cdef bint has_begun         # the headers of the response are sent
     cdef bint sends_events      # the response is a stream of server-sent events
     cdef bint is_amid_event
-    cdef bint is_endless        # it has no time limit
 
     cdef int send_headers(self, int status, object headers, Py_ssize_t body_size) except -1
 

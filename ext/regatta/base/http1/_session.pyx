@@ -80,9 +80,6 @@ cdef class Http1Call(Call):
     def trust_authority(self):
         pass                    # the session checks hosts itself, with accepts_host
 
-    def set_endless(self):
-        self.is_endless = True
-
     def take_body(self):
         cdef bytes body = self.body
         self.body = b""

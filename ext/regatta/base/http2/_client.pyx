@@ -148,6 +148,11 @@ cdef class Client:
             raise MemoryError
         self.wake()
 
+    def ping(self):
+        if self.h2 != NULL and nghttp2_submit_ping(self.h2, 0, NULL):
+            raise MemoryError
+        self.wake()
+
     def ask(self, list headers not None, object listener):
         cdef nghttp2_data_provider2 provider
         cdef nghttp2_nv *pairs

@@ -768,12 +768,9 @@ cdef class Streams(Responder):
     cdef bint can_respond(self) noexcept nogil:
         cdef Link *link = self.live.after
         cdef Stream *stream
-        cdef bint will_end
         while link != &self.live:
             stream, link = <Stream *>link.owner, link.after
-            will_end = stream.finished or stream.source == NULL and not (
-                stream.is_endless and stream.response_begun)
-            if stream.ended and will_end and (
+            if stream.ended and (stream.finished or stream.source == NULL) and (
                     self.window_of(stream) > 0 or stream.finished and stream.sent == stream.answer.size):
                 return True
         return False

@@ -67,6 +67,7 @@ cdef class Connection(Swept):
     cdef readonly object slot   # of the connection limit
     cdef readonly double used_s  # when the peer last sent something
     cdef object on_disconnect   # called when the connection is lost, or None
+    cdef object on_half_close   # called once if the client closes its side, or None
     cdef Session session        # for HTTP/2, once the protocol is known
     cdef Http1Session http1     # for HTTP/1.1, once the protocol is known
     cdef object silence_timer   # closes the connection if the peer sends nothing
@@ -115,12 +116,15 @@ cdef class Connection(Swept):
                 self.silence_timer.cancel()
         if self.session is not None:
             self.session.feed(INPUT, nbytes)
-            if self.session.streams.abuse_limits.ping_count and not self.session.streams.broken:
-                self.session.limit_pings(self.used_s)
         elif self.http1 is not None:
             self.http1.feed(INPUT, nbytes)
         else:
             self.detect_protocol(PyBytes_FromStringAndSize(<char *>INPUT, nbytes))
+        if (self.session is not None and self.session.streams.abuse_limits.ping_count
+                and not self.session.streams.broken):
+            self.session.limit_pings(self.used_s)
+            if self.listener.is_relayed:        # see Relay.report_half_close
+                self.report_half_close()
         self.flush()
         if nbytes == INPUT_BYTES and self.transport is not None:
             # There is more data. Without a pause, uvloop would read 32 such buffers before it
@@ -143,8 +147,15 @@ cdef class Connection(Swept):
         else:
             return False
         self.has_eof, self.has_written = True, False
+        if self.http1 is None or not self.http1.is_finished():
+            self.report_half_close()
         self.flush_soon()
         return True
+
+    cdef object report_half_close(self):
+        callback, self.on_half_close = self.on_half_close, None
+        if callback is not None:
+            callback()
 
     def pause_writing(self):
         self.writing_paused = True
@@ -252,9 +263,9 @@ cdef class Connection(Swept):
         # While writing is paused, the sweeper's limit for slow readers applies.
         if self.has_written or self.writing_paused:
             self.has_written, silent_s = False, 0.0
-        if call is None or not call.is_endless and (call.has_begun or call.method not in SAFE_METHODS):
+        if call is None or call.has_begun or call.method not in SAFE_METHODS:
             limit_s = RESULT_TIMEOUT_S
-        if silent_s >= limit_s or call is not None and call.sends_events:
+        if silent_s >= limit_s:
             self.transport.close()
         else:
             self.start_timer(
@@ -394,6 +405,7 @@ cdef class Connection(Swept):
             return None, refuse_all(problem), None
         connection = self.connect(self.peer)
         self.on_disconnect = getattr(connection, "on_disconnect", None)
+        self.on_half_close = getattr(connection, "on_half_close", None)
         on_call = connection if guard is None else guard.checked_calls(connection)
         return self.handler, on_call, connection
 

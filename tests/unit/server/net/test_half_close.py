@@ -3,6 +3,7 @@
 import asyncio
 import socket
 from collections.abc import Awaitable, Callable
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ from regatta.base.http2 import Call
 from regatta.base.limits import MIB
 from regatta.server.net import tls_context
 from regatta.server.net._protocol import Connection
+from regatta.server.net.half_close import HalfClose
 from testing.h1peer import parse_responses, request
 from testing.h2peer import frame, http_headers, request_headers
 from testing.half_close import Ending, HalfClosed, Http2Requests
@@ -133,14 +135,9 @@ def test_large_response_waits_as_long_as_for_any_reader(
     [
         (b"GET", lambda call: None, CLOSE_TIMEOUT_S),
         (b"PUT", lambda call: None, RESULT_TIMEOUT_S),
-        (b"POST", lambda call: call.set_endless(), CLOSE_TIMEOUT_S),
-        (
-            b"GET",
-            lambda call: call.send_head(200, [(b"content-type", b"text/event-stream")]),
-            CLOSE_TIMEOUT_S,
-        ),
+        (b"POST", lambda call: call.set_endless(), RESULT_TIMEOUT_S),
     ],
-    ids=["read", "write", "wait", "events"],
+    ids=["read", "write", "no-timeout"],
 )
 @pytest.mark.quick_cases(8)
 def test_silent_request_is_cancelled(
@@ -195,15 +192,50 @@ def test_evicted_connection_is_not_probed(run: Run) -> None:
     run(scenario)
 
 
-@pytest.mark.parametrize("obstacle", ["endless", "window"])
-def test_http2_connection_ends_if_no_response_can(run: Run, obstacle: str) -> None:
+def test_http2_stream_without_a_timeout_is_complete(run: Run) -> None:
+    async def scenario(port: Port) -> None:
+        requests = Http2Requests(GET)
+        client, call = await port.send(requests.data)
+        call.set_endless()
+        call.send_head(200, [])
+        await asyncio.sleep(RESULT_TIMEOUT_S)
+        call.send_data(b"rest", encoded=False)
+        call.end_response()
+        (answer,) = requests.answers(await asyncio.to_thread(client.read_all))
+        assert (answer.body, answer.closed) == (b"rest", True)
+
+    run(scenario)
+
+
+def test_open_ended_calls_end_after_their_grace_period() -> None:
+    async def scenario() -> None:
+        half_close, ended = HalfClose(), list[str]()
+        watch, lock, later_lock, later_watch, finished = (
+            partial(ended.append, name)
+            for name in ("watch", "lock", "later lock", "later watch", "finished")
+        )
+        for end in watch, lock, later_lock, finished:
+            half_close.add(end)
+        half_close.add(lock, at_once=True)
+        await asyncio.sleep(60)
+        assert ended == []
+        half_close.begin()
+        assert ended == ["lock"]
+        half_close.add(later_lock, at_once=True)
+        half_close.discard(finished)
+        await asyncio.sleep(limits.half_closed_wait_s_max - 0.1)
+        assert ended == ["lock", "later lock"]
+        await asyncio.sleep(0.2)
+        half_close.add(later_watch)
+        assert ended == ["lock", "later lock", "watch", "later watch"]
+
+    run_on_virtual_time(scenario())
+
+
+def test_http2_connection_ends_if_its_window_is_closed(run: Run) -> None:
     async def scenario(port: Port) -> None:
         client, call = await port.send(Http2Requests(GET, window=10).data)
-        if obstacle == "endless":
-            call.set_endless()
-            call.send_head(200, [])
-        else:
-            call.respond(200, [], bytes(11))
+        call.respond(200, [], bytes(11))
         await asyncio.sleep(0.1)
         assert port.is_unused
         client.socket.close()
