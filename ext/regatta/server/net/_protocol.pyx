@@ -266,7 +266,7 @@ cdef class Connection(Swept):
         if call is None or call.has_begun or call.method not in SAFE_METHODS:
             limit_s = RESULT_TIMEOUT_S
         if silent_s >= limit_s:
-            self.transport.close()
+            self.close_transport()
         else:
             self.start_timer(
                 CLOSE_TIMEOUT_S, partial(self.close_if_stalled, silent_s + CLOSE_TIMEOUT_S))
@@ -417,19 +417,24 @@ cdef class Connection(Swept):
         """Close the sending side, and wait for the peer: a reset could lose the last bytes."""
         cdef bint lingers = self.http1 is not None and self.http1.was_cut_short
         self.is_closing = True
-        self.start_timer(LINGER_S if lingers else CLOSE_TIMEOUT_S, self.transport.close)
+        self.start_timer(LINGER_S if lingers else CLOSE_TIMEOUT_S, self.close_transport)
         if self.http1 is not None:
             if self.http1.fault is not None:
                 self.listener.wrong_protocol.log_malformed(self.peer, self.http1.fault)
             self.http1.close()
             self.set_reading_paused(False)
         if self.has_eof:
-            self.transport.close()
+            self.close_transport()
         elif self.transport.can_write_eof():
             self.transport.write_eof()
         elif not lingers:
             self.transport.close()  # this waits for the peer's close_notify
         self.listener.note_drained(self)
+
+    def close_transport(self):
+        # A transport stays open while it has unsent bytes, even too few to pause writing.
+        self.start_timer(self.listener.answer_idle_s_max, self.abort)
+        self.transport.close()
 
     def flush_soon(self):
         # All responses of one iteration are sent in one write.

@@ -1,6 +1,7 @@
 """A client that closes its side gets its responses, and a client that has left holds nothing."""
 
 import asyncio
+import gc
 import socket
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -126,6 +127,26 @@ def test_large_response_waits_as_long_as_for_any_reader(
         else:
             assert port.is_unused
             client.socket.close()
+
+    run(scenario)
+
+
+def test_unread_end_of_a_response_holds_no_connection(run: Run) -> None:
+    async def scenario(port: Port) -> None:
+        client, call = await port.send(request())
+        call.send_head(200, [])
+        # Fill the kernel's buffers, but stay below the size at which the transport pauses writing.
+        transport = next(
+            one for one in gc.get_referents(port.connection) if hasattr(one, "can_write_eof")
+        )
+        while not transport.get_write_buffer_size():
+            call.send_data(bytes(32 << 10), encoded=False)
+            port.connection.flush()
+        call.end_response()
+        port.connection.flush()
+        await asyncio.sleep(limits.answer_idle_s_max + 5)
+        assert port.is_unused
+        client.socket.close()
 
     run(scenario)
 
