@@ -54,6 +54,7 @@ cdef class Link:
     cdef double pinged_s        # when the unanswered PING was sent
     cdef double keepalive_s, keepalive_timeout_s, silent_s_max
     cdef bint is_aborted
+    cdef object __weakref__
 
     def __cinit__(self, socket, tls, Session session not None):
         socket.setblocking(False)

@@ -18,10 +18,13 @@ class AsyncGrpcStream:
     """A stream of the gRPC library. A task reads it, because a cancelled read ends the call."""
 
     def __init__(
-        self, call: Any, connection: Connection, explain: Callable[[Any], RegattaError]
+        self,
+        start: Callable[[], Any],
+        connection: Connection,
+        explain: Callable[[Any], RegattaError],
     ) -> None:
-        """*explain* converts a gRPC error."""
-        self._call, self._connection, self._explain = call, connection, explain
+        """*start* returns the call, and *explain* converts a gRPC error."""
+        self._call, self._connection, self._explain = start(), connection, explain
         self._received: asyncio.Queue[bytes | BaseException] = asyncio.Queue()
         self._room = asyncio.Semaphore(read_ahead)
         self._task = asyncio.create_task(self._receive())

@@ -9,7 +9,7 @@ from typing import Any
 from google.protobuf.message import Message
 
 from regatta_client import clock
-from regatta_client.errors import NOT_RESOLVED, NOT_SENT, OUT_OF_TIME
+from regatta_client.errors import CLOSED, NOT_RESOLVED, NOT_SENT, OUT_OF_TIME, Cancelled
 from regatta_client.interceptors import InterceptedStream, expose_streams, pass_cancellations
 from regatta_client.settings import connect_timeout_s, silent_s_max
 
@@ -29,6 +29,7 @@ class Connection:
         self.loop = loop
         self.is_green = False  # it was opened for the threads of gevent or eventlet
         self.is_lost = False  # further calls need a new channel
+        self.is_closed = False  # by the client's close()
         self._methods: dict[str, Any] = {}
         self._is_intercepted = loop is None and expose_streams(channel)
         if loop is not None:
@@ -87,4 +88,14 @@ class Connection:
             self.note_answer()
         except BaseException as error:
             self.note_failure(error)
+            if self.is_closed and self.loop is not None and is_foreign_cancellation(error):
+                raise Cancelled(CLOSED) from None
             raise
+
+
+def is_foreign_cancellation(error: BaseException) -> bool:
+    """Return whether gRPC has raised CancelledError for a call, but its task is not cancelled."""
+    import asyncio  # the blocking client does not load it
+
+    task = asyncio.current_task()
+    return isinstance(error, asyncio.CancelledError) and task is not None and not task.cancelling()

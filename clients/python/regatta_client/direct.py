@@ -1,6 +1,7 @@
 """Calls to one node over links, for threads: each call has a link of its own."""
 
 from contextlib import suppress
+from weakref import WeakKeyDictionary, WeakSet
 
 from regatta_client import clock
 from regatta_client._link import Link
@@ -20,9 +21,10 @@ class Direct:
 
     def __init__(self, settings: Settings, address: Address) -> None:
         self._url, self._dialer = address.url, Dialer(settings, address)
-        self._links: dict[Link, Place | None] = {}
+        # Weak, so that a link is closed if Ctrl-C loses it on its way to or from a stream.
+        self._links: WeakKeyDictionary[Link, Place | None] = WeakKeyDictionary()
         self._idle: list[Link] = []  # most recently used last
-        self._streaming: set[Link] = set()
+        self._streaming: WeakSet[Link] = WeakSet()
         self._dials: list[Dial] = []  # connection attempts whose callers have given up
 
     def call(self, path: str, request: bytes, until_s: float, needs: Metadata) -> bytes | None:
@@ -95,8 +97,9 @@ class Direct:
         """Close all links, and cancel the calls of other threads."""
         self._dials.clear()
         self._drop_idle()
-        for link in list(self._links):
-            link.abort()
+        for reference in self._links.keyrefs():  # a copy, which other threads cannot change
+            if (link := reference()) is not None:
+                link.abort()
 
     def _take(self) -> Link | None:
         try:

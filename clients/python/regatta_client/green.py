@@ -1,5 +1,6 @@
 """Adapts the blocking client to the green threads of gevent and eventlet."""
 
+import _thread
 import importlib
 import select
 import sys
@@ -108,7 +109,8 @@ def start_grpc_reader(job: Callable[[], None]) -> None:
     elif uses_gevent():
         sys.modules["gevent.monkey"].get_original("_thread", "start_new_thread")(job, ())
     else:
-        start_thread(job, "regatta-stream")
+        # Ctrl-C within Thread.start() could leave the new thread blocked.
+        _thread.start_new_thread(start_thread, (job, "regatta-stream"))
 
 
 def with_extra_pool_thread(job: Callable[[], None]) -> None:

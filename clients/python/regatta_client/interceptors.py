@@ -111,12 +111,18 @@ class Canceller:
     """Cancels an asyncio call if its caller is cancelled while an interceptor awaits the status."""
 
     async def intercept_unary_unary(self, proceed: Any, details: Any, request: Any) -> Any:
-        """Start a call, in the task that runs the interceptors."""
+        """Start a call and wait for its end, in the task that runs the interceptors."""
         import asyncio  # the blocking client does not load it
 
-        call, task = await proceed(details, request), asyncio.current_task()
-        assert task is not None
-        task.add_done_callback(lambda task: task.cancelled() and call.cancel())
+        call = await proceed(details, request)
+        try:
+            await call.code()
+        except asyncio.CancelledError:
+            # A tracer ends its span only if it sees a status. The caller gets CancelledError from
+            # the cancelled call.
+            call.cancel()
+            if not call.cancelled():
+                raise
         return call
 
     intercept_stream_unary = intercept_unary_unary

@@ -5,12 +5,21 @@ import math
 import sys
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
+from contextvars import copy_context
+from threading import get_ident, main_thread
 from typing import Any, Protocol
 
 from regatta_client import clock, forks
 from regatta_client.connection import Connection
-from regatta_client.errors import RegattaError, Unavailable
-from regatta_client.green import GreenWakeup, grpc_yields, start_grpc_reader, uses_gevent
+from regatta_client.errors import CLOSED, Cancelled, RegattaError, Unavailable
+from regatta_client.green import (
+    GreenWakeup,
+    grpc_yields,
+    start_grpc_reader,
+    system_lock,
+    uses_gevent,
+)
 from regatta_client.interceptors import InterceptedStream
 from regatta_client.interrupts import Wakeup, take_first
 from regatta_client.reasons import Reason
@@ -52,31 +61,40 @@ class Responses(Protocol):
 
 
 class GrpcStream:
-    """A stream of the gRPC library. A thread reads it, because gRPC's reads have no timeout."""
+    """A stream of the gRPC library. A thread reads it, because gRPC's reads have no timeout.
+
+    The main thread never enters the library, where Ctrl-C could leave a lock held that all streams
+    of the channel need.
+    """
 
     def __init__(
-        self, call: Any, connection: Connection, explain: Callable[[Any], RegattaError]
+        self,
+        start: Callable[[], Any],
+        connection: Connection,
+        explain: Callable[[Any], RegattaError],
     ) -> None:
-        """*explain* converts a gRPC error."""
-        self._call, self._connection, self._explain = call, connection, explain
+        """*start* returns the call, at the first read. *explain* converts a gRPC error."""
+        self._start, self._connection, self._explain = start, connection, explain
+        self._call: Any = None
+        self._context = copy_context()  # for a tracer
         # No queue.Queue: gevent replaces it by one that works within one system thread only.
         self._received: deque[bytes | Exception] = deque()
         self._ready = GreenWakeup() if uses_gevent() else Wakeup()
         self._room = GreenWakeup() if grpc_yields() else Wakeup()
-        self._is_closed = False
-        if _is_exiting:
-            call.cancel()
-        _running.add(self)
-        start_grpc_reader(self._receive)
+        self._is_closed = self._has_reader = False
+        self._reading = system_lock()  # after Ctrl-C, a second reader may be started
 
     def read(self, until_s: float) -> bytes | None:
         """Return the next message, or None at *until_s*. Raises RegattaError at the call's end."""
+        if not self._has_reader:
+            start_grpc_reader(self._run)
+            self._has_reader = True
         while not self._received:
             if not self._ready.wait(until_s - clock.monotonic()):
                 return None
         found = self._received[0]
         if isinstance(found, Exception):
-            raise self._explain(found)
+            raise found if self._call is None else self._explain(found)
         self._room.send()
         take_first(self._received)  # last, so that a signal handler cannot lose the message
         return found
@@ -85,17 +103,39 @@ class GrpcStream:
         """End the call, from any thread. With *is_lost* its connection is not used again."""
         self._connection.is_lost |= is_lost
         self._is_closed = True
-        self._call.cancel()
         self._room.send()
+        if self._call is None:  # the reader checks after it has started the call
+            return
+        if uses_gevent() or get_ident() != main_thread().ident:
+            self._call.cancel()
+        elif not sys.is_finalizing():
+            with suppress(RuntimeError):  # Python 3.12 starts no thread at exit
+                start_grpc_reader(self._call.cancel)
 
     def abandon(self) -> None:
         """Leave the connection to the parent process."""
         forks.inherited.append(self)
         _running.discard(self)
 
+    def _run(self) -> None:
+        if self._reading.acquire(blocking=False):
+            self._receive()
+
+    def _start_call(self) -> Any:
+        try:
+            return self._context.run(self._start)
+        except ValueError:
+            if self._connection.is_closed:
+                raise Cancelled(CLOSED) from None
+            raise
+
     def _receive(self) -> None:
         is_freed = False
+        _running.add(self)
         try:
+            self._call = self._start_call()
+            if self._is_closed or _is_exiting:
+                self._call.cancel()
             for message in self._call:
                 self._received.append(message)
                 self._ready.send()

@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import itertools
 import os
 import signal
 import subprocess
@@ -21,6 +22,7 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 from regatta_client import (
     AsyncClient,
     BackupListener,
+    Cancelled,
     Client,
     DeadlineExceeded,
     NoConnection,
@@ -40,6 +42,10 @@ INSTRUMENT = str(Path(sys.executable).with_name("opentelemetry-instrument"))
 VARIABLES = {f"OTEL_{kind}_EXPORTER": "none" for kind in ("TRACES", "METRICS", "LOGS")}
 SCAN, WATCH = "/regatta.v1.KV/IterateRange", "/regatta.v1.Watch/Watch"
 KEYS = [b"a", b"ab", b"b"]
+
+
+class Interrupted(BaseException):
+    pass
 
 
 @pytest.fixture(scope="module")
@@ -191,6 +197,83 @@ def test_cancelled_restore_stops(node: Daemon, db: Client, large: Table, tmp_pat
     large.put("a", "later")
     asyncio.run(scenario())
     assert large["a"] == b"later"
+
+
+def test_close_fails_calls_in_flight(node: Daemon, large: Table, spans) -> None:
+    async def scenario() -> None:
+        client = AsyncClient(**options(node))
+        table = client.table(large.name)
+        await table.get("a")
+        await anext(scan := table.scan())
+
+        async def scan_rest() -> None:
+            async for _ in scan:
+                pass
+
+        with stopped(node):
+            calls = [
+                asyncio.create_task(one)
+                for one in (table.get("a"), table.put("a", "1"), scan_rest(), table.get("b"))
+            ]
+            await asyncio.sleep(0.1)
+            calls[-1].cancel()
+            await client.close()
+            errors = await asyncio.gather(*calls, return_exceptions=True)
+        assert [type(one) for one in errors] == [Cancelled] * 3 + [asyncio.CancelledError]
+
+    spans.clear()
+    asyncio.run(scenario())
+    assert count_of(spans, "/regatta.v1.KV/Range") == (0 if compiled.is_used else 3)
+
+
+def test_close_fails_restore(node: Daemon, db: Client, large: Table, spans, tmp_path) -> None:
+    class Listener(BackupListener):
+        def progress(self, *_: object) -> None:
+            is_uploading.set()
+
+    async def scenario() -> None:
+        client = AsyncClient(**options(node))
+        restore = asyncio.create_task(client.restore(tmp_path, listener=Listener()))
+        await is_uploading.wait()
+        await client.close()
+        with pytest.raises(Cancelled):
+            await restore
+
+    db.backup(tmp_path, tables=[large.name.decode()])
+    is_uploading = asyncio.Event()
+    asyncio.run(scenario())
+    assert count_of(spans, "/maintenance.v1.Maintenance/Restore") == 2  # a question, and the upload
+
+
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")  # in finalizers
+@pytest.mark.filterwarnings("ignore:unclosed:ResourceWarning")
+def test_interrupt_at_any_point_of_a_reconnect_leaks_nothing(node: Daemon, table: Table) -> None:
+    def interrupt(_frame: object, event: str, _: object) -> None:
+        """Act like a signal handler, at one of the points at which Python runs them."""
+        nonlocal points_left
+        points_left -= event in ("call", "c_return")
+        if points_left < 0:
+            raise Interrupted
+
+    threads = set(threading.enumerate())
+    with table.watch() as watch:
+        for point in itertools.count():
+            revision, points_left = table.put("a", "new").revision, point
+            watch._call.result_count += 1  # as if an earlier interrupt had lost a response
+            try:
+                sys.setprofile(interrupt)
+                change = watch.__next__()  # a handler could run when next() returns
+                is_past_the_last, points_left = points_left >= 0, sys.maxsize
+            except Interrupted:
+                change, is_past_the_last = next(watch), False
+            sys.setprofile(None)
+            assert change.revision == revision
+            if is_past_the_last:
+                break
+    assert point > 50
+    gc.collect()
+    wait_until(lambda: scrape_one(node, "regatta_watchers") == 0, "the end of the watches")
+    wait_until(lambda: set(threading.enumerate()) <= threads, "the end of the threads")
 
 
 def instrumented(*command: object) -> str:

@@ -81,7 +81,7 @@ class AsyncChannels:
         connection = self._connection(node)
         if connection.is_green:
             check_watch()
-        call = connection.method("unary_stream", path, None)(request, metadata=self._metadata)
+        method = connection.method("unary_stream", path, None)
 
         def explain(failure: BaseException) -> RegattaError:
             error = error_at(node, failure)
@@ -89,7 +89,9 @@ class AsyncChannels:
                 connection.note_failure(failure)
             return error
 
-        return AsyncGrpcStream(call, connection, explain)
+        return AsyncGrpcStream(
+            partial(method, request, metadata=self._metadata), connection, explain
+        )
 
     async def upload(
         self,
@@ -131,6 +133,7 @@ class AsyncChannels:
             connection, node.connection = node.connection, None
             if connection is None:
                 continue
+            connection.is_closed = True
             if is_interrupted and connection.loop is None:
                 # gRPC would wait forever for a call that was interrupted while it was starting.
                 start_thread(connection.channel.close, "regatta-close")

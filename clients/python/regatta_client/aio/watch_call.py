@@ -79,8 +79,13 @@ class AsyncWatchCall:
     def suspend(self, *, is_lost: bool = False) -> None:
         """End the call at the current node. The next read resumes it."""
         stream, self._stream, self._due_s = self._stream, None, math.inf
-        if stream is not None:
+        if stream is None:
+            return
+        try:
             stream.close(is_lost=is_lost)
+        except BaseException:  # such as Ctrl-C, at any point
+            stream.close(is_lost=is_lost)
+            raise
 
     def close(self) -> None:
         """End the call permanently, from any thread."""

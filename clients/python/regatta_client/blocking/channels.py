@@ -78,7 +78,7 @@ class Channels:
         connection = self._connection(node)
         if connection.is_green:
             check_watch()
-        call = connection.method("unary_stream", path, None)(request, metadata=self._metadata)
+        method = connection.method("unary_stream", path, None)
 
         def explain(failure: BaseException) -> RegattaError:
             error = error_at(node, failure)
@@ -86,7 +86,7 @@ class Channels:
                 connection.note_failure(failure)
             return error
 
-        return GrpcStream(call, connection, explain)
+        return GrpcStream(partial(method, request, metadata=self._metadata), connection, explain)
 
     def upload(
         self,
@@ -128,6 +128,7 @@ class Channels:
             connection, node.connection = node.connection, None
             if connection is None:
                 continue
+            connection.is_closed = True
             if is_interrupted and connection.loop is None:
                 # gRPC would wait forever for a call that was interrupted while it was starting.
                 start_thread(connection.channel.close, "regatta-close")
