@@ -49,7 +49,11 @@ class Child:
 
     async def wait(self) -> int:
         """Return its exit code. It must exit soon, since a thread is blocked until then."""
-        return await asyncio.to_thread(self._process.wait)
+        code = await asyncio.to_thread(self._process.wait)
+        assert self._process.stdin is not None
+        with suppress(OSError):
+            self._process.stdin.close()
+        return code
 
     async def kill(self) -> None:
         """Kill the process and wait for it."""
