@@ -117,7 +117,8 @@ def add_line(plain: list[Word], decode: Decode, found: Txn) -> None:
     elif first == "else":
         found.otherwise.append(operation(plain, decode))
     else:
-        raise ValueError(f'expected if, then or else, not "{first}"')
+        shown = first if len(first) <= 40 else f"{first[:40]}..."  # such as a whole JSON document
+        raise ValueError(f'expected if, then or else, not "{shown}"')
 
 
 def words(line: str) -> Iterator[Word]:

@@ -124,6 +124,7 @@ def test_any_bytes_can_be_written_in_double_quotes(key: bytes, value: bytes) -> 
         ([], "text", "has no operations"),
         (["if a == 1"], "text", "has no operations"),
         (["then get a", "put a 1"], "text", 'line 2: expected if, then or else, not "put"'),
+        (["x" * 5000], "text", f'line 1: expected if, then or else, not "{"x" * 40}..."'),
         (["if a = 1"], "text", "line 1: expected `if KEY == VALUE`"),
         (["if exists"], "text", "line 1: expected `if KEY == VALUE`"),
         (["then"], "text", "line 1: expected `put KEY VALUE`"),
