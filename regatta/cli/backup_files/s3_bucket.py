@@ -343,13 +343,23 @@ def client_for(timeout_s: float, *, signs_bodies: bool) -> Any:
         s3={"payload_signing_enabled": True} if signs_bodies else None,
     )
     region = os.environ.get("AWS_REGION") or None  # boto3 reads only AWS_DEFAULT_REGION
-    client = boto3.client("s3", region_name=region, config=config)
-    trust_intermediate_cas(client._endpoint.http_session)
-    return client
+    return shared_session().client("s3", region_name=region, config=config)
 
 
-def trust_intermediate_cas(session: Any) -> None:
-    """Make an intermediate CA in AWS_CA_BUNDLE a trust anchor. botocore has no setting for that."""
-    context = session._manager.connection_pool_kw["ssl_context"]
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    session._get_ssl_context = lambda: context  # for connections through a proxy
+@cache
+def shared_session() -> Any:
+    """Return the session of all clients, so that they fetch their credentials only once."""
+    return boto3.Session(botocore_session=PartialChainSession())
+
+
+class PartialChainSession(botocore.session.Session):  # type: ignore[misc]
+    """Makes an intermediate CA in AWS_CA_BUNDLE a trust anchor; botocore has no such setting."""
+
+    def create_client(self, *arguments: Any, **options: Any) -> Any:
+        """Return a client for S3, or for a service that provides credentials, such as STS."""
+        client = super().create_client(*arguments, **options)
+        http = client._endpoint.http_session
+        context = http._manager.connection_pool_kw["ssl_context"]
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+        http._get_ssl_context = lambda: context  # for connections through a proxy
+        return client

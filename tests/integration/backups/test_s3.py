@@ -3,8 +3,11 @@
 import os
 import random
 import resource
+import ssl
 import subprocess
 import sys
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 import pytest
@@ -51,6 +54,44 @@ def test_intermediate_ca_is_a_trust_anchor(site: S3Site, tmp_path: Path) -> None
         site.user.variables |= {"AWS_CA_BUNDLE": str(team.certificate_path)}
         done = site.run("backup", site.url)
         assert done.code == 0, done.err
+
+
+def test_intermediate_ca_is_trusted_for_credentials(site: S3Site, tmp_path: Path) -> None:
+    class Sts(BaseHTTPRequestHandler):
+        """Stands in for AWS's service, and hands out the keys of the site."""
+
+        def do_POST(self) -> None:
+            self.rfile.read(int(self.headers["Content-Length"]))
+            body = (
+                "<Response><AssumeRoleWithWebIdentityResult><Credentials>"
+                f"<AccessKeyId>{key}</AccessKeyId><SecretAccessKey>{secret}</SecretAccessKey>"
+                "<SessionToken/><Expiration>2099-01-01T00:00:00Z</Expiration>"
+                "</Credentials></AssumeRoleWithWebIdentityResult></Response>"
+            )
+            self.send_response(200)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body.encode())
+
+    variables = site.user.variables
+    key, secret = variables["AWS_ACCESS_KEY_ID"], variables["AWS_SECRET_ACCESS_KEY"]
+    team = Issued.root(tmp_path).issue("team", is_ca=True)
+    issued, context = team.issue("sts"), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(issued.certificate_path, issued.key_path)
+    (tmp_path / "token").write_text("token")
+    site.db.table("t").put("key", "1")
+    with HTTPServer(("127.0.0.1", 0), Sts) as sts:
+        sts.socket = context.wrap_socket(sts.socket, server_side=True)
+        threading.Thread(target=sts.handle_request, daemon=True).start()
+        site.user.variables = variables | {
+            "AWS_ACCESS_KEY_ID": "",
+            "AWS_CA_BUNDLE": str(team.certificate_path),
+            "AWS_ENDPOINT_URL_STS": f"https://localhost:{sts.server_port}",
+            "AWS_ROLE_ARN": "arn:aws:iam::123456789012:role/backup",
+            "AWS_WEB_IDENTITY_TOKEN_FILE": str(tmp_path / "token"),
+        }
+        done = site.run("backup", site.url)
+    assert done.code == 0, done.err
 
 
 def test_large_table_is_streamed_over_tls_without_local_files(site: S3Site) -> None:
