@@ -1,11 +1,11 @@
 """Streaming calls for threads, with a timeout on each read."""
 
+import _thread
 import atexit
 import math
 import sys
 from collections import deque
 from collections.abc import Callable
-from contextlib import suppress
 from contextvars import copy_context
 from threading import get_ident, main_thread
 from typing import Any, Protocol
@@ -27,6 +27,7 @@ from regatta_client.time_limit import time_limit
 
 read_ahead = 4  # messages
 exit_s_max = 1.0  # how long to wait for reader threads at exit
+stop_s_max = 1.0  # for a closed stream's threads, which the garbage collector may be blocking
 _running: set["GrpcStream | GrpcResponses"] = set()
 _is_exiting = False
 
@@ -81,8 +82,9 @@ class GrpcStream:
         self._received: deque[bytes | Exception] = deque()
         self._ready = GreenWakeup() if uses_gevent() else Wakeup()
         self._room = GreenWakeup() if grpc_yields() else Wakeup()
-        self._is_closed = self._has_reader = False
+        self._is_closed = self._is_stopped = self._has_reader = False
         self._reading = system_lock()  # after Ctrl-C, a second reader may be started
+        self._in_library = _thread.RLock()  # held by the reader, which may also call close()
 
     def read(self, until_s: float) -> bytes | None:
         """Return the next message, or None at *until_s*. Raises RegattaError at the call's end."""
@@ -100,28 +102,41 @@ class GrpcStream:
         return found
 
     def close(self, *, is_lost: bool = False) -> None:
-        """End the call, from any thread. With *is_lost* its connection is not used again."""
+        """End the call, from any thread. With *is_lost* its connection is not used again.
+
+        Waits until its threads have left the library, or a fork could crash and an exit could hang.
+        """
         self._connection.is_lost |= is_lost
         self._is_closed = True
         self._room.send()
-        if self._call is None:  # the reader checks after it has started the call
-            return
-        if uses_gevent() or get_ident() != main_thread().ident:
-            self._call.cancel()
-        elif not sys.is_finalizing():
-            with suppress(RuntimeError):  # Python 3.12 starts no thread at exit
-                start_grpc_reader(self._call.cancel)
+        if uses_gevent():  # the garbage collector may be calling, so do not switch greenlets
+            self._cancel()
+        elif not self._is_stopped and not sys.is_finalizing():
+            outside_main_thread(self._stop)
 
     def abandon(self) -> None:
         """Leave the connection to the parent process."""
         forks.inherited.append(self)
         _running.discard(self)
 
+    def _cancel(self) -> None:
+        if self._call is not None:  # otherwise the reader checks after it has started the call
+            self._call.cancel()
+
+    def _stop(self) -> None:
+        self._cancel()
+        if self._in_library.acquire(timeout=stop_s_max):
+            self._in_library.release()
+        self._is_stopped = True
+
     def _run(self) -> None:
         if self._reading.acquire(blocking=False):
-            self._receive()
+            with self._in_library:
+                self._receive()
 
     def _start_call(self) -> Any:
+        if self._is_closed:
+            raise Cancelled("the call was cancelled")
         try:
             return self._context.run(self._start)
         except ValueError:
@@ -151,6 +166,7 @@ class GrpcStream:
             self._ready.send()
         if not is_freed:
             release(self._call)
+            wait_for_helper(self._call)
         _running.discard(self)
 
 
@@ -240,6 +256,27 @@ class GrpcResponses:
             _running.discard(self)
 
 
+def outside_main_thread(job: Callable[[], None]) -> None:
+    """Run *job* where no signal handler can interrupt it, and wait for at most `stop_s_max`."""
+
+    def run() -> None:
+        try:
+            job()
+        finally:
+            done.send()
+
+    if get_ident() != main_thread().ident:
+        job()
+        return
+    done = Wakeup()
+    try:
+        start_grpc_reader(run)
+    except RuntimeError:  # Python 3.12 starts no thread at exit
+        job()
+    else:
+        done.wait(stop_s_max)
+
+
 def own_call(call: Any) -> Any:
     """Return the library's call below any interceptors, or None if they have not started it."""
     return call.handle.call if isinstance(call, InterceptedStream) else call
@@ -257,6 +294,14 @@ def release(call: Any) -> None:
     take_event = getattr(call, "_consume_next_event", None)
     while take_event is not None and call._state.due:
         take_event()
+
+
+def wait_for_helper(call: Any) -> None:
+    """Wait until the library's helper thread has taken the last event of a call that has ended."""
+    state = getattr(own_call(call), "_state", None)
+    if state is not None and not uses_gevent():
+        with state.condition:
+            state.condition.wait_for(lambda: not state.due, stop_s_max)
 
 
 @atexit.register
