@@ -61,7 +61,11 @@ class KeyQueues:
     async def acquire(
         self, name: bytes, lease: int, value: bytes, caller: Caller
     ) -> tuple[ResponseHeader, LeaderKey]:
-        """Join a queue, and wait until this key is its first. A call that fails leaves it."""
+        """Join a queue, and wait until this key is its first.
+
+        A call that is given up leaves the queue, if it has created the key or has waited with it.
+        So, as in etcd, a holder that calls again keeps its key.
+        """
         if not lease:
             lease = (await self._lease.lease_grant(LeaseGrantRequest(TTL=default_ttl_s), caller)).ID
         own = LeaderKey(name=name + b"/", key=b"%b/%x" % (name, lease), lease=lease)
@@ -71,30 +75,31 @@ class KeyQueues:
             compare=[created_at(own)], success=[RequestOp(request_put=put)], failure=[get]
         )
         caller.check(queue_of(name))
-        joining = asyncio.ensure_future(self.kv.txn(txn, caller))
+        joining, has_waited = asyncio.ensure_future(self.kv.txn(txn, caller)), False
         try:
             joined = await asyncio.shield(joining)
             own.rev = create_revision_in(joined)
             if not joined.succeeded and joined.responses[0].response_range.kvs[0].value != value:
                 await self.write_if_owned(own, RequestOp(request_put=put), caller)
-            return await self._until_first(name, own, caller), own
+            while True:
+                header, predecessor = await self._predecessor(name, own, caller)
+                if predecessor is None:
+                    return header, own
+                has_waited = True
+                await self._until_deleted(predecessor, header.revision, caller)
         except asyncio.CancelledError:
             # At shutdown the key stays, so that the client keeps its place when it retries.
             if caller.is_cancelled():
-                task = asyncio.create_task(self._leave(joining, own, caller))
+                task = asyncio.create_task(self._leave(joining, own, caller, has_waited=has_waited))
                 self._leaving.add(task)
                 task.add_done_callback(self._leaving.discard)
             raise
 
-    async def _until_first(self, name: bytes, own: LeaderKey, caller: Caller) -> ResponseHeader:
-        while True:
-            header, predecessor = await self._predecessor(name, own, caller)
-            if predecessor is None:
-                return header
-            caller.require_presence()
-            awaited = WatchCreateRequest(key=predecessor, filters=[WatchCreateRequest.NOPUT])
-            async with aclosing(self.events(awaited, header.revision, caller)) as events:
-                await anext(events, None)
+    async def _until_deleted(self, key: bytes, after: int, caller: Caller) -> None:
+        caller.require_presence()
+        awaited = WatchCreateRequest(key=key, filters=[WatchCreateRequest.NOPUT])
+        async with aclosing(self.events(awaited, after, caller)) as events:
+            await anext(events, None)
 
     async def _predecessor(
         self, name: bytes, own: LeaderKey, caller: Caller
@@ -116,11 +121,13 @@ class KeyQueues:
         return found.header, found.kvs[1].key if len(found.kvs) > 1 else None
 
     async def _leave(
-        self, joining: asyncio.Future[TxnResponse], own: LeaderKey, caller: Caller
+        self, joining: asyncio.Future[TxnResponse], own: LeaderKey, caller: Caller, *, has_waited: bool
     ) -> None:
         with suppress(RegattaError):  # the key then ends with its lease
-            own.rev = create_revision_in(await joining)
-            await self.delete_if_owned(own, caller)
+            joined = await joining
+            if joined.succeeded or has_waited:
+                own.rev = create_revision_in(joined)
+                await self.delete_if_owned(own, caller)
 
     async def events(
         self, request: WatchCreateRequest, after: int, caller: Caller

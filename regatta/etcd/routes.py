@@ -41,10 +41,9 @@ RESPONSE_STREAMS = (
     *REQUEST_STREAMS,
     *("/v3electionpb.Election/Observe", "/etcdserverpb.Maintenance/Snapshot"),
 )
-QUEUEING = "/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"
-ENDLESS = *RESPONSE_STREAMS, *QUEUEING
-# Those that wait for other clients.
-OPEN_ENDED = "/etcdserverpb.Watch/Watch", "/v3electionpb.Election/Observe", *QUEUEING
+ENDLESS = *RESPONSE_STREAMS, "/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"
+# Those that always wait for other clients. Lock and Campaign do so only behind a predecessor.
+OPEN_ENDED = "/etcdserverpb.Watch/Watch", "/v3electionpb.Election/Observe"
 HEALTH_SERVICE = b"/grpc.health.v1.Health/"
 
 
