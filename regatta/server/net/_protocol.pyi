@@ -49,6 +49,8 @@ class Connection(Swept, asyncio.BufferedProtocol):
 
         If the peer has disconnected, its kernel resets the connection, and the next write fails.
         """
+    def report_half_close(self) -> None:
+        """Tell the handler, only once, that the peer has closed its side."""
     def close_transport(self) -> None:
         """Close once the last bytes are sent, or abort if the peer does not read them."""
     def abort(self) -> None:

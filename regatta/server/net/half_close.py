@@ -4,7 +4,9 @@ Such a client may still read, or it may have left. Calls that end by themselves 
 """
 
 import asyncio
+import select
 from collections.abc import Callable
+from contextlib import suppress
 
 from regatta.base import limits
 from regatta.base.errors import FailedPrecondition, RegattaError
@@ -45,6 +47,40 @@ class HalfClose:
     def _end_due(self) -> None:
         for end, at_once in list(self._ends.items()):
             self.add(end, at_once=at_once)
+
+
+class PausedSockets:
+    """Reports the half-close of sockets that are not being read, which the event loop cannot do."""
+
+    def __init__(self) -> None:
+        self._poller: select.epoll | None = None  # only while there are sockets
+        self._reports: dict[int, Callable[[], None]] = {}
+
+    def add(self, descriptor: int, report: Callable[[], None]) -> None:
+        """Call *report* once, when the peer has closed its side or reset the connection."""
+        with suppress(OSError):  # the socket is closed, or no descriptor is left
+            if self._poller is None:
+                self._poller = select.epoll()
+                asyncio.get_running_loop().add_reader(self._poller, self._report, self._poller)
+            self._poller.register(descriptor, select.EPOLLRDHUP | select.EPOLLONESHOT)
+            self._reports[descriptor] = report
+
+    def discard(self, descriptor: int, report: Callable[[], None]) -> None:
+        """Remove a socket, unless it was closed and another socket has its descriptor."""
+        if self._poller is None or self._reports.get(descriptor) != report:
+            return
+        del self._reports[descriptor]
+        with suppress(OSError):
+            self._poller.unregister(descriptor)
+        if not self._reports:
+            asyncio.get_running_loop().remove_reader(self._poller)
+            self._poller.close()
+            self._poller = None
+
+    def _report(self, poller: select.epoll) -> None:
+        for descriptor, _ in poller.poll(0):
+            if report := self._reports.get(descriptor):
+                report()
 
 
 def half_closed() -> RegattaError:

@@ -19,6 +19,7 @@ from regatta.server.net.acceptor import Acceptor
 from regatta.server.net.client_certificates import ANY, RequiredNames
 from regatta.server.net.client_identity import Peer
 from regatta.server.net.connection_limit import Slot, Slots
+from regatta.server.net.half_close import PausedSockets
 from regatta.server.net.origin import Guard, Hosts
 from regatta.server.net.unix_socket import SocketFile, bind_unix
 from regatta.server.net.wrong_protocol import WrongProtocol
@@ -56,6 +57,7 @@ class Listener:
         self._age_s = age_s
         self.sweeper = Sweeper(loop)  # for the connections
         self.due_flushes: list[Connection] = []  # see `Connection.flush_soon`
+        self.paused_sockets = PausedSockets()
         self.first_bytes_timeout_s = first_bytes_timeout_s
         self.answer_idle_s_max = limits.answer_idle_s_max  # for a peer to read part of a response
         self.guard: Guard | None = None  # checks the requests of its connections

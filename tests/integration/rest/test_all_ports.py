@@ -169,6 +169,33 @@ def test_half_close_gets_a_free_lock_but_leaves_a_queue(
     wait_until(lambda: queue_length() == 1, "the waiter to leave the queue")
 
 
+def lock_request(name: bytes) -> bytes:
+    body = json.dumps({"name": b64encode(name).decode()}).encode()
+    return request(b"POST", b"/v3/lock/lock", body=body)
+
+
+def test_waiter_leaves_although_pipelined_requests_have_paused_reading(ports: Ports) -> None:
+    def has_waiter() -> bool:
+        queue = {"key": b64encode(b"paused/").decode(), "range_end": b64encode(b"paused0").decode()}
+        asked = "POST", "/v3/kv/range", json.dumps(queue).encode()
+        return int(json.loads(over_http1(ports.etcd, Ending.FIN, asked)[0])["count"]) == 2
+
+    HalfClosed(ports.etcd, Ending.FIN, lock_request(b"paused")).read_all()
+    large = request(b"POST", b"/v3/kv/range", body=b'{"key": "YQ=="}'.ljust(70_000))
+    data = lock_request(b"paused") + large
+    waiter = HalfClosed(ports.etcd, Ending.FIN, data, lambda: wait_until(has_waiter))
+    refused, served = parse_responses(waiter.read_all())
+    assert (HALF_CLOSED in refused.body, served.status) == (True, 200)
+    wait_until(lambda: not has_waiter(), "the waiter to leave the queue")
+
+
+def test_free_lock_is_granted_long_after_half_close(ports: Ports) -> None:
+    poll = request(b"POST", b"/v3/election/observe", body=b'{"name": "bm9ib2R5"}')
+    received = HalfClosed(ports.etcd, Ending.FIN, poll + lock_request(b"late")).read_all()
+    ended, granted = parse_responses(received)
+    assert (HALF_CLOSED in ended.body, granted.status) == (True, 200)
+
+
 @pytest.mark.parametrize("ending", TLS_ENDINGS)
 def test_admin_port_responds_after_half_close(ports: Ports, ending: Ending) -> None:
     assert b"regatta_watchers" in over_http1(ports.admin, ending, ("GET", "/metrics", b""))[0]

@@ -78,6 +78,7 @@ cdef class Connection(Swept):
     cdef bint has_written       # since that, or since the last close_if_stalled
     cdef bytes first_bytes      # buffered while the protocol is unknown
     cdef bint writing_paused, reading_paused
+    cdef object paused_descriptor  # while it is in the listener's paused_sockets, or None
     cdef bint is_flush_due      # a flush is scheduled
 
     def __cinit__(self, object loop, object listener, NativeHandler handler, object connect,
@@ -152,7 +153,7 @@ cdef class Connection(Swept):
         self.flush_soon()
         return True
 
-    cdef object report_half_close(self):
+    def report_half_close(self):
         callback, self.on_half_close = self.on_half_close, None
         if callback is not None:
             callback()
@@ -176,6 +177,7 @@ cdef class Connection(Swept):
         self.sweeper.unwatch(self)
         self.writing_paused = False
         self.count_written()
+        self.stop_watching_for_fin()
         self.transport = self.write = self.session = self.http1 = None
         self.silence_timer.cancel()
         self.stop_timer()
@@ -496,9 +498,25 @@ cdef class Connection(Swept):
             self.reading_paused = paused
             if paused:
                 self.transport.pause_reading()
+                self.watch_for_fin()
             else:
                 self.transport.resume_reading()
+                self.stop_watching_for_fin()
         return 0
+
+    cdef object watch_for_fin(self):
+        """Notice a FIN behind pipelined requests, or a waiter that has left would get its lock."""
+        if self.http1 is None or self.on_half_close is None:
+            return
+        socket = self.transport.get_extra_info("socket")
+        if socket is not None and socket.fileno() >= 0:
+            self.paused_descriptor = socket.fileno()
+            self.listener.paused_sockets.add(self.paused_descriptor, self.report_half_close)
+
+    cdef object stop_watching_for_fin(self):
+        if self.paused_descriptor is not None:
+            self.listener.paused_sockets.discard(self.paused_descriptor, self.report_half_close)
+            self.paused_descriptor = None
 
 
 def flush_all(list due not None):
