@@ -188,6 +188,7 @@ class AsyncLock:
             try:
                 await holding.leases.close()
             finally:
+                holding.leases.is_closed = True  # if Ctrl-C came before close(), the key expires
                 turns.leave(holding.claim)
 
     async def holder(self) -> Pair | None:

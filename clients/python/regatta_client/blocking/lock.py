@@ -189,6 +189,7 @@ class Lock:
             try:
                 holding.leases.close()
             finally:
+                holding.leases.is_closed = True  # if Ctrl-C came before close(), the key expires
                 turns.leave(holding.claim)
 
     def holder(self) -> Pair | None:
