@@ -55,7 +55,8 @@ class Connection:
         method = self._methods.get(path)
         if method is None:
             codec = (lambda one: one.SerializeToString(), answer.FromString) if answer else ()
-            method = getattr(self.channel, kind)(path, *codec)
+            with self.closable():
+                method = getattr(self.channel, kind)(path, *codec)
             if self._is_intercepted and kind == "unary_stream":
                 method = partial(InterceptedStream, method)
             self._methods[path] = method
@@ -81,6 +82,15 @@ class Connection:
             self.is_lost |= now_s - self._opened_s >= connect_timeout_s
 
     @contextmanager
+    def closable(self) -> Iterator[None]:
+        """Raise Cancelled if this block fails because the client has closed the channel."""
+        try:
+            yield
+        except BaseException as error:
+            self._check_closed(error)
+            raise
+
+    @contextmanager
     def waiting(self) -> Iterator[None]:
         """Record the outcome of the call in this block."""
         try:
@@ -88,9 +98,16 @@ class Connection:
             self.note_answer()
         except BaseException as error:
             self.note_failure(error)
-            if self.is_closed and self.loop is not None and is_foreign_cancellation(error):
-                raise Cancelled(CLOSED) from None
+            self._check_closed(error)
             raise
+
+    def _check_closed(self, error: BaseException) -> None:
+        if not self.is_closed:
+            return
+        # A closed channel raises ValueError or UsageError, on which a tracer may fail in its turn.
+        is_refusal = isinstance(error, Exception) and not hasattr(error, "details")
+        if is_refusal or (self.loop is not None and is_foreign_cancellation(error)):
+            raise Cancelled(CLOSED) from None
 
 
 def is_foreign_cancellation(error: BaseException) -> bool:

@@ -6,6 +6,7 @@ from weakref import WeakKeyDictionary, WeakSet
 from regatta_client import clock
 from regatta_client._link import Link
 from regatta_client.address import Address
+from regatta_client.closes import Closes
 from regatta_client.dialer import Dial, Dialer, Place
 from regatta_client.errors import OUT_OF_TIME, DeadlineExceeded, NoConnection, error_of_call, unsent
 from regatta_client.green import uses_eventlet
@@ -26,6 +27,8 @@ class Direct:
         self._idle: list[Link] = []  # most recently used last
         self._streaming: WeakSet[Link] = WeakSet()
         self._dials: list[Dial] = []  # connection attempts whose callers have given up
+        self._awaited: set[Dial] = set()  # the other attempts
+        self._closes = Closes()
 
     def call(self, path: str, request: bytes, until_s: float, needs: Metadata) -> bytes | None:
         """Return the node's response, or None to fall back to gRPC. Raises RegattaError."""
@@ -95,7 +98,10 @@ class Direct:
 
     def close(self) -> None:
         """Close all links, and cancel the calls of other threads."""
+        self._closes.count += 1
         self._dials.clear()
+        for dial in list(self._awaited):
+            dial.ended.set()
         self._drop_idle()
         for reference in self._links.keyrefs():  # a copy, which other threads cannot change
             if (link := reference()) is not None:
@@ -113,14 +119,21 @@ class Direct:
         """Return a new link, or None to fall back to gRPC. Raises RegattaError."""
         if clock.monotonic() < self._dialer.paused_until_s:
             return None
+        close_count = self._closes.count
         dial = self._take_dial() or self._dialer.dial()
-        if not dial.ended.wait(until_s - clock.monotonic()):
+        try:
+            self._awaited.add(dial)
+            self._closes.check(close_count)
+            has_ended = dial.ended.wait(until_s - clock.monotonic())
+        finally:
+            self._awaited.discard(dial)
+        if (link := dial.link) is not None and has_ended:
+            self._links[link] = dial.place
+        self._closes.check(close_count)  # last, so that a later close() finds the link
+        if not has_ended:
             self._dials.append(dial)  # connecting may take longer than the timeout of one call
             raise unsent(DeadlineExceeded(OUT_OF_TIME, self._url))
-        link = dial.result()
-        if link is not None:
-            self._links[link] = dial.place
-        return link
+        return dial.result()
 
     def _take_dial(self) -> Dial | None:
         with suppress(IndexError):

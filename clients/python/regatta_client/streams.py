@@ -12,7 +12,7 @@ from typing import Any, Protocol
 
 from regatta_client import clock, forks
 from regatta_client.connection import Connection
-from regatta_client.errors import CLOSED, Cancelled, RegattaError, Unavailable
+from regatta_client.errors import Cancelled, RegattaError, Unavailable
 from regatta_client.green import (
     GreenWakeup,
     grpc_yields,
@@ -96,7 +96,10 @@ class GrpcStream:
                 return None
         found = self._received[0]
         if isinstance(found, Exception):
-            raise found if self._call is None else self._explain(found)
+            with self._connection.closable():
+                if self._call is None or not hasattr(found, "details"):  # not from gRPC
+                    raise found
+            raise self._explain(found)
         self._room.send()
         take_first(self._received)  # last, so that a signal handler cannot lose the message
         return found
@@ -137,12 +140,7 @@ class GrpcStream:
     def _start_call(self) -> Any:
         if self._is_closed:
             raise Cancelled("the call was cancelled")
-        try:
-            return self._context.run(self._start)
-        except ValueError:
-            if self._connection.is_closed:
-                raise Cancelled(CLOSED) from None
-            raise
+        return self._context.run(self._start)
 
     def _receive(self) -> None:
         is_freed = False

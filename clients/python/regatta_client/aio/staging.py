@@ -12,7 +12,7 @@ from typing import Self
 from regatta_client import compiled, features, pb
 from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.arguments import Text, check_count, to_bytes, to_ttl_ms
-from regatta_client.errors import RegattaError
+from regatta_client.errors import Cancelled, RegattaError
 from regatta_client.messages import decode
 from regatta_client.operations import Delete, Put, listed
 from regatta_client.replacement import Replacement, checked_share, to_replacement
@@ -36,6 +36,7 @@ class AsyncStaging:
         self._table, self._nodes, self._first = table, table._nodes, first
         first.table, first.id = table.name, os.urandom(16)
         self._position, self._process_id = 0, os.getpid()
+        self._close_count = self._nodes.closes.count
         self._is_open = False  # a staged table may exist
         self._is_ended = False  # committed, cancelled, or incomplete after an error
 
@@ -157,6 +158,8 @@ class AsyncStaging:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
+        if isinstance(error, Cancelled) and self._nodes.closes.count != self._close_count:
+            self._is_open = False  # do not connect again: the staged table expires
         if os.getpid() == self._process_id:  # not in a forked child
             await self.cancel()
 
@@ -183,8 +186,10 @@ class AsyncReplaceable:
         After an error in *pairs*, nothing has changed. The last three arguments are as in commit().
         """
         checked_share(max_deleted)
+        close_count = self._nodes.closes.count
         async with self.stage(dry_run=dry_run) as staging:
             await staging.put_many(pairs, ttl_s=ttl_s)
+            self._nodes.closes.check(close_count)
             return await staging.commit(max_deleted=max_deleted, force=force, dry_run=dry_run)
 
     def stage(

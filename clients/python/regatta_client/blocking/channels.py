@@ -11,6 +11,7 @@ from google.protobuf.message import Message
 from regatta_client import clock
 from regatta_client.address import Address
 from regatta_client.blocking.probe import require
+from regatta_client.closes import Closes
 from regatta_client.connection import Connection
 from regatta_client.errors import NoConnection, RegattaError, error_of
 from regatta_client.features import Feature
@@ -44,8 +45,8 @@ WITHOUT_HELPER = ("SingleThreadedUnaryStream", None)
 class Channels:
     """gRPC channels to the nodes, each opened on first use."""
 
-    def __init__(self, settings: Settings) -> None:
-        self._settings = settings
+    def __init__(self, settings: Settings, closes: Closes) -> None:
+        self._settings, self._closes = settings, closes
         self._opening = Mutex()
         token = settings.token
         self._metadata = [("authorization", f"Bearer {token}")] if token else []
@@ -70,7 +71,8 @@ class Channels:
         """Start a streaming read."""
         connection = self._connection(node)
         method = connection.method("unary_stream", path, None)
-        call = method(request, timeout=timeout_s, metadata=[*self._metadata, *needs])
+        with connection.closable():
+            call = method(request, timeout=timeout_s, metadata=[*self._metadata, *needs])
         return GrpcResponses(call, connection, partial(error_at, node))
 
     def listen(self, node: Node, path: str, request: bytes) -> GrpcStream:
@@ -97,8 +99,10 @@ class Channels:
         feature: Feature | None,
     ) -> Answer:
         """Send a stream of requests and return the response. Like a write, it is sent only once."""
+        close_count = self._closes.count
         while True:
-            self._find_node(tries, feature)
+            self._find_node(tries, feature, close_count)
+            self._closes.check(close_count)
             connection = self._connection(tries.node)
             if connection.is_green:
                 check_upload()
@@ -113,9 +117,10 @@ class Channels:
                 wait_s = tries.wait_s(error)
             clock.sleep(wait_s)
 
-    def _find_node(self, tries: Tries, feature: Feature | None) -> None:
+    def _find_node(self, tries: Tries, feature: Feature | None, close_count: int) -> None:
         """Advance *tries* to a node that supports *feature*, if any. Raises RegattaError."""
         while feature is not None:
+            self._closes.check(close_count)
             try:
                 return require(feature, tries, self.call)
             except RegattaError as error:
@@ -137,6 +142,7 @@ class Channels:
 
     def _connection(self, node: Node) -> Connection:
         """Return the connection to a node, opening a new one if none is usable."""
+        close_count = self._closes.count
         loop = None
         is_green = loop is None and (uses_gevent() or uses_eventlet())
         with self._opening:
@@ -151,6 +157,7 @@ class Channels:
                 is_only = len(set(self._settings.addresses)) == 1
                 found = node.connection = Connection(channel, loop, is_only=is_only)
                 found.is_green = is_green
+            self._closes.check(close_count)  # close() may have missed a new connection
             return found
 
     def _open(self, node: Node, *, was_lost: bool, has_helper: bool) -> grpc.Channel:

@@ -50,6 +50,7 @@ class Mirror(Mirrored):
         self._background = Background()
         # Before uWSGI forks, no thread may run: then the mirror only advances in waits.
         self._is_paused = forks.is_preloading and self._background.restarts_after_fork
+        self._close_count = nodes.closes.count
         self._call = self._new_call(request)
 
     def start(self, timeout_s: float, *, required: bool = True) -> None:
@@ -59,16 +60,18 @@ class Mirror(Mirrored):
         """
         call = self._call
         call.is_persistent = self._reports_load = not required
-        if self._is_paused:
-            forks.after_preloading(self._resume)
-        else:
-            self._background.start(partial(self._run, call))
 
         def has_failed() -> bool:
             return self._has_stopped or (not required and call.has_tried_all and bool(self.error))
 
         try:
+            if self._is_paused:
+                forks.after_preloading(self._resume)
+            else:
+                self._background.start(partial(self._run, call))
             has_ended = self._wait(lambda: self._has(1) or has_failed(), timeout_s)
+            if not self.is_loaded:
+                self._nodes.closes.check(self._close_count)
             error = self.error if has_ended else None
             if not self.is_loaded and (required or (error and not isinstance(error, ABSENT))):
                 raise error or DeadlineExceeded(f"the mirror was not loaded within {timeout_s:g} s")

@@ -14,6 +14,7 @@ from regatta_client import clock, compiled, forks
 from regatta_client.address import Address
 from regatta_client.arguments import check_seconds
 from regatta_client.blocking.probe import require
+from regatta_client.closes import Closes
 from regatta_client.errors import Cancelled, DeadlineExceeded, RegattaError, Unavailable
 from regatta_client.features import END_TO_END_READS, READS_AT, Feature, explained
 from regatta_client.interrupts import Mutex
@@ -44,6 +45,7 @@ class Nodes:
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
         self._turns = itertools.count()
+        self.closes = Closes()
         # Tables that this client may write but not read, so its writes are sent without a guard.
         self.unreadable_until_s: dict[bytes, float] = {}
         self._begin()
@@ -119,11 +121,14 @@ class Nodes:
         else:
             first = None if affinity is None else affinity.node
             tries = self._tries(timeout_s, is_read=is_read, is_renewal=is_renewal, first=first)
+        close_count = self.closes.count
         while True:
             node = tries.node
             try:
                 if feature is not None:
-                    require(feature, tries, self._send)
+                    self._require(feature, tries, close_count)
+                if self.closes.count != close_count:  # saves a function call
+                    self.closes.check(close_count)
                 # _send() inlined, to save a function call on every read and write.
                 direct, found = self._directs[node], None
                 if direct is not None:
@@ -139,6 +144,10 @@ class Nodes:
             except RegattaError as error:
                 wait_s = tries.wait_s(explained(error, feature))
             clock.sleep(wait_s)
+
+    def _require(self, feature: Feature, tries: Tries, close_count: int) -> None:
+        self.closes.check(close_count)
+        require(feature, tries, self._send)
 
     def _send(
         self, node: Node, path: str, request: bytes, until_s: float, needs: Metadata
@@ -167,12 +176,13 @@ class Nodes:
         If it *is_endless*, the timeout applies only to the first response.
         """
         tries, encoded = self._tries(timeout_s, is_read=True), request.SerializeToString()
-        has_begun, process_id = False, os.getpid()
+        has_begun, process_id, close_count = False, os.getpid(), self.closes.count
         while True:
             node, call, first_s = tries.node, None, tries.first_response_s(self._settings.timeout_s)
             try:
                 if feature is not None:
-                    require(feature, tries, self._send)
+                    self._require(feature, tries, close_count)
+                self.closes.check(close_count)
                 call_s = tries.left_s()
                 if is_endless:
                     call_s, first_s = endless_s, min(first_s, call_s)
@@ -259,6 +269,7 @@ class Nodes:
 
     def close(self, *, is_interrupted: bool = False) -> None:
         """Close all connections; a later call reopens them. After Ctrl-C, do not wait."""
+        self.closes.count += 1
         with self._watches_lock:
             watches = list(self._watches)
         for watch in watches:
@@ -270,9 +281,11 @@ class Nodes:
 
     def _grpc(self) -> "Channels":
         if self._channels is None:
+            close_count = self.closes.count
             from regatta_client.blocking.channels import Channels  # slow to load
 
-            self._channels = self._channels or Channels(self._settings)
+            self._channels = self._channels or Channels(self._settings, self.closes)
+            self.closes.check(close_count)
         return self._channels
 
     def _tries(
