@@ -121,7 +121,12 @@ class KeyQueues:
         return found.header, found.kvs[1].key if len(found.kvs) > 1 else None
 
     async def _leave(
-        self, joining: asyncio.Future[TxnResponse], own: LeaderKey, caller: Caller, *, has_waited: bool
+        self,
+        joining: asyncio.Future[TxnResponse],
+        own: LeaderKey,
+        caller: Caller,
+        *,
+        has_waited: bool,
     ) -> None:
         with suppress(RegattaError):  # the key then ends with its lease
             joined = await joining
