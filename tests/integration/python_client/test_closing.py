@@ -8,8 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc._channel
 import pytest
 
-from regatta_client import Cancelled, Client, Table, clock, compiled, streams
+from regatta_client import Cancelled, Client, Table, clock, compiled, forks, streams
 from regatta_client.background import Background
+from regatta_client.blocking import channels
 from regatta_client.blocking.channels import Channels
 from regatta_client.blocking.leases import Leases
 from regatta_client.connection import Connection
@@ -132,3 +133,23 @@ def test_lock_expires_if_its_release_is_interrupted(
     with pytest.raises(KeyboardInterrupt):
         lock.release()
     wait_until(lambda: lock.holder() is None, "the key to expire")
+
+
+def test_child_shares_no_connection_with_inherited_channels(
+    node: Daemon, table: Table, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The library closes those in the background, which would cancel the child's first call."""
+
+    def record(*arguments: object) -> object:
+        is_separate.append(("grpc.use_local_subchannel_pool", 1) in arguments[-1])
+        return open_channel(*arguments)
+
+    is_separate, open_channel = [], channels.open_channel
+    monkeypatch.setattr(channels, "open_channel", record)
+    monkeypatch.setattr(compiled, "is_used", False)
+    monkeypatch.setattr(forks, "inherited", [])
+    with Client(**options(node)) as client:
+        client.table(table.name).get("a")
+        client._nodes.after_fork()
+        client.table(table.name).get("a")
+    assert is_separate == [False, True]

@@ -35,6 +35,8 @@ os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would also print the err
 
 import grpc
 
+from regatta_client import forks
+
 # For a channel that replaces a lost one: the first address of a name may be the one that hangs.
 SHUFFLED = '{"loadBalancingConfig": [{"pick_first": {"shuffleAddressList": true}}]}'
 # Lets the caller read a stream, instead of a helper thread of the library. A green helper would
@@ -163,7 +165,8 @@ class Channels:
     def _open(self, node: Node, *, was_lost: bool, has_helper: bool) -> grpc.Channel:
         adapt_grpc()
         options: list[tuple[str, Any]] = [] if has_helper else [WITHOUT_HELPER]
-        if was_lost or node.is_apart:  # otherwise gRPC would reuse an existing connection
+        # Otherwise gRPC would reuse an existing connection, even one that it is closing in a child.
+        if was_lost or node.is_apart or forks.inherited:
             options.append(("grpc.use_local_subchannel_pool", 1))
         if was_lost:
             options.append(("grpc.service_config", SHUFFLED))
