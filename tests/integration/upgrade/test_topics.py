@@ -39,7 +39,7 @@ def test_only_tables_with_corrections_need_a_refill(site, release):
         nodes = start_cluster(site, [release] * 3, *flags, f"--kafka.registry-url={registry.url}")
 
         def keys():
-            return [sorted(records(nodes[0], topic.encode())) for topic in topics]
+            return [sorted(records(nodes[0], topic.encode()) or ()) for topic in topics]
 
         def outdated():
             return sorted(one.table for one in site.client(nodes[0]).status().topic_problems)
