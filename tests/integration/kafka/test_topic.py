@@ -151,6 +151,7 @@ def test_rewound_position_is_proposed_immediately(topic):
 
 
 def test_poll_is_split_where_a_compacted_range_begins(topic):
+    topic.is_compacted = True
     cursor = topic.set_cursor(0, None)
 
     def parts(*offsets):
