@@ -44,10 +44,9 @@ class TopicContents:
         applied_keys: set[bytes] = set()
         records = []
         for message in filter(self._take, messages):
-            partition = message.partition() or 0
-            if (message.offset() or 0) >= self._applied_below.get(partition, 0):
+            if not self.is_kept(message):
                 records.append(message)
-                self._new_counts[partition] += 1
+                self._new_counts[message.partition() or 0] += 1
             elif message.value() is not None:
                 applied_keys.add(message.key() or b"")
         last: dict[bytes, KeyValue | None] = {}  # None deletes the key
@@ -64,6 +63,10 @@ class TopicContents:
             else:
                 puts.append(pair)
         return [*commands(Command.PUT_BATCH, puts), *commands(Command.DELETE_BATCH, deletes)]
+
+    def is_kept(self, record: Message) -> bool:
+        """Return whether a record's key gets its value from the old table."""
+        return (record.offset() or 0) < self._applied_below.get(record.partition() or 0, 0)
 
     def has_gaps(self, partition: int) -> bool:
         """Return whether any offset beyond the old table's position had no record to store."""

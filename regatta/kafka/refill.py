@@ -340,7 +340,7 @@ class Refill:
                 if old is None or position is None or offset >= position.next:
                     return None
                 # The old table may have skipped the record, because its row had missed a change.
-                is_doubtful = position.skipped and not self._is_kept(wanted[key])
+                is_doubtful = position.skipped and not self._contents.is_kept(wanted[key])
                 revision = loss_revision(losses, partition) if is_doubtful else 0
                 record = record_in(snapshot, old.table_id, key)
                 return record.value if record and record.mod_revision > revision else None
@@ -349,12 +349,7 @@ class Refill:
 
     def _is_obsolete(self, record: Message, _: bytes) -> bool:
         """Return whether a record has expired, or its value is not used."""
-        return self._is_kept(record) or has_expired(self._engine, record, self._ttl_ms)
-
-    def _is_kept(self, record: Message) -> bool:
-        """Return whether a record's key gets its value from the old table."""
-        partition, offset = place_of(record)
-        return offset < self._applied_below.get(partition, 0)
+        return self._contents.is_kept(record) or has_expired(self._engine, record, self._ttl_ms)
 
     def _old_state(self, snapshot: ReadSnapshot) -> tuple[TableState | None, dict[int, Position]]:
         """Return the old table, and its positions in those partitions that it has read as we do."""
