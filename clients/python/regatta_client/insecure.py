@@ -32,12 +32,12 @@ def handshake(address: Address, trusted: str | None) -> tuple[bytes, list[str]]:
 
     Raises OSError.
     """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    if trusted is not None:
-        context = context_trusting(trusted.encode())
-    context.check_hostname = False
     if trusted is None:
-        context.verify_mode = ssl.CERT_NONE
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    else:
+        context = context_trusting(trusted.encode())
+        context.check_hostname = False
     with closing(connected(address)) as plain, context.wrap_socket(plain) as encrypted:
         found = encrypted.getpeercert() or {}
         names = [str(entry[1]) for entry in found.get("subjectAltName", ())]
