@@ -43,7 +43,7 @@ def test_closed_watch_has_no_thread_in_the_library(
 
     create_handler = grpc._channel._event_handler
     monkeypatch.setattr(grpc._channel, "_event_handler", slow_handler)
-    monkeypatch.setattr(streams, "stop_s_max", TIMEOUT_S, raising=False)
+    monkeypatch.setattr(streams, "stop_s_max", TIMEOUT_S)
     monkeypatch.setattr("regatta_client.direct.streams_max", 0)
     watch = table.watch(state=True)
     next(watch)

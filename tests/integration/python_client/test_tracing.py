@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from opentelemetry import trace
 from opentelemetry.instrumentation.grpc import GrpcAioInstrumentorClient, GrpcInstrumentorClient
-from opentelemetry.sdk.trace import TracerProvider
+from opentelemetry.sdk.trace import SpanProcessor, TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
@@ -42,6 +42,13 @@ INSTRUMENT = str(Path(sys.executable).with_name("opentelemetry-instrument"))
 VARIABLES = {f"OTEL_{kind}_EXPORTER": "none" for kind in ("TRACES", "METRICS", "LOGS")}
 SCAN, WATCH = "/regatta.v1.KV/IterateRange", "/regatta.v1.Watch/Watch"
 KEYS = [b"a", b"ab", b"b"]
+
+
+class StartedSpans(SpanProcessor):
+    count = 0
+
+    def on_start(self, span, parent_context=None):
+        self.count += 1
 
 
 class Interrupted(BaseException):
@@ -210,12 +217,14 @@ def test_close_fails_calls_in_flight(node: Daemon, large: Table, spans) -> None:
             async for _ in scan:
                 pass
 
+        trace.get_tracer_provider().add_span_processor(started := StartedSpans())
         with stopped(node):
             calls = [
                 asyncio.create_task(one)
                 for one in (table.get("a"), table.put("a", "1"), scan_rest(), table.get("b"))
             ]
-            await asyncio.sleep(0.1)
+            await asyncio.sleep(0)  # the compiled client sends its requests at once
+            await wait_until_async(lambda: compiled.is_used or started.count == 3)
             calls[-1].cancel()
             await client.close()
             errors = await asyncio.gather(*calls, return_exceptions=True)
