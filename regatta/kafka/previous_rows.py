@@ -28,8 +28,8 @@ def limited_rows(keys: Iterable[bytes], read: Callable[[bytes], bytes | None]) -
 def loss_revision(losses: Mapping[int, int], partition: int) -> int:
     """Return the revision up to which a partition's rows are doubtful, given those of all losses.
 
-    A key may have come from another partition. But partitions that lose records together notice
-    that at different times, and the rows that one has stored by then are sound.
+    A key may have come from another partition. But a partition's own loss takes precedence:
+    simultaneous losses are detected at different times, and the rows stored in between are valid.
     """
     return losses.get(partition) or max(losses.values(), default=0)
 

@@ -18,7 +18,7 @@ class TlsTransport:
         """*make_protocol* is called after the handshake.
 
         If the protocol is buffered, its get_buffer() must always return the same 128 KiB. If its
-        eof_received() returns True, it can go on writing, except after a close_notify of TLS 1.2.
+        eof_received() returns True, it can still write, except after a close_notify of TLS 1.2.
         """
     @property
     def opened(self) -> asyncio.Future[OSError | None]:

@@ -61,7 +61,7 @@ cdef class TlsTransport:
     cdef bint has_more                  # reading is paused until a later iteration
     cdef bint is_paused                 # the protocol has paused reading
     cdef bint has_eof                   # the peer has sent close_notify, or closed its side of TCP
-    cdef bint is_half_closed            # the protocol knows that, and goes on writing
+    cdef bint is_half_closed            # the protocol was notified, and continues to write
     cdef size_t missing                 # bytes missing at the end of the last record that was passed
     cdef size_t record_count, idle_count    # all records, and those without data
 

@@ -187,7 +187,7 @@ def test_data_before_close_notify_is_delivered(certificate: Files) -> None:
 
 
 class Responding(Buffered):
-    """Wants to go on writing after the end of the input."""
+    """Continues to write after the end of the input."""
 
     def eof_received(self) -> bool:
         super().eof_received()
