@@ -32,6 +32,7 @@ silent_s_max = 600.0  # time without a response before the admin client is repla
 admin_statistics_ms = 1_000
 statistics_ms_max = 60_000  # since only the statistics show that a client must be replaced
 metadata_timeout_s = 5.0
+coordinator_wait_s_max = 10.0  # time without a group coordinator before the client is recreated
 
 # Defaults that --kafka.property can change.
 DEFAULTS = {
@@ -356,3 +357,12 @@ def check_brokers(statistics: Mapping[str, Any]) -> None:
     sources = {broker["source"] for broker in statistics.get("brokers", {}).values()}
     if statistics and not sources & {"configured", "learned"}:
         raise Unavailable("the client has lost all brokers")
+
+
+def check_coordinator(statistics: Mapping[str, Any]) -> None:
+    """Raise Unavailable if the client has found no group coordinator for too long."""
+    group = statistics.get("cgrp", {})
+    if group.get("state", "up") != "up" and group["stateage"] > coordinator_wait_s_max * 1_000:
+        raise Unavailable(
+            f"the group coordinator was not found for {group['stateage'] / 1_000:.0f} s"
+        )

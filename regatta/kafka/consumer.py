@@ -5,7 +5,7 @@ import json
 import logging
 import random
 import threading
-from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from collections.abc import Iterable, Mapping, Sequence, Set
 from contextlib import suppress
 from functools import partial
 from itertools import chain
@@ -30,12 +30,12 @@ from regatta.kafka._topic_batch import Cursor, Skip, TopicBatch, encode
 from regatta.kafka.backlog import TopicBacklog
 from regatta.kafka.backoff import Backoff
 from regatta.kafka.catch_up import CatchUp
-from regatta.kafka.client import check_brokers, new_consumer, partitions_in
+from regatta.kafka.client import check_brokers, check_coordinator, new_consumer, partitions_in
 from regatta.kafka.client_log import RepeatFilter, not_connected, repeat_s
 from regatta.kafka.closer import Closer
 from regatta.kafka.decoder import Decoder, Piece, PreviousRows, place_of
 from regatta.kafka.decoding.protocol import TRUNCATE, Rows
-from regatta.kafka.descriptions import Description, Descriptions, unix_ms
+from regatta.kafka.descriptions import Describe, Description, Descriptions, unix_ms
 from regatta.kafka.feed import Feed
 from regatta.kafka.gaps import Gaps
 from regatta.kafka.hints import first_value, framing_hint
@@ -77,7 +77,6 @@ batch_bytes_max = 4 * 1024 * 1024  # size of a topic batch's command, unless one
 poll_s = 0.2  # wait for a record; may delay shutdown by as much
 upkeep_s = 1.0  # between commits to the group, and updates of metrics
 compare_s = 3.0  # between checks of the stored positions while nothing is in flight
-coordinator_wait_s_max = 10.0  # time without a group coordinator before the client is recreated
 unreached_s_max = 30.0  # time without any broker connection before /readyz reports it
 settle_s = 5.0  # wait for batches in flight when partitions are revoked or the node stops
 outage_failures_min = 6  # consecutive; a leader change causes fewer, and leaves no backlog
@@ -98,15 +97,14 @@ class Consumer:
         topics: Sequence[str],
         engine: Engine,
         loop: asyncio.AbstractEventLoop,
-        describe: Callable[[float], dict[str, Description]],
+        describe: Describe,
         ttls_ms: Mapping[str, int] | None = None,
         settings: Sequence[TopicSettings] = (),
         registry: Mapping[str, str] | None = None,
     ) -> None:
-        """*describe* asks a broker for descriptions of the topics, with a timeout in seconds.
+        """*ttls_ms* has the record TTLs, by topic.
 
-        *ttls_ms* has the record TTLs, by topic. Topics without *settings* have the defaults. For
-        *registry* see Decoder.
+        Topics without *settings* have the defaults. For *registry* see Decoder.
         """
         ttls_ms = ttls_ms or {}
         given = {one.topic: one for one in settings}
@@ -116,7 +114,7 @@ class Consumer:
         self.settings = fetch_settings(properties)
         self._properties = properties
         self._engine = engine
-        self._descriptions = Descriptions(describe, self._warn)
+        self._descriptions = Descriptions(describe, topics, self._warn)
         self._feed = Feed(engine, loop, self.tables)
         self._decoder = Decoder(settings, registry or {})
         self._decoded = [one.topic for one in settings if one.formats]
@@ -321,8 +319,12 @@ class Consumer:
             partial(self._rows, client, topic), partial(self._is_obsolete, topic)
         )
         decode = partial(self._decoder.pieces, topic.name, previous=previous)
+        is_confirmed = not topic.id
         for piece in chain.from_iterable(map(decode, parts)):
-            if topic.name not in self._flowing:  # a batch has failed during the wait for rows
+            if piece.uses_rows and not is_confirmed and topic.name in self._flowing:
+                is_confirmed = True
+                self._confirm_id(client, topic)
+            if topic.name not in self._flowing:  # it was held during the wait for rows
                 return
             superseded = keys.resolve(piece.messages) if keys else set()
             if lookahead := self._lookaheads.running.get(topic.name):
@@ -336,6 +338,18 @@ class Consumer:
                 self._take_outcomes(client, poll_s)
             if topic.held:
                 return
+
+    def _confirm_id(self, client: Client, topic: Topic) -> None:
+        """Hold a recreated topic, whose fetches may have continued at the earlier one's offsets."""
+        try:
+            self._note_id(client, topic, self._descriptions.current_id(topic.name))
+        except (KafkaException, Unavailable) as error:
+            self._hold(client, topic, Unavailable(f"cannot check its id: {error}"))
+
+    def _note_id(self, client: Client, topic: Topic, topic_id: bytes) -> None:
+        if topic_id and topic.id and topic_id != topic.id and not topic.held:
+            self._hold(client, topic, Aborted("the topic was recreated"))
+        topic.id = topic_id or topic.id
 
     def _rows(self, client: Client, topic: Topic, wanted: Mapping[bytes, Message]) -> Rows:
         """Return the rows that keys have once the topic's batches are applied."""
@@ -861,9 +875,7 @@ class Consumer:
 
     def _process_description(self, client: Client, topic: Topic, description: Description) -> None:
         """Check a topic's description for a recreated topic or for deletes the table missed."""
-        if description.id and topic.id and description.id != topic.id and not topic.held:
-            self._hold(client, topic, Aborted("the topic was recreated"))
-        topic.id = description.id or topic.id
+        self._note_id(client, topic, description.id)
         topic.is_compacted |= description.is_compacted
         if description.markers_s is None:
             if description.id and topic.name not in self._undescribed:
@@ -883,12 +895,3 @@ class Consumer:
             is_blocked = topic.obstacle or table_obstacle(self._engine, topic)
             if stored and topic.cursors and not is_blocked:
                 self._refills.start_if_incomplete(topic, stored)
-
-
-def check_coordinator(statistics: Mapping[str, Any]) -> None:
-    """Raise Unavailable if the client has found no group coordinator for too long."""
-    group = statistics.get("cgrp", {})
-    if group.get("state", "up") != "up" and group["stateage"] > coordinator_wait_s_max * 1_000:
-        raise Unavailable(
-            f"the group coordinator was not found for {group['stateage'] / 1_000:.0f} s"
-        )

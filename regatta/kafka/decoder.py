@@ -53,6 +53,7 @@ class Piece(NamedTuple):
     cause: str = ""
     problem: str = ""
     incomplete_key: bytes | None = None  # of *end*, if only the lack of its previous row stops it
+    uses_rows: bool = False  # placeholders may have been replaced from previous rows
     source_table: int = 0  # this and the next fields are those of Decoded
     corrections: Sequence[str] = ()
     reuses_rows: bool = False
@@ -131,9 +132,12 @@ class Decoder:
                 continue
             found = self._decode(topic, keys, values, rows, obsolete)
             put_parts(messages, found.keys, found.values)
+            uses_rows = bool(rows) or found.reuses_rows
             count, rows, obsolete = len(found.keys), {}, set()
             skips = {place_of(messages[index]): reason for index, reason in found.skips.items()}
-            piece = Piece(messages[:count], skips, reuses_rows=found.reuses_rows)
+            piece = Piece(
+                messages[:count], skips, uses_rows=uses_rows, reuses_rows=found.reuses_rows
+            )
             piece = piece._replace(source_table=found.source_table, corrections=found.corrections)
             messages = messages[count:]
             if found.cause == protocol.PREVIOUS_ROWS:

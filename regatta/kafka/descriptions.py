@@ -10,12 +10,13 @@ from base64 import b64decode
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
 from queue import SimpleQueue
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 from confluent_kafka import IsolationLevel, KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, OffsetSpec, TopicDescription  # type: ignore[attr-defined]
 
 from regatta.base import clock
+from regatta.base.errors import Unavailable
 from regatta.kafka.client import BrokerAdmin
 
 interval_s = 30.0  # between requests
@@ -36,14 +37,21 @@ class Description(NamedTuple):
     is_compacted: bool = False
 
 
+class Describe(Protocol):
+    """The function `describe` for one admin client."""
+
+    def __call__(
+        self, topics: Sequence[str], timeout_s: float, /, *, only_ids: bool = False
+    ) -> dict[str, Description]:
+        """Request the descriptions of *topics*; blocks."""
+
+
 class Descriptions:
     """Requests descriptions from a broker."""
 
-    def __init__(
-        self, ask: Callable[[float], dict[str, Description]], warn: Callable[[str], None]
-    ) -> None:
-        """*ask* requests descriptions, given a timeout; *warn* is called with errors."""
-        self._ask = ask
+    def __init__(self, ask: Describe, topics: Sequence[str], warn: Callable[[str], None]) -> None:
+        """*warn* is called with errors."""
+        self._ask, self._topics = ask, topics
         self._warn = warn
         self._ask_at_s = 0.0
         self._is_asking = False
@@ -52,10 +60,16 @@ class Descriptions:
     def get(self) -> dict[str, Description]:
         """Request and return current descriptions by topic, or {} if no broker responds."""
         try:
-            return self._ask(timeout_s)
+            return self._ask(self._topics, timeout_s)
         except KafkaException as error:
             self._warn(f"cannot check whether topics were recreated: {error}")
             return {}
+
+    def current_id(self, topic: str) -> bytes:
+        """Request the id of a topic that had one. Raises KafkaException or Unavailable."""
+        if found := self._ask([topic], timeout_s, only_ids=True)[topic].id:
+            return found
+        raise Unavailable("it was deleted, or no broker responds")
 
     def take(self, now_s: float) -> dict[str, Description]:
         """Return new descriptions since the last call, and request the next ones when due."""
@@ -78,15 +92,25 @@ class Descriptions:
             self._answers.put(found)
 
 
-def describe(admin: BrokerAdmin, topics: Sequence[str], timeout_s: float) -> dict[str, Description]:
+def describe(
+    admin: BrokerAdmin, topics: Sequence[str], timeout_s: float, *, only_ids: bool = False
+) -> dict[str, Description]:
     """Request the descriptions of *topics*; blocks.
 
     The description of a missing topic is empty. If no broker responds, all are empty.
     """
-    found = ask_for(admin.client(), topics, timeout_s)
+    found = (ask_for_ids if only_ids else ask_for)(admin.client(), topics, timeout_s)
     if any(description != Description() for description in found.values()):
         admin.note_response()
     return found
+
+
+def ask_for_ids(
+    admin: AdminClient, topics: Sequence[str], timeout_s: float
+) -> dict[str, Description]:
+    """Request descriptions that have only the ids of *topics*, which takes a single request."""
+    answers = admin.describe_topics(TopicCollection(list(topics)), request_timeout=timeout_s)
+    return {topic: Description(id_of(result_of(answers[topic], timeout_s))) for topic in topics}
 
 
 def ask_for(admin: AdminClient, topics: Sequence[str], timeout_s: float) -> dict[str, Description]:

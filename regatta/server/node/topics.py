@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+from functools import partial
 
 from regatta.base import effects
 from regatta.base.errors import Outcome, Reason, Unavailable
@@ -62,7 +63,7 @@ class Topics:
             self._names,
             engine,
             asyncio.get_running_loop(),
-            lambda timeout_s: describe(admin, self._names, timeout_s),
+            partial(describe, admin),
             self._ttls_ms,
             self._settings,
             self._registry,

@@ -42,7 +42,7 @@ async def consuming(
 ) -> AsyncIterator[Consumer]:
     properties = {**PROPERTIES, "bootstrap.servers": address, "group.id": group}
     loop = asyncio.get_running_loop()
-    consumer = Consumer(properties, [TOPIC], engine, loop, lambda _: {}, {TOPIC: ttl_ms})
+    consumer = Consumer(properties, [TOPIC], engine, loop, lambda *_: {}, {TOPIC: ttl_ms})
     consumer.start()
     try:
         yield consumer

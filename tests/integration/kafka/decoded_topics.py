@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 
 from regatta.config.topic_settings import TopicSettings
 from regatta.kafka.consumer import Consumer
-from regatta.kafka.descriptions import Description
+from regatta.kafka.descriptions import Describe, Description
 from regatta.tables.engine import Engine
 from testing.broker import Broker
 from testing.daemon import Daemon
@@ -33,13 +33,15 @@ async def consuming(
     ttl_ms: int = 0,
     group: str = "",
     description: Description | None = None,
+    describe: Describe | None = None,
 ) -> AsyncIterator[Consumer]:
     """Run a consumer, by default in a new group, which the mock broker joins sooner."""
     properties = properties_of(cluster) | {"group.id": group or repr((topics, ttl_ms))}
     names, loop = [one.topic for one in topics], asyncio.get_running_loop()
     described = dict.fromkeys(names, description) if description else {}
+    describe = describe or (lambda *_, **__: described)
     consumer = Consumer(
-        properties, names, engine, loop, lambda _: described, {TOPIC: ttl_ms}, topics, {"url": url}
+        properties, names, engine, loop, describe, {TOPIC: ttl_ms}, topics, {"url": url}
     )
     consumer.start()
     try:

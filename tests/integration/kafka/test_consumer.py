@@ -194,7 +194,7 @@ def test_client_without_coordinator_is_recreated(
     tmp_path: Path, cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster.produce(TOPIC, numbered(0, 10))
-    monkeypatch.setattr(regatta.kafka.consumer, "coordinator_wait_s_max", 0.5)
+    monkeypatch.setattr("regatta.kafka.client.coordinator_wait_s_max", 0.5)
     nobody = f"127.0.0.1:{free_port()}"
 
     async def scene() -> None:
@@ -243,7 +243,7 @@ def test_record_fetched_before_rebalance_is_discarded(tmp_path: Path) -> None:
         async with engine_in(tmp_path) as engine:
             properties = {**PROPERTIES, "group.id": GROUP}
             loop = asyncio.get_running_loop()
-            consumer = Consumer(properties, [TOPIC], engine, loop, lambda _: {})
+            consumer = Consumer(properties, [TOPIC], engine, loop, lambda *_: {})
             client = Rebalancing(consumer, stored=0)
             assert not consumer._poll(client)  # type: ignore[arg-type]
             assert consumer._feed.is_empty

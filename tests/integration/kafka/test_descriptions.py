@@ -32,6 +32,10 @@ def test_recreated_topic_has_new_id(broker: Broker, topic: str) -> None:
     second = describe(given, [topic], TIMEOUT_S)[topic]
     assert len(second.id) == 16
     assert second.id != first.id
+    assert describe(given, [topic, "no-such-topic"], TIMEOUT_S, only_ids=True) == {
+        topic: Description(second.id),
+        "no-such-topic": Description(),
+    }
 
 
 def test_compacted_topic_reports_end_offsets(broker: Broker, topic: str, writer: Writer) -> None:

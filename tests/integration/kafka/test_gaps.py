@@ -1,6 +1,7 @@
 """A stored row that may have missed a change never replaces a placeholder."""
 
 import asyncio
+import math
 import threading
 from contextlib import closing
 from functools import partial
@@ -167,6 +168,52 @@ def test_loss_concerns_all_later_records(tmp_path, broker, topic, writer, event)
             async with consuming(engine, broker, one, description=described) as consumer:
                 assert "may have missed a change" in await blocked(consumer, "record")
                 assert pairs(engine, TABLE) == dict([record(b"1", 1, "a")])
+
+    asyncio.run(scene())
+
+
+def test_recreation_under_a_running_consumer(tmp_path, broker, topic, writer, monkeypatch):
+    """Only the id changes, since a real recreation is often noticed by a rebalance instead."""
+    broker.create_topic(topic)
+    writer.send_all(topic, 0, [record(b"1", 1, "a")])
+    one, described = JSON._replace(topic=topic), {topic: Description(b"first")}
+    monkeypatch.setattr("regatta.kafka.descriptions.interval_s", math.inf)
+
+    async def scene():
+        async with (
+            engine_in(tmp_path) as engine,
+            consuming(engine, broker, one, describe=lambda *_, **__: dict(described)) as consumer,
+        ):
+            await wait_until_async(lambda: broker.committed(consumer.group_id, topic) == {0: 1})
+            described[topic] = Description(b"second")
+            broker.delete_records(topic, 0, 1)
+            writer.send_all(topic, 0, [record(b"1", 3)])
+            await wait_until_async(lambda: counts(engine)[0] > 1 or consumer.problems())
+            assert pairs(engine, TABLE) == dict([record(b"1", 1, "a")])
+            assert "may have missed a change" in await blocked(consumer, "record")
+
+    asyncio.run(scene())
+
+
+def test_placeholder_waits_for_the_id_of_its_topic(tmp_path, broker, topic, writer):
+    broker.create_topic(topic)
+    writer.send_all(topic, 0, [record(b"1", 1, "a"), record(b"1", 2)])
+    responds = threading.Event()
+
+    def ask(*_, only_ids=False):
+        return {topic: Description(b"id" if responds.is_set() or not only_ids else b"")}
+
+    async def scene():
+        async with (
+            engine_in(tmp_path) as engine,
+            consuming(engine, broker, JSON._replace(topic=topic), describe=ask) as consumer,
+        ):
+            await wait_until_async(
+                lambda: consumer._topics[topic].failures > 1 or any(counts(engine))
+            )
+            assert counts(engine) == (0, 0)
+            responds.set()
+            await wait_for(engine, dict([record(b"1", 2, "a")]))
 
     asyncio.run(scene())
 

@@ -4,6 +4,7 @@ import asyncio
 import signal
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -81,7 +82,7 @@ class Node:
             admin = BrokerAdmin(self._properties)
             consumer = Consumer(
                 *(self._properties, [self._topic], engine, asyncio.get_running_loop()),
-                lambda timeout_s: describe(admin, [self._topic], timeout_s),
+                partial(describe, admin),
             )
             consumer.start()
             try:

@@ -130,5 +130,5 @@ def install(scheduler: Scheduler) -> Broker:
     broker = Broker()
     client.Consumer = lambda properties, **_: Consumer(broker, scheduler.current, properties)
     topics.check_client = lambda *_: None
-    topics.describe = lambda *_: {TOPIC: Description(TOPIC.encode().ljust(16), float("inf"))}
+    topics.describe = lambda *_, **__: {TOPIC: Description(TOPIC.encode().ljust(16), float("inf"))}
     return broker
