@@ -4,9 +4,11 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from functools import partial
 from types import CoroutineType
 
 from regatta_client.green import start_thread
+from regatta_client.openssl_forks import guards
 
 # Unlike the identity of a thread, this stays the same when gevent patches the program.
 _current: ContextVar["Background | None"] = ContextVar("background", default=None)
@@ -22,7 +24,14 @@ class Background:
 
     def start(self, job: Callable[[], None]) -> None:
         """Start *job*."""
-        start_thread(self.as_current()(job), "regatta-background")
+        start_thread(partial(self._run, job), "regatta-background")
+
+    def _run(self, job: Callable[[], None]) -> None:
+        try:
+            with self.as_current():
+                job()
+        finally:
+            guards.note_exit()
 
     @contextmanager
     def as_current(self) -> Iterator[None]:

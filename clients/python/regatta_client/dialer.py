@@ -6,12 +6,13 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from regatta_client import clock
+from regatta_client import clock, forks
 from regatta_client._calls import Session
 from regatta_client._link import Link
 from regatta_client.address import Address
 from regatta_client.errors import NoConnection, no_connection
 from regatta_client.green import start_thread
+from regatta_client.openssl_forks import guards
 from regatta_client.settings import Settings, answer_bytes_max, connect_timeout_s
 
 next_place_s = 0.25  # delay before also trying a name's next address, as RFC 8305 suggests
@@ -82,7 +83,10 @@ class Race:
 
     def _attempt(self, place: Place) -> None:
         try:
-            link = self._open_at(place)
+            try:
+                link = self._open_at(place)
+            finally:
+                guards.note_exit()
         except Exception as error:
             with self._changed:
                 self.errors[place] = error.with_traceback(None)
@@ -128,6 +132,8 @@ class Dialer:
         except (OSError, ValueError, ImportError):  # Python may be built without `ssl`
             self.paused_until_s = clock.monotonic() + retry_s
         finally:
+            if forks.is_preloading:  # uWSGI forks without Python's hooks
+                guards.wait_for_exits()
             dial.ended.set()
             on_end()
 

@@ -10,6 +10,7 @@ from types import ModuleType
 from typing import Any, Protocol
 
 from regatta_client.green import reinit_after_fork
+from regatta_client.openssl_forks import guards
 
 
 class Forked(Protocol):
@@ -75,6 +76,11 @@ def _hook_into_uwsgi(uwsgi: Any) -> None:
 
 
 if hasattr(os, "register_at_fork"):
+    os.register_at_fork(
+        before=guards.before_fork,
+        after_in_parent=guards.release,
+        after_in_child=guards.after_fork_in_child,
+    )
     os.register_at_fork(after_in_child=_tell_all)
 if hasattr(sys.modules.get("uwsgi"), "worker_id"):
     _hook_into_uwsgi(sys.modules["uwsgi"])

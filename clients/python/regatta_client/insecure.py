@@ -10,6 +10,7 @@ from contextlib import closing, suppress
 from typing import Any
 
 from regatta_client.address import Address
+from regatta_client.openssl_forks import guards
 from regatta_client.trust import context_trusting
 
 handshake_timeout_s = 5.0
@@ -21,7 +22,7 @@ def certificate_of(address: Address) -> tuple[bytes | None, list[tuple[str, Any]
     If the certificate cannot be fetched, the call itself fails later, with gRPC's error.
     """
     pem, names = "", []
-    with suppress(OSError):
+    with suppress(OSError), guards.new_lock():
         pem = ssl.DER_cert_to_PEM_cert(handshake(address, None)[0])
         names = handshake(address, pem)[1]
     return pem.encode() or None, [("grpc.ssl_target_name_override", name) for name in names[:1]]

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import lru_cache
 
 from regatta_client.address import Address
+from regatta_client.openssl_forks import guards
 from regatta_client.pem import in_memory
 from regatta_client.settings import Settings
 from regatta_client.trust import context_trusting, system_roots
@@ -19,13 +20,16 @@ class Tls:
     def __init__(self, context: ssl.SSLContext, host: str) -> None:
         self._received, self._unsent = ssl.MemoryBIO(), ssl.MemoryBIO()
         name = host.encode("ascii")  # a str would load the IDNA codec
-        self._tls = context.wrap_bio(self._received, self._unsent, server_hostname=name)
+        self._guard = guards.new_lock()
+        with self._guard:
+            self._tls = context.wrap_bio(self._received, self._unsent, server_hostname=name)
 
     def shake_hands(self, connected: socket.socket, left_s: Callable[[], float]) -> None:
         """Do the handshake on a blocking socket. Its last message is sent with the first data."""
         while True:
             try:
-                self._tls.do_handshake()
+                with self._guard:
+                    self._tls.do_handshake()
                 break
             except ssl.SSLWantReadError:
                 connected.settimeout(left_s())
@@ -37,7 +41,8 @@ class Tls:
 
     def encrypt(self, data: bytes) -> bytes:
         """Return the TLS records for *data*."""
-        self._tls.write(data)
+        with self._guard:
+            self._tls.write(data)
         return self._unsent.read()
 
     def decrypt(self, received: bytes, take: Callable[[bytes], object]) -> None:
@@ -45,7 +50,9 @@ class Tls:
         self._received.write(received)
         try:
             while self._received.pending:
-                if not (data := self._tls.read(RECORD_BYTES)):
+                with self._guard:
+                    data = self._tls.read(RECORD_BYTES)
+                if not data:
                     raise ConnectionResetError  # close_notify
                 take(data)
         except ssl.SSLWantReadError:
@@ -62,7 +69,8 @@ def context_for(settings: Settings, address: Address) -> ssl.SSLContext:
         ca = settings.ca or system_roots()
     if ca is None:
         raise ssl.SSLError("no CA certificates found; only gRPC can use its own")
-    return make_context(ca, settings.cert, settings.key, checks_name=not settings.insecure)
+    with guards.new_lock():
+        return make_context(ca, settings.cert, settings.key, checks_name=not settings.insecure)
 
 
 @lru_cache(maxsize=8)  # loading the system's CA certificates takes up to 100 ms

@@ -64,6 +64,53 @@ def test_forked_children_can_use_parent_client(node: Daemon) -> None:
     assert (done.stdout, done.stderr) == ("[0, 0, 0] b'1' False\n", "")
 
 
+@pytest.mark.parametrize("step", ["handshake", "connecting thread", "background thread"])
+def test_fork_waits_for_threads_that_may_hold_locks_of_openssl(node: Daemon, step: str) -> None:
+    """The step lasts until the fork has begun, and then takes the GIL many times."""
+    rest = f"""
+import ssl, threading, time
+from regatta_client import green, openssl_forks
+from regatta_client.background import Background
+openssl_forks.delay_s_max = {TIMEOUT_S}
+has_begun, is_forking, ended = threading.Event(), threading.Event(), []
+os.register_at_fork(before=is_forking.set)
+
+def linger():
+    if not has_begun.is_set():
+        has_begun.set()
+        is_forking.wait()
+        for _ in range(50):
+            time.sleep(0.001)
+        ended.append(True)
+
+def then_linger(function, applies=lambda *_: True):
+    def wrapper(*arguments):
+        try:
+            return function(*arguments)
+        finally:
+            if applies(*arguments):
+                linger()
+    return wrapper
+
+if {step!r} == "handshake":
+    ssl.SSLObject.do_handshake = then_linger(ssl.SSLObject.do_handshake)
+else:
+    is_exiting = lambda _: threading.get_native_id() in openssl_forks.guards._exiting
+    green.Thread.run = then_linger(green.Thread.run, is_exiting)
+if {step!r} == "background thread":
+    Background().start(lambda: None)
+else:
+    other = Client(sys.argv[1], ca=sys.argv[2], timeout_s={TIMEOUT_S}).table(table.name)
+    threading.Thread(target=other.get, args=["key"]).start()
+assert has_begun.wait({TIMEOUT_S / 2})
+if (child := os.fork()) == 0:
+    os._exit(not (ended and table["key"] == b"1"))
+print(os.waitpid(child, 0)[1])
+"""
+    done = subprocess.run(program(node, rest), capture_output=True, text=True, timeout=TIMEOUT_S)
+    assert (done.stdout, done.stderr) == ("0\n", "")
+
+
 @pytest.mark.parametrize("uses_grpc", [False, True])
 def test_child_can_scan_after_parent_has_scanned(node: Daemon, uses_grpc, monkeypatch) -> None:
     monkeypatch.setenv(compiled.VARIABLE, str(uses_grpc))

@@ -1,0 +1,78 @@
+"""Delays a fork while another thread may hold one of OpenSSL's global locks.
+
+A child would inherit that lock, and hang at its first connection. Threads take these locks without
+the GIL: during calls of the `ssl` module, and when they exit, after their last line of Python.
+"""
+
+import os
+from _thread import RLock, get_ident, get_native_id
+from weakref import WeakSet
+
+from regatta_client import clock
+from regatta_client.interrupts import Wakeup
+
+delay_s_max = 1.0  # for the locks, and again for the exits
+poll_s = 0.0005
+
+
+class Guards:
+    """The threads that a fork waits for.
+
+    Its locks are those of the system, also under gevent. They are reentrant, since a finalizer or a
+    signal handler may use a client in the thread that forks.
+    """
+
+    def __init__(self) -> None:
+        self._mutex = RLock()  # held across a fork
+        self._locks: WeakSet[RLock] = WeakSet()
+        self._exiting: set[int] = set()  # native thread IDs
+        self._held: dict[int, list[RLock]] = {}  # by the thread that forks
+
+    def new_lock(self) -> RLock:
+        """Return a lock to hold during calls of OpenSSL."""
+        lock = RLock()
+        with self._mutex:
+            self._locks.add(lock)
+        return lock
+
+    def note_exit(self) -> None:
+        """Make forks wait for the exit of this thread, which must be imminent."""
+        with self._mutex:
+            self._exiting = {get_native_id(), *filter(is_running, self._exiting)}
+
+    def wait_for_exits(self) -> None:
+        """Wait for the threads that are exiting. A green thread has the ID of its system thread."""
+        until_s = clock.monotonic() + delay_s_max
+        with self._mutex:
+            others, self._exiting = self._exiting - {get_native_id()}, set()
+            while any(map(is_running, others)) and clock.monotonic() < until_s:
+                Wakeup().wait(poll_s)
+
+    def before_fork(self) -> None:
+        """Take all locks, and wait for exiting threads."""
+        until_s = clock.monotonic() + delay_s_max
+        if not self._mutex.acquire(timeout=delay_s_max):
+            return
+        held = self._held[get_ident()] = [self._mutex]
+        for lock in list(self._locks):
+            if lock.acquire(timeout=max(until_s - clock.monotonic(), 0.0)):
+                held.append(lock)
+        self.wait_for_exits()
+
+    def release(self) -> None:
+        """Release the locks after a fork."""
+        for lock in reversed(self._held.pop(get_ident(), ())):
+            lock.release()
+
+    def after_fork_in_child(self) -> None:
+        """Release the locks, and replace the mutex, which another thread may have held."""
+        self._mutex = RLock()
+        self.release()
+
+
+def is_running(native_id: int) -> bool:
+    """Return whether a thread of this process exists; always false on systems other than Linux."""
+    return os.path.exists(f"/proc/self/task/{native_id}")
+
+
+guards = Guards()
