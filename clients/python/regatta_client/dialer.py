@@ -82,22 +82,20 @@ class Race:
         return self._winner is not None or all(place in self.errors for place in places)
 
     def _attempt(self, place: Place) -> None:
+        outcome: Link | Exception
         try:
-            try:
-                link = self._open_at(place)
-            finally:
-                guards.note_exit()
+            outcome = self._open_at(place)
         except Exception as error:
-            with self._changed:
-                self.errors[place] = error.with_traceback(None)
-                self._changed.notify()
-            return
+            outcome = error.with_traceback(None)
+        guards.note_exit()
         with self._changed:
-            if self._winner is None:
-                self._winner = link, place
-                self._changed.notify()
+            if isinstance(outcome, Exception):
+                self.errors[place] = outcome
+            elif self._winner is None:
+                self._winner = outcome, place
             else:
-                link.close()
+                outcome.close()
+            self._changed.notify()
 
 
 class Dialer:
