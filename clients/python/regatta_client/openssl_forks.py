@@ -6,6 +6,7 @@ the GIL: during calls of the `ssl` module, and when they exit, after their last 
 
 import os
 from _thread import RLock, get_ident, get_native_id
+from itertools import compress
 from weakref import WeakSet
 
 from regatta_client import clock
@@ -51,23 +52,32 @@ class Guards:
     def before_fork(self) -> None:
         """Take all locks, and wait for exiting threads."""
         until_s = clock.monotonic() + delay_s_max
-        if not self._mutex.acquire(timeout=delay_s_max):
-            return
-        held = self._held[get_ident()] = [self._mutex]
-        for lock in list(self._locks):
-            if lock.acquire(timeout=max(until_s - clock.monotonic(), 0.0)):
-                held.append(lock)
-        self.wait_for_exits()
+        held = self._held.setdefault(get_ident(), [])
+        acquire_into(held, self._mutex, until_s)
+        if held:
+            for lock in list(self._locks):
+                acquire_into(held, lock, until_s)
+            self.wait_for_exits()
 
     def release(self) -> None:
-        """Release the locks after a fork."""
-        for lock in reversed(self._held.pop(get_ident(), ())):
+        """Release the locks after a fork. If it is interrupted, another call continues."""
+        held = self._held.get(get_ident(), [])
+        while held:
+            lock = held[-1]
+            del held[-1]  # after pop(), a signal handler could run
             lock.release()
+        self._held.pop(get_ident(), None)
 
     def after_fork_in_child(self) -> None:
         """Release the locks, and replace the mutex, which another thread may have held."""
         self._mutex = RLock()
         self.release()
+
+
+def acquire_into(held: list[RLock], lock: RLock, until_s: float) -> None:
+    """Acquire a lock in time and append it to *held*, with no signal handler in between."""
+    timeout_s = max(until_s - clock.monotonic(), 0.0)
+    held.extend(compress([lock], map(lock.acquire, [True], [timeout_s])))
 
 
 def is_running(native_id: int) -> bool:

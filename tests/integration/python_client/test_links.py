@@ -66,21 +66,33 @@ def test_forked_children_can_use_parent_client(node: Daemon) -> None:
 
 @pytest.mark.parametrize("step", ["handshake", "connecting thread", "background thread"])
 def test_fork_waits_for_threads_that_may_hold_locks_of_openssl(node: Daemon, step: str) -> None:
-    """The step lasts until the fork has begun, and then takes the GIL many times."""
+    """The step lasts until the fork has to wait, or has happened."""
     rest = f"""
-import ssl, threading, time
+import ssl, threading
 from regatta_client import green, openssl_forks
 from regatta_client.background import Background
 openssl_forks.delay_s_max = {TIMEOUT_S}
-has_begun, is_forking, ended = threading.Event(), threading.Event(), []
-os.register_at_fork(before=is_forking.set)
+has_begun, may_end, ended = threading.Event(), threading.Event(), []
+os.register_at_fork(after_in_parent=may_end.set)
+acquire_into = openssl_forks.acquire_into
+
+def acquire_or_wait(held, lock, until_s):
+    acquire_into(held, lock, 0.0)
+    if lock not in held:
+        may_end.set()
+        acquire_into(held, lock, until_s)
+
+class Wakeup(openssl_forks.Wakeup):
+    def wait(self, timeout_s):
+        may_end.set()
+        super().wait(timeout_s)
+
+openssl_forks.acquire_into, openssl_forks.Wakeup = acquire_or_wait, Wakeup
 
 def linger():
     if not has_begun.is_set():
         has_begun.set()
-        is_forking.wait()
-        for _ in range(50):
-            time.sleep(0.001)
+        may_end.wait()
         ended.append(True)
 
 def then_linger(function, applies=lambda *_: True):
@@ -109,6 +121,37 @@ print(os.waitpid(child, 0)[1])
 """
     done = subprocess.run(program(node, rest), capture_output=True, text=True, timeout=TIMEOUT_S)
     assert (done.stdout, done.stderr) == ("0\n", "")
+
+
+@pytest.mark.parametrize("hook", ["before_fork", "release"])
+def test_interrupted_fork_releases_its_locks(node: Daemon, hook: str) -> None:
+    """Each round interrupts the hook at the next place where a signal handler can run."""
+    rest = f"""
+import itertools
+from regatta_client.openssl_forks import guards
+sys.unraisablehook = lambda _: None
+
+def interrupt(frame, event, _):
+    global left
+    while frame and frame.f_code.co_name != {hook!r}:
+        frame = frame.f_back
+    if frame and event in ("call", "c_return") and (left := left - 1) == 0:
+        raise KeyboardInterrupt
+
+for place in itertools.count(1):
+    left = place
+    sys.setprofile(interrupt)
+    if (child := os.fork()) == 0:
+        os._exit(any(lock._is_owned() for lock in guards._locks))
+    sys.setprofile(None)
+    assert os.waitpid(child, 0)[1] == 0, place
+    assert not any(lock._is_owned() for lock in [guards._mutex, *guards._locks]), place
+    if left > 0:
+        break
+print(place > 5, len(guards._locks))
+"""
+    done = subprocess.run(program(node, rest), capture_output=True, text=True, timeout=TIMEOUT_S)
+    assert (done.stdout, done.stderr) == ("True 1\n", "")
 
 
 @pytest.mark.parametrize("uses_grpc", [False, True])
