@@ -109,18 +109,24 @@ def ask_for_ids(
     admin: AdminClient, topics: Sequence[str], timeout_s: float
 ) -> dict[str, Description]:
     """Request descriptions that have only the ids of *topics*, which takes a single request."""
+    metadata = metadata_of(admin, topics, timeout_s)
+    return {topic: Description(id_of(one)) for topic, one in metadata.items()}
+
+
+def metadata_of(
+    admin: AdminClient, topics: Sequence[str], timeout_s: float
+) -> dict[str, TopicDescription | None]:
+    """Request the ids and partitions of *topics*; None for those that no broker reports."""
     answers = admin.describe_topics(TopicCollection(list(topics)), request_timeout=timeout_s)
-    return {topic: Description(id_of(result_of(answers[topic], timeout_s))) for topic in topics}
+    return {topic: result_of(answers[topic], timeout_s) for topic in topics}
 
 
 def ask_for(admin: AdminClient, topics: Sequence[str], timeout_s: float) -> dict[str, Description]:
     """Request the descriptions of *topics* with one client."""
     resources = {topic: ConfigResource(ConfigResource.Type.TOPIC, topic) for topic in topics}
     configs = admin.describe_configs(list(resources.values()), request_timeout=timeout_s)
-    answers = admin.describe_topics(TopicCollection(list(topics)), request_timeout=timeout_s)
     found: dict[str, Description] = {}
-    for topic in topics:
-        description = result_of(answers[topic], timeout_s)
+    for topic, description in metadata_of(admin, topics, timeout_s).items():
         config = result_of(configs[resources[topic]], timeout_s)
         is_compacted = "compact" in setting_of(config, "cleanup.policy").lower()
         found[topic] = Description(
