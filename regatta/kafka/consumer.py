@@ -119,7 +119,7 @@ class Consumer:
         self._decoder = Decoder(settings, registry or {})
         self._decoded = [one.topic for one in settings if one.formats]
         self._unsampled = set(topics)  # topics that are not checked for framing yet
-        self._refills = Refills(engine, loop, properties, registry or {})
+        self._refills = Refills(engine, loop, properties, registry or {}, self._descriptions)
         access = ClientProperties(properties, registry or {})
         self._has_registry = bool(access.registry.get("url"))
         self._checks, self._lookaheads = DecodingChecks(engine, access), Lookaheads(access)
@@ -321,7 +321,7 @@ class Consumer:
         decode = partial(self._decoder.pieces, topic.name, previous=previous)
         is_confirmed = not topic.id
         for piece in chain.from_iterable(map(decode, parts)):
-            if piece.uses_rows and not is_confirmed and topic.name in self._flowing:
+            if piece.replaces_placeholders and not is_confirmed and topic.name in self._flowing:
                 is_confirmed = True
                 self._confirm_id(client, topic)
             if topic.name not in self._flowing:  # it was held during the wait for rows

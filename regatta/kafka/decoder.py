@@ -53,10 +53,15 @@ class Piece(NamedTuple):
     cause: str = ""
     problem: str = ""
     incomplete_key: bytes | None = None  # of *end*, if only the lack of its previous row stops it
-    uses_rows: bool = False  # placeholders may have been replaced from previous rows
+    uses_stored_rows: bool = False  # of the table, to replace placeholders
     source_table: int = 0  # this and the next fields are those of Decoded
     corrections: Sequence[str] = ()
-    reuses_rows: bool = False
+    uses_earlier_records: bool = False
+
+    @property
+    def replaces_placeholders(self) -> bool:
+        """Whether any of the messages may have a column of a previous row."""
+        return self.uses_stored_rows or self.uses_earlier_records
 
 
 class ProcessFailed(Exception):
@@ -132,13 +137,16 @@ class Decoder:
                 continue
             found = self._decode(topic, keys, values, rows, obsolete)
             put_parts(messages, found.keys, found.values)
-            uses_rows = bool(rows) or found.reuses_rows
-            count, rows, obsolete = len(found.keys), {}, set()
-            skips = {place_of(messages[index]): reason for index, reason in found.skips.items()}
+            count = len(found.keys)
             piece = Piece(
-                messages[:count], skips, uses_rows=uses_rows, reuses_rows=found.reuses_rows
+                messages[:count],
+                {place_of(messages[index]): reason for index, reason in found.skips.items()},
+                uses_stored_rows=bool(rows),
+                source_table=found.source_table,
+                corrections=found.corrections,
+                uses_earlier_records=found.uses_earlier_records,
             )
-            piece = piece._replace(source_table=found.source_table, corrections=found.corrections)
+            rows, obsolete = {}, set()
             messages = messages[count:]
             if found.cause == protocol.PREVIOUS_ROWS:
                 yield piece

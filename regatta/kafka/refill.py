@@ -41,7 +41,7 @@ from regatta.kafka.client import check_brokers, new_consumer
 from regatta.kafka.contents import TopicContents
 from regatta.kafka.decoder import Decoder, Piece, PreviousRows, place_of
 from regatta.kafka.decoding.protocol import TRUNCATE, Rows, merged_tables
-from regatta.kafka.descriptions import unix_ms
+from regatta.kafka.descriptions import Descriptions, unix_ms
 from regatta.kafka.gaps import record_count
 from regatta.kafka.moved_keys import MovedKeys
 from regatta.kafka.obstacles import obstacle_at
@@ -95,17 +95,18 @@ class Refill:
         is_compacted: bool = False,
         settings: TopicSettings | None = None,
         registry: Mapping[str, str] | None = None,
+        descriptions: Descriptions | None = None,
     ) -> None:
         """Start reading the partitions in *positions*, using a client with these *properties*.
 
         *incomplete_ms_max* is how long the topic retains tombstones. For *ttl_ms* see Topic.
         With *distrusts_table* no value comes from the old table, for example because the brokers
         have lost it. If it *is_guarded*, it fails rather than lose most keys to skipped records.
-        For *registry* see Decoder.
+        For *registry* see Decoder. With *descriptions* it fails if the topic was recreated.
         """
         self._begun_ms = unix_ms()
         self._engine, self._loop, self._properties = engine, loop, properties
-        self._topic, self._topic_id = positions[0].topic, topic_id
+        self._topic, self._topic_id, self._descriptions = positions[0].topic, topic_id, descriptions
         self._settings = settings or TopicSettings(self._topic, self._topic)
         self._table, self._fingerprint = self._settings.table.encode(), self._settings.fingerprint
         self._decoder = Decoder([self._settings], registry or {})
@@ -207,6 +208,7 @@ class Refill:
                 self._append()
                 if not self._is_ready(ends):
                     continue
+                self._check_id()
                 self._check_incomplete(0)
                 if self._may_be_compacted and self._has_used_rows:
                     self._check_compaction()
@@ -263,7 +265,7 @@ class Refill:
             now_ms = expiry_time_ms(self._engine) if self._ttl_ms else 0
             log_skips([(self._topic, *place, reason) for place, reason in piece.skips.items()])
             self._source_table = merged_tables(self._source_table, piece.source_table)
-            self._has_used_rows |= piece.reuses_rows
+            self._has_used_rows |= piece.uses_earlier_records
             self._commands += self._contents.add(piece.messages, now_ms)
             for record in piece.messages if self._incomplete else ():
                 self._incomplete.pop(record.key() or b"", None)
@@ -286,6 +288,21 @@ class Refill:
             self._check_incomplete(incomplete_max)
         else:
             raise FailedPrecondition(f"the refill {obstacle_at(piece).text}")
+
+    def _check_id(self) -> None:
+        """Raise Aborted if the topic was recreated; fetches then continue at the same offsets."""
+        if not (self._descriptions and self._topic_id):
+            return
+        try:
+            topic_id = self._descriptions.current_id(self._topic)
+        except Unavailable as error:
+            raise Unavailable(
+                f"the refill cannot check the topic's id, so nothing was changed: {error}"
+            ) from None
+        if topic_id != self._topic_id:
+            raise Aborted(
+                "the topic was recreated during the refill, so nothing was changed: try again"
+            )
 
     def _check_incomplete(self, count_max: int) -> None:
         """Raise FailedPrecondition if the new table lacks more than some rows for placeholders."""

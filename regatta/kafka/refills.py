@@ -4,6 +4,8 @@ import asyncio
 import logging
 import threading
 from collections.abc import Mapping, Sequence
+from concurrent.futures import Future
+from functools import partial
 from typing import Any, NamedTuple
 
 from confluent_kafka import KafkaException
@@ -11,10 +13,10 @@ from confluent_kafka import KafkaException
 from regatta.base import clock
 from regatta.base.errors import FailedPrecondition, Outcome, Reason, Unavailable
 from regatta.kafka.client import SILENT, new_consumer, partitions_in
-from regatta.kafka.descriptions import unix_ms
+from regatta.kafka.descriptions import Descriptions, unix_ms
 from regatta.kafka.obstacles import Obstacle, changed_settings, followed_table, old_members
 from regatta.kafka.outdated import is_unchecked
-from regatta.kafka.refill import Refill
+from regatta.kafka.refill import Refill, Refilled
 from regatta.kafka.subscription import is_followed
 from regatta.kafka.topic import Topic
 from regatta.pb.members_pb2 import CHECKED_TOPICS, DECODED_TOPICS, TOPIC_ENDS
@@ -43,8 +45,9 @@ class Refills:
         loop: asyncio.AbstractEventLoop,
         properties: Mapping[str, Any],
         registry: Mapping[str, str],
+        descriptions: Descriptions,
     ) -> None:
-        self._engine, self._loop = engine, loop
+        self._engine, self._loop, self._descriptions = engine, loop, descriptions
         self._properties, self._registry = properties, registry
         self._started: dict[str, Started] = {}
         self._is_stopped = False
@@ -138,10 +141,19 @@ class Refills:
             is_compacted=topic.is_compacted,
             settings=topic.settings,
             registry=self._registry,
+            descriptions=self._descriptions,
         )
-        topic.has_lost = False
+        if topic.has_lost:
+            topic.has_lost = False
+            refill.result.add_done_callback(partial(keep_loss_after_outage, topic))
         self._started[topic.name] = Started(refill, clock.monotonic(), is_confirmed)
         return refill
+
+
+def keep_loss_after_outage(topic: Topic, result: Future[Refilled]) -> None:
+    """Make a refill for lost records run again if the brokers or the cluster were unavailable."""
+    if isinstance(result.exception(), Unavailable):
+        topic.has_lost = True
 
 
 def table_obstacle(engine: Engine, topic: Topic) -> Obstacle | None:

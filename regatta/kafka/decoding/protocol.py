@@ -37,7 +37,7 @@ class Decoded(NamedTuple):
     wanted: Mapping[int, bytes] = {}
     source_table: int = 0  # of the change events, including a truncate that follows them
     corrections: Sequence[str] = ()  # what version 0.8 stored differently
-    reuses_rows: bool = False  # a placeholder was replaced from an earlier record of the request
+    uses_earlier_records: bool = False  # of the request, to replace a placeholder
 
 
 def merged_tables(one: int, other: int) -> int:

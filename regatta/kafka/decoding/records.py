@@ -56,7 +56,7 @@ class RecordDecoder:
         self._placeholders = Placeholders(settings.placeholder) if settings.placeholder else None
         self._has_placeholder = self._placeholders.is_in if self._placeholders else None
         self._source: Any = None  # of the previous event of the request
-        self._source_table, self._reuses_rows = 0, False
+        self._source_table, self._uses_earlier_records = 0, False
         self._faults: set[str] = set()  # whose stack traces were printed
 
     def decode(
@@ -71,7 +71,7 @@ class RecordDecoder:
         *rows* has the values that some keys have before the first record. The records at the
         indexes in *obsolete* delete their keys if their placeholders cannot be replaced.
         """
-        self._source, self._source_table, self._reuses_rows = None, 0, False
+        self._source, self._source_table, self._uses_earlier_records = None, 0, False
         found = Decoded([], [], {})
         try:
             found = self._decode(found, keys, values, rows, obsolete)
@@ -87,7 +87,9 @@ class RecordDecoder:
                 self._faults.add(type(fault).__name__)
                 traceback.print_exc()
             found = found._replace(cause=protocol.DECODER, problem=problem)
-        found = found._replace(source_table=self._source_table, reuses_rows=self._reuses_rows)
+        found = found._replace(
+            source_table=self._source_table, uses_earlier_records=self._uses_earlier_records
+        )
         return found._replace(corrections=corrections.take())
 
     def _decode(
@@ -116,7 +118,7 @@ class RecordDecoder:
                     if key not in rows or (rows[key] is None and not has_rows):
                         wanted = self._wanted(keys[count:], values[count:])
                         return found._replace(cause=protocol.PREVIOUS_ROWS, wanted=wanted)
-                    self._reuses_rows |= rows[key] is not given.get(key)
+                    self._uses_earlier_records |= rows[key] is not given.get(key)
                     value = self._completed(gap, rows[key], old_value or b"", count in obsolete)
                 if value is not None and len(value) > value_bytes_max:
                     raise Undecodable(f"its value has {len(value):,} bytes")

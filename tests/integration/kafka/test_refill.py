@@ -4,14 +4,18 @@ import asyncio
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from itertools import count
+from itertools import chain, count, repeat
 from pathlib import Path
 
 import pytest
 
+from regatta.base.errors import Aborted, Unavailable
+from regatta.config.topic_settings import TopicSettings
+from regatta.kafka.descriptions import Description, unix_ms
 from regatta.kafka.refill import Refill
 from regatta.tables.engine import Engine
 from testing.waiting import wait_until_async
+from tests.integration.kafka import decoded_topics
 from tests.integration.kafka.consuming import (
     NODES,
     RECORD_COUNT,
@@ -30,6 +34,8 @@ from tests.unit.cluster.replica.neighbours import Neighbours
 from tests.unit.cluster.replica.nodes import apply_batch, engine_in, pairs
 
 pytestmark = pytest.mark.long
+
+RAW = TopicSettings(TOPIC, TOPIC)
 
 
 @pytest.fixture
@@ -115,5 +121,57 @@ def test_table_consumed_by_two_nodes_is_refilled(tmp_path: Path, cluster: MockCl
         finally:
             await nodes.close()
         assert not nodes.failures
+
+    run(scene)
+
+
+@pytest.mark.parametrize(
+    ("later_id", "kind", "text"),
+    [
+        (b"second", Aborted, "was recreated during"),
+        (b"", Unavailable, "cannot check the topic's id"),
+    ],
+)
+def test_refill_confirms_the_id_of_its_topic(tmp_path, cluster, later_id, kind, text) -> None:
+    cluster.produce(TOPIC, numbered(0, 10))
+
+    def describe(*_, only_ids=False):
+        return {TOPIC: Description(later_id if only_ids else b"first")}
+
+    async def scene() -> None:
+        async with (
+            engine_in(tmp_path) as engine,
+            decoded_topics.consuming(engine, cluster, RAW, describe=describe) as consumer,
+        ):
+            await wait_until_async(lambda: position(engine).next == 10)
+            await apply_batch(engine, TABLE, foreign_batch(10, 10))
+            before = pairs(engine, TABLE)
+            with pytest.raises(kind, match=text):
+                await consumer.refill(TABLE)
+            assert pairs(engine, TABLE) == before
+
+    run(scene)
+
+
+def test_refill_for_lost_records_runs_again_after_an_outage(tmp_path, cluster, monkeypatch) -> None:
+    cluster.produce(TOPIC, numbered(0, 10))
+    monkeypatch.setattr("regatta.kafka.refills.pause_s", 0.0)
+    monkeypatch.setattr("regatta.kafka.descriptions.interval_s", 0.0)
+    ids = chain([b""], repeat(b"first"))
+
+    def describe(*_, only_ids=False):
+        topic_id = next(ids) if only_ids else b"first"
+        return {TOPIC: Description(topic_id, 1e6, unix_ms(), {0: 10}, is_compacted=True)}
+
+    async def scene() -> None:
+        async with (
+            engine_in(tmp_path) as engine,
+            decoded_topics.consuming(engine, cluster, RAW, describe=describe) as consumer,
+        ):
+            await wait_until_async(lambda: position(engine).next == 10)
+            await apply_batch(engine, TABLE, foreign_batch(10, 10))
+            consumer._topics[TOPIC].has_lost = True
+            await wait_until_async(lambda: pairs(engine, TABLE) == dict(numbered(0, 10)))
+            assert consumer._topics[TOPIC].refill_count == 2
 
     run(scene)

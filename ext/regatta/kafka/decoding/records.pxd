@@ -6,7 +6,7 @@ cimport cython
 cdef class RecordDecoder:
     cdef object _settings, _read_key, _read_value, _key_fields, _placeholders, _has_placeholder
     cdef object _source, _source_table
-    cdef bint _is_inspecting, _is_debezium, _is_key_in_value, _keeps_deleted, _reuses_rows
+    cdef bint _is_inspecting, _is_debezium, _is_key_in_value, _keeps_deleted, _uses_earlier_records
     cdef Py_ssize_t _key_bytes_max
     cdef set _faults
 
