@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 size_bytes = 4
+marshal_version = 2  # later ones look for repeated objects, which takes four times as long
 # A response ends with the record that reaches this size, so that it fits into one topic batch.
 response_bytes = 1024 * 1024
 SEVERAL_TABLES = 1  # in place of the hash of a database table, as in Command.Source
@@ -47,5 +48,5 @@ def merged_tables(one: int, other: int) -> int:
 
 def packed(content: Any) -> bytes:
     """Return a message with its size."""
-    data = marshal.dumps(content)
+    data = marshal.dumps(content, marshal_version)
     return len(data).to_bytes(size_bytes) + data
