@@ -18,7 +18,7 @@ schemas_max = 1_000  # in a cache
 
 
 class FramedReader:
-    """A Reader for framed data, which caches the readers of its schemas."""
+    """Reads framed data, and caches the readers of its schemas."""
 
     def __init__(self, find: Callable[[bytes], Reader], fallback: Reader | None = None) -> None:
         """*find* returns the reader for a framing. *fallback* reads data without a known schema."""
@@ -27,8 +27,8 @@ class FramedReader:
         self._last_frame = b""
         self._read_last: Reader | None = None
 
-    def __call__(self, data: bytes, is_event: bool) -> Any:
-        """Return the content of a key or a value."""
+    def read(self, data: bytes, is_event: bool) -> Any:
+        """Return the content of a key or a value, as a Reader does."""
         if self._read_last is None or not data.startswith(self._last_frame):
             if self._fallback is not None and not (data and data[0] in FRAME_BYTES):
                 return self._fallback(data, is_event)

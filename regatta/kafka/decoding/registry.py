@@ -53,7 +53,7 @@ class Registry:
         fallback = read_json if form == JSON else None
         return FramedReader(
             lambda frame: self._find(SchemaName(form, subject, serializer, frame)), fallback
-        )
+        ).read
 
     def _find(self, name: SchemaName) -> Reader:
         """Return a new reader. Raises Unreadable or SchemaUnavailable."""
