@@ -13,3 +13,6 @@ def put_parts(
     messages: list[Message], keys: list[bytes | None], values: list[bytes | None]
 ) -> None:
     """Replace the keys and the values of the first records."""
+
+def are_consecutive(messages: list[Message], positions: dict[int, int]) -> bool:
+    """Return whether the records of some partitions begin at *positions*, and omit no offset."""

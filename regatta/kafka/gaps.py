@@ -6,7 +6,7 @@ records that exist by then.
 """
 
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import closing
 from typing import Any
 
@@ -20,6 +20,7 @@ from confluent_kafka import (
 
 from regatta.base import clock
 from regatta.base.errors import Unavailable
+from regatta.kafka._parts import are_consecutive
 from regatta.kafka.client import SILENT, new_consumer, partitions_in
 from regatta.kafka.decoder import place_of
 from regatta.kafka.ordering import is_failure
@@ -73,15 +74,17 @@ class Gaps:
                 return 0
         return table.local_revision if table.key_count else 0
 
-    def _first_gaps(self, topic: Topic, messages: Sequence[Message]) -> dict[int, int]:
+    def _first_gaps(self, topic: Topic, messages: list[Message]) -> dict[int, int]:
         """Return the index of the first record after a gap, by partition and in ascending order."""
         expected = {
             partition: cursor.position
             for partition, cursor in topic.cursors.items()
             if topic.is_compacted or not cursor.position
         }
+        if not expected or are_consecutive(messages, expected):
+            return {}
         found = {}
-        for index, message in enumerate(messages if expected else ()):
+        for index, message in enumerate(messages):
             partition, offset = message.partition(), message.offset()
             if partition not in expected or offset is None or message.error() is not None:
                 continue

@@ -1,4 +1,4 @@
-"""Takes the keys and values out of Kafka messages, and puts decoded ones back. See the stub."""
+"""Reads the keys, values and offsets of Kafka messages, and replaces parts. See the stub."""
 
 from regatta.kafka._sharing cimport share_gil
 
@@ -8,6 +8,8 @@ cdef object error_of = Message.error
 cdef object key_of = Message.key
 cdef object value_of = Message.value
 cdef object headers_of = Message.headers
+cdef object partition_of = Message.partition
+cdef object offset_of = Message.offset
 cdef object set_key = Message.set_key
 cdef object set_value = Message.set_value
 
@@ -40,3 +42,17 @@ def put_parts(list messages not None, list keys not None, list values not None):
         share_gil(i)
         set_key(messages[i], keys[i])
         set_value(messages[i], values[i])
+
+
+def are_consecutive(list messages not None, dict positions not None):
+    cdef dict expected = positions.copy()
+    cdef Py_ssize_t i
+    for i, message in enumerate(messages):
+        share_gil(i)
+        partition = partition_of(message)
+        if partition in expected and error_of(message) is None:
+            offset = offset_of(message)
+            if offset != expected[partition]:
+                return False
+            expected[partition] = offset + 1
+    return True
