@@ -172,10 +172,8 @@ class Dialer:
         """Return a link once the node has sent its settings. Raises OSError."""
         tls = None
         if self.address.encrypted:
-            from regatta_client.tls import (
-                Tls,  # `ssl` is slow to load
-                context_for,
-            )
+            with guards.new_lock():
+                from regatta_client.tls import Tls, context_for  # `ssl` is slow to load
 
             tls = Tls(
                 context_for(self._settings, peer_of(connected, self.address)), self.address.host

@@ -81,8 +81,6 @@ if hasattr(os, "register_at_fork"):
         after_in_parent=guards.release,
         after_in_child=guards.after_fork_in_child,
     )
-    # A signal that arrives during the fork interrupts the first hook after it.
-    os.register_at_fork(after_in_parent=guards.release, after_in_child=guards.release)
     os.register_at_fork(after_in_child=_tell_all)
 if hasattr(sys.modules.get("uwsgi"), "worker_id"):
     _hook_into_uwsgi(sys.modules["uwsgi"])

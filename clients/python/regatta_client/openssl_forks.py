@@ -5,8 +5,12 @@ the GIL: during calls of the `ssl` module, and when they exit, after their last 
 """
 
 import os
-from _thread import RLock, get_ident, get_native_id
+from _thread import RLock, _local, get_native_id
+from collections import deque
+from collections.abc import Callable
+from functools import partial
 from itertools import compress
+from operator import methodcaller
 from weakref import WeakSet
 
 from regatta_client import clock
@@ -14,6 +18,12 @@ from regatta_client.interrupts import Wakeup
 
 delay_s_max = 1.0  # for the locks, and again for the exits
 poll_s = 0.0005
+
+
+class Fork(_local):
+    """The fork of the current thread."""
+
+    release: Callable[[], object] = tuple  # releases its locks; built in, and repeatable
 
 
 class Guards:
@@ -27,10 +37,13 @@ class Guards:
         self._mutex = RLock()  # held across a fork
         self._locks: WeakSet[RLock] = WeakSet()
         self._exiting: set[int] = set()  # native thread IDs
-        self._held: dict[int, list[RLock]] = {}  # by the thread that forks
+        self._fork = Fork()
+        # Runs no Python code, where the handler of a signal from during the fork would run. That
+        # would leave the locks held, and Python discards the exceptions of fork hooks.
+        self.release = partial(methodcaller("release"), self._fork)
 
     def new_lock(self) -> RLock:
-        """Return a lock to hold during calls of OpenSSL."""
+        """Return a lock to hold during calls of OpenSSL, or imports, which hold a module's lock."""
         lock = RLock()
         with self._mutex:
             self._locks.add(lock)
@@ -52,26 +65,21 @@ class Guards:
     def before_fork(self) -> None:
         """Take all locks, and wait for exiting threads."""
         until_s = clock.monotonic() + delay_s_max
-        held = self._held.setdefault(get_ident(), [])
-        acquire_into(held, self._mutex, until_s)
-        if held:
-            for lock in list(self._locks):
-                acquire_into(held, lock, until_s)
-            self.wait_for_exits()
-
-    def release(self) -> None:
-        """Release the locks after a fork. If it is interrupted, another call continues."""
-        held = self._held.get(get_ident(), [])
-        while held:
-            lock = held[-1]
-            del held[-1]  # after pop(), a signal handler could run
-            lock.release()
-        self._held.pop(get_ident(), None)
+        held: list[RLock] = []
+        release: Callable[[], object] = partial(deque, map(RLock.release, held), 0)
+        try:
+            acquire_into(held, self._mutex, until_s)
+            if held:
+                for lock in list(self._locks):
+                    acquire_into(held, lock, until_s)
+                self.wait_for_exits()
+        finally:  # last, since a signal handler may fork meanwhile
+            self._fork.release = release
 
     def after_fork_in_child(self) -> None:
-        """Release the locks, and replace the mutex, which another thread may have held."""
-        self._mutex = RLock()
+        """Release the locks, and forget those that other threads may have held."""
         self.release()
+        self._mutex, self._locks = RLock(), WeakSet()
 
 
 def acquire_into(held: list[RLock], lock: RLock, until_s: float) -> None:

@@ -62,7 +62,8 @@ class Tls:
 def context_for(settings: Settings, address: Address) -> ssl.SSLContext:
     """Return a context that trusts the same certificates as the gRPC channel. Raises OSError."""
     if settings.insecure:
-        from regatta_client.insecure import certificate_of  # rarely needed
+        with guards.new_lock():
+            from regatta_client.insecure import certificate_of  # rarely needed
 
         ca = certificate_of(address)[0]
     else:

@@ -23,8 +23,11 @@ from regatta_client import (
     Unavailable,
     async_direct,
     compiled,
+    insecure,
     settings,
 )
+from regatta_client.address import parse_address
+from regatta_client.openssl_forks import guards
 from testing.daemon import Certificate, Daemon
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.python_client.shared_node import options, stopped
@@ -64,11 +67,12 @@ def test_forked_children_can_use_parent_client(node: Daemon) -> None:
     assert (done.stdout, done.stderr) == ("[0, 0, 0] b'1' False\n", "")
 
 
-@pytest.mark.parametrize("step", ["handshake", "connecting thread", "background thread"])
+@pytest.mark.parametrize("step", ["import", "handshake", "connecting thread", "background thread"])
 def test_fork_waits_for_threads_that_may_hold_locks_of_openssl(node: Daemon, step: str) -> None:
     """The step lasts until the fork has to wait, or has happened."""
     rest = f"""
 import ssl, threading
+from importlib.machinery import SourceFileLoader
 from regatta_client import green, openssl_forks
 from regatta_client.background import Background
 openssl_forks.delay_s_max = {TIMEOUT_S}
@@ -106,6 +110,9 @@ def then_linger(function, applies=lambda *_: True):
 
 if {step!r} == "handshake":
     ssl.SSLObject.do_handshake = then_linger(ssl.SSLObject.do_handshake)
+elif {step!r} == "import":
+    del sys.modules["regatta_client.tls"]
+    SourceFileLoader.exec_module = then_linger(SourceFileLoader.exec_module)
 else:
     is_exiting = lambda _: threading.get_native_id() in openssl_forks.guards._exiting
     green.Thread.run = then_linger(green.Thread.run, is_exiting)
@@ -123,17 +130,17 @@ print(os.waitpid(child, 0)[1])
     assert (done.stdout, done.stderr) == ("0\n", "")
 
 
-@pytest.mark.parametrize("hook", ["before_fork", "release"])
-def test_interrupted_fork_releases_its_locks(node: Daemon, hook: str) -> None:
+def test_interrupted_fork_releases_its_locks(node: Daemon) -> None:
     """Each round interrupts the hook at the next place where a signal handler can run."""
-    rest = f"""
+    rest = """
 import itertools
 from regatta_client.openssl_forks import guards
 sys.unraisablehook = lambda _: None
+locks = [guards._mutex, *guards._locks]
 
 def interrupt(frame, event, _):
     global left
-    while frame and frame.f_code.co_name != {hook!r}:
+    while frame and frame.f_code.co_name != "before_fork":
         frame = frame.f_back
     if frame and event in ("call", "c_return") and (left := left - 1) == 0:
         raise KeyboardInterrupt
@@ -142,16 +149,47 @@ for place in itertools.count(1):
     left = place
     sys.setprofile(interrupt)
     if (child := os.fork()) == 0:
-        os._exit(any(lock._is_owned() for lock in guards._locks))
+        os._exit(any(lock._is_owned() for lock in locks))
     sys.setprofile(None)
     assert os.waitpid(child, 0)[1] == 0, place
-    assert not any(lock._is_owned() for lock in [guards._mutex, *guards._locks]), place
+    assert not any(lock._is_owned() for lock in locks), place
     if left > 0:
         break
 print(place > 5, len(guards._locks))
 """
     done = subprocess.run(program(node, rest), capture_output=True, text=True, timeout=TIMEOUT_S)
     assert (done.stdout, done.stderr) == ("True 1\n", "")
+
+
+def test_signal_during_a_fork_reaches_the_program() -> None:
+    code = """
+import _thread, os
+os.register_at_fork(after_in_parent=_thread.interrupt_main)
+from regatta_client import Client
+from regatta_client.openssl_forks import guards
+try:
+    if os.fork() == 0:
+        os._exit(0)
+except KeyboardInterrupt:
+    print(guards._mutex._is_owned())
+"""
+    command = [sys.executable, "-c", code]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S)
+    assert (done.stdout, done.stderr) == ("False\n", "")
+
+
+def test_fork_does_not_wait_for_a_silent_server(monkeypatch) -> None:
+    monkeypatch.setattr(insecure, "handshake_timeout_s", 2 * TIMEOUT_S)
+    with socket.create_server(("127.0.0.1", 0)) as server, ThreadPoolExecutor() as threads:
+        known = set(guards._locks)
+        address = parse_address(f"127.0.0.1:{server.getsockname()[1]}")
+        fetch = threads.submit(insecure.certificate_of, address)
+        with server.accept()[0] as accepted:
+            assert accepted.recv(1)
+            [lock] = set(guards._locks) - known
+            assert lock.acquire(timeout=TIMEOUT_S)
+            lock.release()
+        assert fetch.result() == (None, [])
 
 
 @pytest.mark.parametrize("uses_grpc", [False, True])
