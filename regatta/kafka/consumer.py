@@ -580,8 +580,7 @@ class Consumer:
                     "the table's existing data",
                     *(topic.name, partition),
                 )
-                if stored[partition].next:
-                    self._gaps.note_loss(topic, partition)
+            self._gaps.note_recreation(topic, partition, stored)
         if partitions and not stored and (warning := foreign_keys_warning(self._engine, topic)):
             self._warn(warning)
         self._set_stored_ttls(topic)

@@ -47,6 +47,15 @@ class Gaps:
                 table = snapshot.find(topic.table)
             topic.cursors[partition].loss_revision = table.local_revision if table else 0
 
+    def note_recreation(self, topic: Topic, partition: int, stored: Mapping[int, Position]) -> None:
+        """Note a loss if a partition's first records follow those of an earlier topic.
+
+        That topic may have had its records in other partitions, which may no longer exist.
+        """
+        is_new = partition not in stored or topic.is_of_another(stored[partition])
+        if is_new and any(one.next and topic.is_of_another(one) for one in stored.values()):
+            self.note_loss(topic, partition)
+
     def parts(
         self, client: Client, topic: Topic, messages: list[Message]
     ) -> Iterator[list[Message]]:
@@ -54,7 +63,7 @@ class Gaps:
 
         The call itself raises KafkaException or Unavailable.
         """
-        if not self._applies_to(topic):
+        if not self._applies_to(topic) or all(one.error() is not None for one in messages):
             return iter([messages])
         if (revision := self._foreign_revision(topic)) and has_dropped_records(client, topic.name):
             for cursor in topic.cursors.values():
@@ -144,10 +153,9 @@ def split(
 
 def has_dropped_records(client: Client, topic: str) -> bool:
     """Return whether any partition lacks its first record. Raises KafkaException or Unavailable."""
-    return any(
-        client.get_watermark_offsets(TopicPartition(topic, one), timeout=watermark_timeout_s)[0]
-        for one in partitions_in(client, topic)
-    )
+    # A single request per broker, since each one waits for the client's pending fetch.
+    places = [TopicPartition(topic, one, OFFSET_BEGINNING) for one in partitions_in(client, topic)]
+    return any(one.offset for one in client.offsets_for_times(places, watermark_timeout_s))
 
 
 def record_count(properties: Mapping[str, Any], end: Position, stopping: threading.Event) -> int:

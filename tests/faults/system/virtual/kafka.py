@@ -7,7 +7,7 @@ from collections import defaultdict
 from types import SimpleNamespace
 from typing import Any
 
-from confluent_kafka import TIMESTAMP_CREATE_TIME, KafkaError, Message, TopicPartition
+from confluent_kafka import OFFSET_END, TIMESTAMP_CREATE_TIME, KafkaError, Message, TopicPartition
 
 from regatta.kafka import client
 from regatta.kafka.descriptions import Description
@@ -116,9 +116,10 @@ class Consumer:
         return 0, len(self._broker.partitions[place.partition])
 
     def offsets_for_times(self, places: list[TopicPartition], _timeout_s: float) -> list:
+        offsets = [self.get_watermark_offsets(one)[one.offset == OFFSET_END] for one in places]
         return [
-            TopicPartition(TOPIC, one.partition, self.get_watermark_offsets(one)[1])
-            for one in places
+            TopicPartition(TOPIC, one.partition, offset)
+            for one, offset in zip(places, offsets, strict=True)
         ]
 
     def list_topics(self, *_: object) -> Any:
