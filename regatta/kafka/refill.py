@@ -24,12 +24,13 @@ from confluent_kafka import (
     TopicPartition,
 )
 
-from regatta.base import limits
+from regatta.base import clock, limits
 from regatta.base._scheduling import run_in_background
 from regatta.base.errors import (
     Aborted,
     FailedPrecondition,
     Internal,
+    Outcome,
     Reason,
     RegattaError,
     Unavailable,
@@ -37,7 +38,7 @@ from regatta.base.errors import (
 from regatta.cluster.replica.table_commands import sources_of
 from regatta.config.topic_settings import TopicSettings
 from regatta.kafka.catch_up import duration
-from regatta.kafka.client import check_brokers, new_consumer
+from regatta.kafka.client import check_brokers, new_consumer, partitions_in
 from regatta.kafka.contents import TopicContents
 from regatta.kafka.decoder import Decoder, Piece, PreviousRows, place_of
 from regatta.kafka.decoding.protocol import TRUNCATE, Rows, merged_tables
@@ -62,9 +63,11 @@ from regatta.tables.staging.staged_table import StagedTable
 log = logging.getLogger("regatta.consumer")
 
 watermark_timeout_s = 5.0
+topic_check_s = 10.0  # between checks that the topic was not deleted or recreated
 other_restore_s = 10.0  # another restore counts as running if it makes progress in this time
 near_misses_max = 100  # how often the old table may be a few records ahead
 incomplete_max = 10_000  # rows with a placeholder that only a later record can make irrelevant
+RECREATED = "the topic was recreated during the refill, so nothing was changed: try again"
 
 T = TypeVar("T")
 
@@ -199,8 +202,12 @@ class Refill:
             incoming = self._run_on_loop(self._begin())
             positions = dict.fromkeys(self._partitions, 0)
             order = Ordering(client, self._topic, positions, first_below=self._applied_below)
+            checked_s = clock.monotonic()
             while not self._stopping.is_set():
                 check_brokers(statistics)
+                if clock.monotonic() - checked_s >= topic_check_s:  # *ends* may be unreachable
+                    self._check_topic(client)
+                    checked_s = clock.monotonic()
                 order.add(poll(client))
                 for chunk in order.chunks():
                     for part in self._moved_keys.parts(chunk) if self._moved_keys else [chunk]:
@@ -208,7 +215,11 @@ class Refill:
                 self._append()
                 if not self._is_ready(ends):
                     continue
-                self._check_id()
+                if not self._confirm_id():
+                    raise Unavailable(
+                        "the refill cannot check the topic's id: check the topic and its brokers",
+                        outcome=Outcome.NOT_APPLIED,
+                    )
                 self._check_incomplete(0)
                 if self._may_be_compacted and self._has_used_rows:
                     self._check_compaction()
@@ -223,6 +234,9 @@ class Refill:
                     self._finish()
                     return Refilled(previous_count, self._key_count(), skipped_count)
             raise Unavailable("the node is stopping", reason=Reason.NODE_STOPPING)
+        except KafkaException:
+            self._confirm_id()  # a recreation is the better explanation
+            raise
         finally:
             client.close()
 
@@ -289,20 +303,27 @@ class Refill:
         else:
             raise FailedPrecondition(f"the refill {obstacle_at(piece).text}")
 
-    def _check_id(self) -> None:
-        """Raise Aborted if the topic was recreated; fetches then continue at the same offsets."""
+    def _confirm_id(self) -> bool:
+        """Return whether the topic's id is known, or it had none. Raises Aborted for another id.
+
+        After a recreation, fetches continue at the same offsets.
+        """
         if not (self._descriptions and self._topic_id):
-            return
+            return True
         try:
             topic_id = self._descriptions.current_id(self._topic)
-        except Unavailable as error:
-            raise Unavailable(
-                f"the refill cannot check the topic's id, so nothing was changed: {error}"
-            ) from None
+        except (KafkaException, Unavailable):
+            return False
         if topic_id != self._topic_id:
-            raise Aborted(
-                "the topic was recreated during the refill, so nothing was changed: try again"
-            )
+            raise Aborted(RECREATED)
+        return True
+
+    def _check_topic(self, client: Client) -> None:
+        """Raise RegattaError if the topic was deleted or recreated; an outage is no error."""
+        self._confirm_id()
+        with suppress(KafkaException):
+            if not set(self._partitions) <= set(partitions_in(client, self._topic)):
+                raise Aborted(RECREATED)
 
     def _check_incomplete(self, count_max: int) -> None:
         """Raise FailedPrecondition if the new table lacks more than some rows for placeholders."""

@@ -9,9 +9,10 @@ from functools import partial
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 
-from regatta.base.errors import Aborted, FailedPrecondition
+from regatta.base.errors import Aborted, FailedPrecondition, Unavailable
+from regatta.config.topic_settings import TopicSettings
 from regatta.kafka.consumer import Consumer as TopicConsumer
-from regatta.kafka.descriptions import Description
+from regatta.kafka.descriptions import Description, Descriptions
 from regatta.kafka.polling import poll
 from regatta.kafka.refill import Refill
 from regatta.tables.engine import Position
@@ -168,6 +169,95 @@ def test_loss_concerns_all_later_records(tmp_path, broker, topic, writer, event)
             async with consuming(engine, broker, one, description=described) as consumer:
                 assert "may have missed a change" in await blocked(consumer, "record")
                 assert pairs(engine, TABLE) == dict([record(b"1", 1, "a")])
+
+    asyncio.run(scene())
+
+
+def test_recreation_without_the_partition_of_a_row(tmp_path, broker, topic, writer):
+    broker.create_topic(topic, 2)
+    one = JSON._replace(topic=topic)
+
+    async def scene():
+        async with engine_in(tmp_path) as engine:
+            writer.send_all(topic, 1, [record(b"1", 1, "a")])
+            async with consuming(engine, broker, one, description=Description(b"first")):
+                await wait_until_async(lambda: counts(engine) == (1, 0))
+            broker.delete_topic(topic)
+            broker.create_topic(topic)
+            restarted = partial(consuming, engine, broker, one, description=Description(b"second"))
+            writer.send_all(topic, 0, [record(b"2", 1, "b")])
+            async with restarted():
+                await wait_until_async(lambda: counts(engine) == (2, 0))
+            writer.send_all(topic, 0, [record(b"2", 2), record(b"1", 3)])
+            async with restarted() as consumer:
+                await wait_until_async(lambda: counts(engine)[0] > 3 or consumer.problems())
+                await wait_until_async(lambda: counts(engine)[0] > 2)
+                assert pairs(engine, TABLE) == dict([record(b"1", 1, "a"), record(b"2", 2, "b")])
+                assert "may have missed a change" in await blocked(consumer, "record")
+
+    asyncio.run(scene())
+
+
+def test_restored_table_of_an_idle_topic_causes_no_requests(
+    tmp_path, broker, topic, writer, monkeypatch
+):
+    """Each request waits for the pending fetch, and thereby delays all other topics."""
+    other, asked = f"{topic}-other", []
+    broker.create_topic(topic, 3)
+    broker.create_topic(other)
+    monkeypatch.setattr("regatta.kafka.gaps.has_dropped_records", lambda *_: asked.append(True))
+
+    async def scene():
+        async with engine_in(tmp_path) as engine:
+            await write(engine, put(*record(b"1", 0, "a")), table=TABLE)
+            topics = JSON._replace(topic=topic), TopicSettings(other, "other")
+            async with consuming(engine, broker, *topics) as consumer:
+                await wait_until_async(lambda: len(consumer._topics[topic].ends) == 3)
+                writer.send_all(other, 0, [(b"key", b"value")])
+                await wait_until_async(lambda: consumer._topics[other].record_count)
+                assert not asked
+                writer.send_all(topic, 0, [record(b"1", 2)])
+                await wait_for(engine, dict([record(b"1", 2, "a")]))
+                assert len(asked) == 1
+
+    asyncio.run(scene())
+
+
+@pytest.mark.parametrize(
+    ("event", "kind", "text"),
+    [
+        ("deleted", Unavailable, "cannot be read"),
+        ("fewer partitions", Aborted, "was recreated during"),
+        ("another id", Aborted, "was recreated during"),
+    ],
+)
+def test_refill_ends_with_its_topic(
+    tmp_path, broker, topic, writer, monkeypatch, event, kind, text
+):
+    """The refill gets no records, and so never reaches the ends that it has requested."""
+    broker.create_topic(topic, 2)
+    writer.send_all(topic, 1, [record(b"1", 1, "a")])
+    described, is_polling = {topic: Description(b"first")}, threading.Event()
+    monkeypatch.setattr("regatta.kafka.refill.poll", lambda _: is_polling.set() or [])
+    monkeypatch.setattr("regatta.kafka.refill.topic_check_s", math.inf)
+
+    async def scene():
+        async with engine_in(tmp_path) as engine:
+            refill = Refill(
+                *(engine, asyncio.get_running_loop(), properties_of(broker)),
+                *([Position(topic, one, 0, 0, 0, b"") for one in (0, 1)], b"first", 1e9),
+                descriptions=Descriptions(lambda *_, **__: described, [topic], print),
+            )
+            await wait_until_async(is_polling.is_set)
+            if event == "another id":
+                described[topic] = Description(b"second")
+            else:
+                broker.delete_topic(topic)
+            if event == "fewer partitions":
+                broker.create_topic(topic)
+            monkeypatch.setattr("regatta.kafka.refill.topic_check_s", 0.0)
+            with pytest.raises(kind, match=text):
+                await asyncio.wrap_future(refill.result)
 
     asyncio.run(scene())
 
