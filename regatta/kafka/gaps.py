@@ -155,7 +155,10 @@ def has_dropped_records(client: Client, topic: str) -> bool:
     """Return whether any partition lacks its first record. Raises KafkaException or Unavailable."""
     # A single request per broker, since each one waits for the client's pending fetch.
     places = [TopicPartition(topic, one, OFFSET_BEGINNING) for one in partitions_in(client, topic)]
-    return any(one.offset for one in client.offsets_for_times(places, watermark_timeout_s))
+    found = client.offsets_for_times(places, watermark_timeout_s)
+    if error := next((one.error for one in found if one.error), None):
+        raise KafkaException(error)
+    return any(one.offset for one in found)
 
 
 def record_count(properties: Mapping[str, Any], end: Position, stopping: threading.Event) -> int:
