@@ -49,6 +49,10 @@ def test_stages_include_the_other_checks() -> None:
     assert {f"make {target}" for target in targets} <= set(STAGES)
 
 
+def test_each_stage_runs_through_make_which_installs_what_it_needs() -> None:
+    assert [stage for stage in STAGES if not re.match(r"(\w+=\w+ )*make ", stage)] == []
+
+
 @pytest.mark.parametrize("package", [".", "clients/python"])
 def test_stages_test_every_python_that_a_package_claims(package: str) -> None:
     project = tomllib.loads((ROOT / package / "pyproject.toml").read_text())["project"]

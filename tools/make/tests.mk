@@ -31,10 +31,12 @@ clients: $(DEV) ## test with Go and Java clients and grpcurl; IDLE=100s
 model: $(DEV) ## compare random operations and restarts with a model; half an hour
 	REGATTA_MODEL_EXAMPLES=500 .venv/bin/python -m pytest -s tests/integration/daemon/test_kv_model.py $(ARGS)
 
-# Builds earlier releases from the git history, once. REGATTA_RELEASES names a directory with built
-# checkouts, named by commit. REGATTA_PROGRAM names a program to test instead of this checkout.
-upgrades: $(DEV) ## test upgrades from earlier releases, mixed clusters and downgrades
+# REGATTA_RELEASES names a directory with built checkouts, named by commit.
+releases: $(DEV) ## build the earlier releases that tests run, once, from the git history
 	.venv/bin/python -m tests.integration.upgrade.releases
+
+# REGATTA_PROGRAM names a program to test instead of this checkout.
+upgrades: releases ## test upgrades from earlier releases, mixed clusters and downgrades
 	REGATTA_UPGRADES=all .venv/bin/python -m pytest $(TOGETHER) tests/integration/upgrade $(ARGS)
 
 # --- Fault injection ------------------------------------------------------------------------------
