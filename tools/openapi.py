@@ -49,13 +49,13 @@ BASE64 = STRING | {
     "contentEncoding": "base64",
     "pattern": "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$",
 }
-TABLE = STRING | {
+TABLE: Json = STRING | {
     "minLength": 1,
     "maxLength": limits.table_name_bytes_max,
     "pattern": r"^[^\x00-\x1f/\x7f]+$",
     "examples": ["users"],
 }
-KEY = STRING | {"minLength": 1, "maxLength": limits.key_bytes_max, "examples": ["ada"]}
+KEY: Json = STRING | {"minLength": 1, "maxLength": limits.key_bytes_max, "examples": ["ada"]}
 BOUND = STRING | {"maxLength": limits.key_bytes_max}
 DURATION = STRING | {"pattern": f"^({NUMBER_AND_UNIT.pattern})+$", "examples": ["30s"]}
 WAIT = STRING | {"pattern": f"^(0|({NUMBER_AND_UNIT.pattern})+)$"}
@@ -187,7 +187,7 @@ HEADERS = {
 }
 
 # The parameters of a list that are not booleans.
-LIST_SCHEMAS = dict.fromkeys(("prefix", "start", "end"), BOUND) | {
+LIST_SCHEMAS: dict[str, Json] = dict.fromkeys(("prefix", "start", "end"), BOUND) | {
     "key": {"type": "array", "items": KEY},
     "limit": {"type": "integer", "minimum": 0, "maximum": 10**18 - 1},
     "page_token": STRING,

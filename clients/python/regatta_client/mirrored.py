@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Callable, ItemsView, Iterable, Iterator, KeysView, Mapping, ValuesView
 from itertools import chain
 from operator import attrgetter
-from typing import TypeVar, overload
+from typing import TypeVar, cast, overload
 
 from regatta_client import clock
 from regatta_client.arguments import Text, to_bytes
@@ -101,7 +101,7 @@ class Mirrored(Mapping[bytes, bytes]):
         """Return a revision, and a copy of the contents at exactly that revision."""
         # No bytecode runs between the two steps, as in _publish().
         position, contents = chain(map(POSITION, [self]), map(dict.copy, map(BY_KEY, [self])))
-        return position.revision, contents
+        return cast(Position, position).revision, contents
 
     @property
     def revision(self) -> int:

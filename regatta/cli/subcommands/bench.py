@@ -69,8 +69,8 @@ def fill(client: "Client", options: argparse.Namespace) -> None:
     """Fill the benchmark table with keys."""
     value = os.urandom(options.value_bytes)
     with client.table(TABLE).batch(max_pending=loaded_count) as batch:
-        for number in range(options.keys):
-            batch.put(key_of(number), value)
+        for index in range(options.keys):
+            batch.put(key_of(index), value)
 
 
 def load_for(options: argparse.Namespace, *, linearizable: bool) -> "Load":

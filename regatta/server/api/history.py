@@ -110,7 +110,8 @@ class HistoryService:
             return (response, timeline.group, after), page
 
         async with self._engine.reading(context.client) as reading:
-            (response, group, after), page = await reading.begin(start)
+            found, page = await reading.begin(start)
+        response, group, after = found
         response.header.CopyFrom(header_of(self._engine, group))
         response.changes.extend(page.changes)
         if self._follower is not None:
@@ -147,8 +148,9 @@ class HistoryService:
             )
 
         async with self._engine.reading(context.client) as reading:
-            (group, before, after), scan = await reading.begin(start)
+            found, scan = await reading.begin(start)
             differences, _, _, rest = scan.take()
+        group, before, after = found
         head = DiffResponse(header=header_of(self._engine, group))
         end = DiffResponse(from_revision=before, to_revision=after)
         end.next_page_token = token_of(before, after, rest) if rest else ""

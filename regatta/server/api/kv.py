@@ -278,8 +278,9 @@ class KV:
             return (timeline.group, view.revision), read
 
         async with self._engine.reading(context.client) as reading:
-            (group, revision), read = await reading.begin(start)
+            place, read = await reading.begin(start)
             code, failure_branch, payload = read.result()
+        group, revision = place
         if code:
             raise native_error(code, payload)
         head = TxnResponse(header=self._header(group), succeeded=not failure_branch)

@@ -263,6 +263,7 @@ async def bind(host: str, port: int, *, shared: bool = False) -> list[socket.soc
         raise StartError(f"cannot resolve {host}: {error.strerror}") from None
     sockets: list[socket.socket] = []
     try:
+        address: tuple[Any, ...]
         for family, _, _, _, address in dict.fromkeys(found):
             if sockets and port == 0:
                 address = (address[0], sockets[0].getsockname()[1], *address[2:])
