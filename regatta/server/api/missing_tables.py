@@ -1,5 +1,8 @@
 """Responses to deletes in tables that don't exist yet, but that a put would create."""
 
+from google.protobuf.message import DecodeError
+
+from regatta.base.errors import InvalidArgument
 from regatta.pb.mvcc_pb2 import Compare, ResponseOp, Txn
 from regatta.pb.regatta_pb2 import DeleteRangeResponse, ResponseHeader, TxnResponse
 
@@ -13,8 +16,11 @@ def delete_nothing(header: ResponseHeader) -> bytes:
 
 
 def txn_on_nothing(encoded: bytes, header: ResponseHeader) -> bytes:
-    """Return the response to an encoded Txn without puts."""
-    txn = Txn.FromString(encoded)
+    """Return the response to an encoded Txn without puts. Raises InvalidArgument."""
+    try:
+        txn = Txn.FromString(encoded)
+    except DecodeError:  # protobuf is stricter than the native decoder, which has accepted it
+        raise InvalidArgument("an unknown field of the transaction is malformed") from None
     succeeded = all(holds(one) for one in txn.compare)
     kinds = [one.WhichOneof("request") for one in (txn.success if succeeded else txn.failure)]
     answers = {"request_range": NOTHING_READ, "request_delete_range": NOTHING_DELETED}

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import DataLoss, OutOfRange, StartError
+from regatta.base.wire._json import without_field
 from regatta.cluster.replica.replica import Replica
 from regatta.pb.mvcc_pb2 import Command
 from regatta.raft import DamagedLog, Entry
@@ -148,8 +149,10 @@ def first_write_ms(snapshot: ReadSnapshot, replica: Replica, table: TableState) 
     entry = next(entries_back(replica, begin, replica.log.compacted_index), None)
     if entry is None or entry.kind:
         return 0
+    # A transaction is logged as its client sent it, with unknown fields that protobuf may reject.
+    command = Command.FromString(without_field(entry.data, Command.TXN_FIELD_NUMBER))
     # If an installed snapshot ends with the entry, its command may have had no effect.
-    command, offset = Command.FromString(entry.data), segment_after(snapshot, table, begin).offset
+    offset = segment_after(snapshot, table, begin).offset
     match command.type:
         case Command.RAISE_REVISION if command.revision_floor == begin + offset:
             return command.written_ms

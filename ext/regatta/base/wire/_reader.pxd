@@ -82,8 +82,8 @@ cdef inline int64_t fields_left(Slice message, int64_t left) noexcept nogil:
 
 
 cdef inline int _skip_group(Slice *rest, uint32_t number) noexcept nogil:
-    # Groups may be nested; the end tag of each must have its number. Like protobuf, this accepts
-    # the invalid field number 0 within groups.
+    # Groups may be nested; the end tag of each must have its number. Unlike protobuf 7.37, this
+    # accepts the invalid field number 0 within groups, since logged transactions may have it.
     cdef uint32_t[GROUP_DEPTH_MAX] open_numbers
     cdef int depth = 1
     cdef Field field

@@ -79,6 +79,11 @@ def test_command_decoding_matches_protobuf(
     assert len(codec.messages(data, 10)) == len(expected.sequence)
 
 
+def test_field_number_0_in_group_is_skipped_as_in_earlier_releases(codec: ModuleType) -> None:
+    data = Command(table=b"t", kv=KeyValue(key=b"k")).SerializeToString()
+    assert codec.command(data + b"\xfb\x07\x00\x01\xfc\x07") == codec.command(data) is not None
+
+
 def source_of(command: Command) -> tuple[bytes, int, int, int, int, bytes] | None:
     """Return the expected decoding of a command's source."""
     if not command.HasField("source"):
