@@ -1,7 +1,7 @@
 # docker build -t regatta .
 # docker run -p 127.0.0.1:8443:8443 -p 127.0.0.1:8079:8079 -v regatta:/data regatta \
 #   --api.address=http://:8443 --api.check-hosts
-ARG PYTHON=3.13-slim-trixie
+ARG PYTHON=3.15-slim-trixie
 
 FROM python:$PYTHON AS build
 RUN apt-get update && apt-get install -y --no-install-recommends gcc git libc6-dev make

@@ -2,7 +2,7 @@
 # installed into .venv, C libraries are fetched into third_party, and other output goes to build.
 
 # The first Python that is new enough; used only to create .venv.
-PYTHON ?= $(shell for python in python3 python3.14 python3.13 python3.12 python3.11; do \
+PYTHON ?= $(shell for python in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
   $$python -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo $$python && break; done)
 PIP := .venv/bin/python -m pip --disable-pip-version-check -q
 # Python compiles a module at its first import. PYTHONDONTWRITEBYTECODE would discard the result,

@@ -6,6 +6,7 @@ Node flags are parsed by regatta.config.flags instead, which must follow the rul
 import argparse
 import os
 import re
+import sys
 from collections import deque
 from collections.abc import Collection, Sequence
 from contextlib import suppress
@@ -39,9 +40,11 @@ class Formatter(argparse.RawDescriptionHelpFormatter):
             width = width or os.get_terminal_size(1).columns
         super().__init__(prog, **{"width": (width or 80) - 2, **settings})
 
-    def _set_color(self, *_: object, **__: object) -> None:
-        """Use no colours. Python 3.14 would import them for every command, which is slow."""
-        self._theme, self._decolor = NoColours(), str
+    if sys.version_info[:2] == (3, 14):
+
+        def _set_color(self, *_: object, **__: object) -> None:
+            """Avoid the slow import of colours, which Python 3.14 does even if they are off."""
+            self._theme, self._decolor = NoColours(), str
 
 
 class Parser(argparse.ArgumentParser):
@@ -67,6 +70,8 @@ class Parser(argparse.ArgumentParser):
         lines = [f"  {command}\n      {text}" for text, command in examples]
         if lines:
             epilog = "\n".join(["examples:", *lines]).replace("%", "%%")
+        if sys.version_info >= (3, 14):
+            settings["color"] = False
         super().__init__(
             prog,
             f"{prog} {usage}" if usage else None,

@@ -1,7 +1,6 @@
 """Compares and merges ranges of keys."""
 
 from collections.abc import Iterable
-from os.path import commonprefix
 from typing import NamedTuple
 
 from regatta.base import limits
@@ -33,6 +32,12 @@ class Span(NamedTuple):
         return max(self.low, other.low) < min(self.high, other.high)
 
 
+def common_prefix_size(span: Span) -> int:
+    """Return the number of leading bytes in which the ends of a span agree."""
+    differing = (at for at, (low, high) in enumerate(zip(*span, strict=False)) if low != high)
+    return next(differing, min(map(len, span)))
+
+
 def covering(spans: Iterable[Span], count_max: int) -> list[Span]:
     """Merge *spans* into at most *count_max*, by closing the gaps between similar keys."""
     first, *others = sorted(spans)
@@ -41,7 +46,7 @@ def covering(spans: Iterable[Span], count_max: int) -> list[Span]:
         if span.low > high:
             gaps.append(Span(high, span.low))
         high = max(high, span.high)
-    gaps.sort(key=lambda gap: len(commonprefix(gap)))  # noqa: RUF071
+    gaps.sort(key=common_prefix_size)
     kept = sorted(gaps[: count_max - 1])
     lows, highs = [first.low, *(gap.high for gap in kept)], [*(gap.low for gap in kept), high]
     return list(map(Span, lows, highs))

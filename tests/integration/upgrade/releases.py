@@ -20,6 +20,7 @@ FORMAT_6 = "d661b55d"  # the last commit of 0.7 that writes format 6
 V0_8 = "cc91d050"
 RELEASES = (V0_6, FORMAT_6, V0_8)
 NEW = "new"  # the version under test
+PYTHONS = ("python3.13", "python3.12", "python3.11")  # the releases do not build on newer versions
 
 PREBUILT = os.environ.get("REGATTA_RELEASES")
 FOLDER = Path(PREBUILT or ROOT / "build/releases").absolute()
@@ -132,6 +133,17 @@ def is_built(commit: str) -> bool:
     return (FOLDER / commit / ".venv/.built").exists()
 
 
+def old_python() -> str:
+    """Return the path of a Python that the releases support, or exit."""
+    for name in PYTHONS:
+        for directory in os.get_exec_path():
+            # A version manager has stubs that fail unless their version is selected.
+            path = shutil.which(name, path=directory)
+            if path and subprocess.run([path, "-V"], capture_output=True).returncode == 0:
+                return path
+    sys.exit(f"cannot build the earlier releases: install one of {', '.join(PYTHONS)}")
+
+
 def build(commit: str) -> None:
     """Extract a commit from the git history, and build it with its own Makefile."""
     archive = subprocess.run(["git", "archive", commit], cwd=ROOT, stdout=subprocess.PIPE)
@@ -142,7 +154,8 @@ def build(commit: str) -> None:
     checkout.mkdir(parents=True)
     subprocess.run(["tar", "-x"], cwd=checkout, input=archive.stdout, check=True)
     # Do not pass on the options and variables of the calling make.
-    run = partial(subprocess.run, cwd=checkout, env=os.environ | {"MAKEFLAGS": ""}, check=True)
+    variables = os.environ | {"MAKEFLAGS": "", "PYTHON": old_python()}
+    run = partial(subprocess.run, cwd=checkout, env=variables, check=True)
     if has(commit, Feature.DECODED_TOPICS):  # its extras
         run(["make", ".venv/.requirements"])
         run(
