@@ -5,7 +5,6 @@ Maven downloads the broker once; later runs need no network.
 
 import contextlib
 import os
-import shutil
 import signal
 import subprocess
 from collections.abc import Callable, Iterable, Mapping
@@ -23,12 +22,11 @@ from testing.broker_certificates import BrokerCertificates
 from testing.compiled import BUILD_S_MAX, locked
 from testing.daemon import free_port
 from testing.program import Program, ProgramError
+from testing.toolchains import missing_tools
 from testing.waiting import TIMEOUT_S, wait_until
 
 POM_PATH = Path(__file__).parent / "pom.xml"
 CLASS_PATH_PATH = Path(__file__).parents[1] / "build" / "kafka" / "class-path"
-PROGRAMS = {"java": "a Java runtime, version 17 or later", "mvn": "Maven"}
-
 
 NO_COORDINATOR = {
     KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
@@ -59,9 +57,9 @@ JAVA = (
 )
 
 
-def missing_programs() -> list[str]:
-    """Return descriptions of the required programs that are not installed."""
-    return [words for name, words in PROGRAMS.items() if shutil.which(name) is None]
+def missing_programs() -> str:
+    """Return the names of the required programs that are absent or too old, or ""."""
+    return missing_tools("java", "mvn")
 
 
 def class_path(pom_path: Path = POM_PATH, path: Path = CLASS_PATH_PATH) -> str:

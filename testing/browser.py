@@ -15,7 +15,7 @@ from testing.program import ProgramError
 if TYPE_CHECKING:
     from playwright.sync_api import Browser
 
-AXE = Path(__file__).parents[1] / "build/axe-4.14.1"
+AXE = Path(__file__).parents[1] / "build/axe-4.14.2"
 # Keep Chromium from making network requests of its own.
 FLAGS = [
     "--disable-background-networking",

@@ -80,7 +80,7 @@ def _shared_by(item: pytest.Function) -> str:
 def shared_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broker]:
     """The broker for the whole test run. Tests use the ``broker`` fixture instead."""
     if missing := missing_programs():
-        pytest.skip(f"a Kafka broker needs {' and '.join(missing)}")
+        pytest.skip(f"a Kafka broker needs {missing}")
     try:
         class_path()
     except ProgramError as error:  # for example, no network

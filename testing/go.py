@@ -1,16 +1,16 @@
 """Go programs that tests use. Each is downloaded and built once, into build/bin."""
 
 import os
-import shutil
 import subprocess
 from pathlib import Path
 
 from testing.compiled import BUILD_S_MAX, locked
 from testing.program import ProgramError
+from testing.toolchains import missing_tools
 
 BIN = Path(__file__).parents[1] / "build/bin"
 PACKAGES = {
-    "grpcurl": "github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.3",
+    "grpcurl": "github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4",
     "protoc-gen-go": "google.golang.org/protobuf/cmd/protoc-gen-go@v1.36.12",
     "protoc-gen-go-grpc": "google.golang.org/grpc/cmd/protoc-gen-go-grpc@v1.6.2",
 }
@@ -26,8 +26,8 @@ def go_program(name: str) -> Path:
 
 def run_go(*arguments: str, directory: Path | None = None, **environment: str) -> None:
     """Run a `go` command. Raises ProgramError with its output if it fails."""
-    if shutil.which("go") is None:
-        raise ProgramError("needs Go")
+    if missing := missing_tools("go"):
+        raise ProgramError(f"needs {missing}")
     done = subprocess.run(
         ["go", *arguments],
         cwd=directory,

@@ -42,5 +42,5 @@ def summary(reasons: Iterable[str]) -> list[str]:
     counts = Counter(reasons)
     lines = [f"SKIPPED {count:4}  {reason}" for reason, count in counts.most_common()]
     if lines and not INSTALLED.exists():
-        lines.append("`make test-programs` installs all programs that the tests need.")
+        lines.append("`make test-programs` installs the missing programs; see tests/README.md.")
     return lines

@@ -67,7 +67,7 @@ def kafka(given: Options) -> None:
     """Print the latency of a cached key during a catch-up, and its duration without reads."""
     print(f"kafka: a cached key. Goal: {busy.GOAL_MS:g} ms, or {busy.GOAL_RATIO:g} times the idle")
     if missing := missing_programs():
-        print(f"skipped: a broker needs {' and '.join(missing)}")
+        print(f"skipped: a broker needs {missing}")
         return
     print(f"\n{busy.HEAD}")
     count, found = given.scaled(RECORDS), {}
@@ -111,7 +111,7 @@ def cold_kafka(given: Options) -> None:
         f"cold-kafka: {changed:,} records overwrite random keys among {count:,}, of 1,000 bytes\n"
     )
     if missing := missing_programs():
-        print(f"skipped: a broker needs {' and '.join(missing)}")
+        print(f"skipped: a broker needs {missing}")
         return
     print("| version | records/s |\n|---|--:|")
     with running_broker(given.client_policy) as broker, Site(given) as site:

@@ -344,7 +344,7 @@ def main() -> int:
     """Run the benchmark and return the exit code."""
     given = parse_arguments()
     if not given.brokers and (missing := missing_programs()):
-        print(f"bench-kafka: a broker needs {' and '.join(missing)}", file=sys.stderr)
+        print(f"bench-kafka: a broker needs {missing}", file=sys.stderr)
         return 2
     print(f"{platform.platform()}, {os.cpu_count()} cores, Python {platform.python_version()}")
     load_floor()

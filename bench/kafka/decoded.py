@@ -239,7 +239,7 @@ def main() -> int:
     """Run the benchmark and return the exit code."""
     given = parse_arguments()
     if missing := missing_programs():
-        print(f"bench-kafka: a broker needs {' and '.join(missing)}", file=sys.stderr)
+        print(f"bench-kafka: a broker needs {missing}", file=sys.stderr)
         return 2
     print(f"Decoding {given.records:,} records. Goals: {RATE_GOAL:,} per second of CPU time, and")
     print(f"at most {P99_RATIO_GOAL:g} times the p99 of reads (in ms, when idle and meanwhile).")

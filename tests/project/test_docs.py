@@ -24,6 +24,7 @@ from regatta.pb import maintenance_pb2, regatta_pb2, replication_pb2
 from regatta.server.api.rest import ROUTES
 from testing import java
 from testing.daemon import free_port
+from testing.toolchains import missing_tools
 from tools.openapi import messages_in, tables as tables_of
 
 ROOT = Path(__file__).parents[2]
@@ -268,15 +269,15 @@ def packages_can_be_had() -> bool:
         ("Python", []),
         ("Go", ["go"]),
         ("Watch and lock in Go", ["go"]),
-        ("Java", ["java", "mvn"]),
-        ("Watch and lock in Java", ["java", "mvn"]),
-        ("Node", ["npm"]),
+        ("Java", ["javac", "mvn"]),
+        ("Watch and lock in Java", ["javac", "mvn"]),
+        ("Node", ["node"]),
     ],
 )
 @pytest.mark.long
 def test_quick_start_works_verbatim(tmp_path: Path, heading: str, programs: list[str]) -> None:
-    if missing := [program for program in programs if shutil.which(program) is None]:
-        pytest.skip(f"needs {' and '.join(missing)}")
+    if missing := missing_tools(*programs):
+        pytest.skip(f"needs {missing}")
     if not packages_can_be_had():
         pytest.skip("needs access to the package registries")
     (checkout := tmp_path / "regatta").mkdir()

@@ -1,5 +1,5 @@
 module regatta/docs/grafana/check
 
-go 1.23
+go 1.27.0
 
 require github.com/grafana/grafana-foundation-sdk/go v0.0.22

@@ -4,7 +4,6 @@ dependencies:
   - actionlint=1.7
   - consul=1.7
   - docker-compose=5
-  - go-nocgo=1.26
   - grpcurl=1.9
   - kubernetes-client=1.34
   - kubernetes-helm=4

@@ -4,7 +4,6 @@ REGATTA_KAFKA_FAULTS=all generates ten times as many.
 """
 
 import json
-import shutil
 from base64 import b64encode
 from decimal import Decimal
 from random import Random
@@ -12,10 +11,10 @@ from random import Random
 import pytest
 
 from testing import change_capture
-from testing.broker import missing_programs
 from testing.producers import producers_class_path, running_producers
 from testing.program import ProgramError
 from testing.serializing import avro_record, frame
+from testing.toolchains import missing_tools
 from tests.integration.kafka import confluent_schemas, connect_rows
 from tests.integration.kafka.avro_rows import AvroGenerator
 from tests.integration.kafka.connect_rows import as_object, as_pair, expected
@@ -32,8 +31,8 @@ APICURIO = "io.apicurio.registry.utils.converter"
 
 @pytest.fixture(scope="module")
 def producers():
-    if missing_programs() or not shutil.which("javac"):
-        pytest.skip("this test needs a JDK and Maven")
+    if missing := missing_tools("javac", "mvn"):
+        pytest.skip(f"needs {missing}")
     try:
         producers_class_path()
     except ProgramError as error:

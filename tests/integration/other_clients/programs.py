@@ -16,6 +16,7 @@ from testing.compiled import BUILD_S_MAX, locked
 from testing.daemon import Daemon
 from testing.go import go_program, run_go
 from testing.program import ProgramError
+from testing.toolchains import missing_tools
 
 HERE = Path(__file__).parent
 ROOT = HERE.parents[2]
@@ -35,8 +36,8 @@ def java_client() -> list[str]:
 
 def java_program(project: str, main_class: str) -> list[str]:
     """Return the command that runs a class of the Maven project in the directory *project*."""
-    if missing := [name for name in ("java", "mvn") if shutil.which(name) is None]:
-        pytest.skip("needs " + " and ".join({"java": "Java", "mvn": "Maven"}[n] for n in missing))
+    if missing := missing_tools("javac", "mvn"):
+        pytest.skip(f"needs {missing}")
     folder = made(project, partial(build_java, project))
     class_path = f"{folder / 'classes'}:{(folder / 'class-path').read_text().strip()}"
     return ["java", *java.QUICK, "-cp", class_path, main_class]

@@ -1,17 +1,18 @@
 """The Go programs of other projects' test suites, rebuilt whenever their modules change."""
 
 import hashlib
-import shutil
 from pathlib import Path
 
 import pytest
 
 from testing.compiled import ROOT, locked
 from testing.go import run_go
+from testing.toolchains import missing_tools
 
 HERE = Path(__file__).parent
 
-needs_go = pytest.mark.skipif(shutil.which("go") is None, reason="needs Go")
+MISSING = missing_tools("go")
+needs_go = pytest.mark.skipif(bool(MISSING), reason=f"needs {MISSING}")
 
 
 def kubernetes_tests() -> Path:

@@ -1,6 +1,6 @@
 module regatta.tests/clients
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/golang/snappy v1.0.0
