@@ -17,7 +17,7 @@ NATS := github.com/nats-io/natscli/nats@v0.5.0
 export PATH := $(CURDIR)/build/bin:$(CURDIR)/build/conda-forge/bin:$(PATH)
 
 # Go rebuilds only what has changed. Debian's etcd is too old to compare Regatta with.
-test-programs: build/conda-forge/.installed build/bin/uwsgi parquet-writers ## install the optional programs of the tests; needs root, micromamba and Go
+test-programs: build/conda-forge/.installed parquet-writers ## install the optional programs of the tests; needs root, micromamba and Go
 	@.ci/install-system-packages .venv/bin/python $(PROGRAMS)/debian.txt
 	$(STEP) "Building etcd" go build -C bench/load/etcd -buildvcs=false -o $(CURDIR)/build/bin/etcd .
 	$(STEP) "Building the NATS client" env GOBIN=$(CURDIR)/build/bin go install $(NATS)
@@ -45,8 +45,3 @@ build/parquet-writers/.installed: tools/requirements/parquet-writers.txt | .venv
 	$(STEP) "Creating build/parquet-writers" .venv/bin/python -m venv --clear $(@D)
 	$(STEP) "Installing the Parquet writers" $(@D)/bin/python -m pip --disable-pip-version-check -q install -r $<
 	@touch $@
-
-# A cached wheel could have been linked with another Python of the same version.
-build/bin/uwsgi: $(PROGRAMS)/python.txt .venv/.requirements-build
-	$(STEP) "Building uWSGI" $(INSTALL) --no-cache-dir --no-build-isolation -r $<
-	@install -D .venv/bin/uwsgi $@

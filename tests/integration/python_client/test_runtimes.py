@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -147,7 +146,7 @@ other = Client(addresses, ca=os.environ["FLAGS_CA"], timeout_s=120).table(table.
 assert [next(other.watch(state=True)).key for _ in addresses] == [b"a", b"a"]
 """
 GUNICORN = f"{sys.executable} -m gunicorn --workers=2 --bind=127.0.0.1:PORT flags_app:app"
-UWSGI = f"uwsgi --processes=2 --http-socket=127.0.0.1:PORT --module=flags_app:app -H {sys.prefix}"
+UWSGI = f"{sys.prefix}/bin/pyuwsgi -p2 --http-socket=127.0.0.1:PORT --module=flags_app:app"
 SERVERS = {
     "gunicorn": GUNICORN,
     "gunicorn, preload": f"{GUNICORN} --preload",
@@ -256,8 +255,6 @@ def test_restore_under_eventlet_fails_with_remedy(variables, tmp_path: Path) -> 
 def serving(command: str, variables: dict[str, str]) -> Iterator[int]:
     port = free_port()
     words = command.replace("PORT", str(port)).split()
-    if shutil.which(words[0]) is None:
-        pytest.skip(f"needs {words[0]}: pip install {words[0]}")
     with subprocess.Popen(words, env=variables, cwd=Path(__file__).parent, process_group=0) as one:
         try:
             yield port
