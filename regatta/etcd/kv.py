@@ -75,6 +75,7 @@ class EtcdKV:
 
     async def put(self, request: PutRequest, caller: Caller) -> PutResponse:
         """Store a key and its value."""
+        request.DiscardUnknownFields()  # inside a transaction, they may be nested too deeply
         whole = await self.txn(TxnRequest(success=[RequestOp(request_put=request)]), caller)
         response = whole.responses[0].response_put
         response.header.CopyFrom(whole.header)
@@ -84,6 +85,7 @@ class EtcdKV:
         self, request: DeleteRangeRequest, caller: Caller
     ) -> DeleteRangeResponse:
         """Delete a key or a range of keys, atomically."""
+        request.DiscardUnknownFields()  # as in put
         operation = RequestOp(request_delete_range=request)
         whole = await self.txn(TxnRequest(success=[operation]), caller)
         response = whole.responses[0].response_delete_range

@@ -27,6 +27,7 @@ from regatta.storage.table_meta import TableOptions
 from regatta.tables.engine import Engine, readable
 from regatta.tables.history.compacted import Clearance
 from regatta.tables.history.entry_batches import BatchCursor, position_in
+from regatta.tables.history.logged_commands import decode_logged
 from regatta.tables.history.revisions import last_promotion
 
 log = logging.getLogger("regatta.following")
@@ -136,7 +137,7 @@ async def has_no_write_after(engine: Engine, shared: TablePosition) -> bool:
                 if cursor.index >= table.applied_index:
                     return True
                 batches = cursor.read(snapshot, table, table.applied_index)
-            entries = Command.FromString(b"".join(batch.entries for batch in batches)).sequence
+            entries = decode_logged(b"".join(batch.entries for batch in batches)).sequence
             if any(entry.type != Command.DUMMY for entry in entries):
                 break
             await asyncio.sleep(0.001)

@@ -8,6 +8,7 @@ import struct
 
 from regatta.base.errors import OutOfRange
 from regatta.pb.mvcc_pb2 import Command
+from regatta.tables.history.logged_commands import decode_logged
 
 TYPE_FIELDS = [
     Command(type=kind).SerializeToString() for kind in (Command.INCREMENT_WITH_TTL, Command.ADD_TTL)
@@ -34,7 +35,7 @@ def without_added_ttls(entries: bytes) -> bytes:
     """Return a batch of entries that uses only older commands. Raises CannotAddTtl."""
     if not any(field in entries for field in TYPE_FIELDS):
         return entries
-    batch = Command.FromString(entries)
+    batch = decode_logged(entries)
     for entry in batch.sequence:
         if entry.type == Command.INCREMENT_WITH_TTL:
             rewrite_increment(entry)

@@ -23,6 +23,12 @@ from regatta.tables.engine.undo_protection import store_heard_points
 log = logging.getLogger("regatta.following")
 
 
+def log_failure(task: asyncio.Task[None]) -> None:
+    """Log the error that has ended a task, which nothing awaits until the node stops."""
+    if not task.cancelled() and (error := task.exception()):
+        log.error("a periodic task of this follower has failed: restart the node", exc_info=error)
+
+
 class Checks:
     """Runs these tasks on the event loop."""
 
@@ -46,6 +52,8 @@ class Checks:
         ]
         if interval_s:
             self._tasks.append(asyncio.create_task(self._compare_all(interval_s)))
+        for task in self._tasks:
+            task.add_done_callback(log_failure)
 
     async def close(self) -> None:
         """Cancel the tasks."""

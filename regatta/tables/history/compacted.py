@@ -15,6 +15,7 @@ from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.history.key_ranges import Keys
 from regatta.tables.history.lineage import last_write
 from regatta.tables.history.log_reader import LogReader
+from regatta.tables.history.logged_commands import decode_logged
 from regatta.tables.history.revisions import (
     history_begin,
     index_of,
@@ -66,7 +67,7 @@ def has_no_change(reader: LogReader, last_index: int, floor: int, keys: Keys | N
     """Return whether one read shows that a reader gets nothing up to the revision *floor*."""
     if keys is None:
         batches = reader.batches(last_index, floor).batches
-        entries = Command.FromString(b"".join(one.entries for one in batches)).sequence
+        entries = decode_logged(b"".join(one.entries for one in batches)).sequence
         is_complete = bool(batches) and batches[-1].revision >= floor
         return is_complete and all(entry.type == Command.DUMMY for entry in entries)
     found = reader.changes(last_index, limits.compacted_backlog_bytes_max, keys, keys_only=True)

@@ -11,7 +11,6 @@ from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import DataLoss, OutOfRange, StartError
-from regatta.base.wire._json import without_field
 from regatta.cluster.replica.replica import Replica
 from regatta.pb.mvcc_pb2 import Command
 from regatta.raft import DamagedLog, Entry
@@ -21,6 +20,7 @@ from regatta.storage.revision_floors import is_jump
 from regatta.storage.table_meta import LastWrite
 from regatta.tables.history._entry_batches import write_time
 from regatta.tables.history.log_reader import LogReader
+from regatta.tables.history.logged_commands import decode_logged
 from regatta.tables.history.revisions import (
     history_begin,
     index_of,
@@ -149,10 +149,8 @@ def first_write_ms(snapshot: ReadSnapshot, replica: Replica, table: TableState) 
     entry = next(entries_back(replica, begin, replica.log.compacted_index), None)
     if entry is None or entry.kind:
         return 0
-    # A transaction is logged as its client sent it, with unknown fields that protobuf may reject.
-    command = Command.FromString(without_field(entry.data, Command.TXN_FIELD_NUMBER))
     # If an installed snapshot ends with the entry, its command may have had no effect.
-    offset = segment_after(snapshot, table, begin).offset
+    command, offset = decode_logged(entry.data), segment_after(snapshot, table, begin).offset
     match command.type:
         case Command.RAISE_REVISION if command.revision_floor == begin + offset:
             return command.written_ms

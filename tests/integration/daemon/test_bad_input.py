@@ -14,20 +14,13 @@ import grpc
 import pytest
 
 from regatta.pb.mvcc_pb2 import RequestOp
-from regatta.pb.regatta_pb2 import (
-    PutRequest,
-    RangeRequest,
-    TxnRequest,
-    TxnResponse,
-    WatchRequest,
-    WatchResponse,
-)
+from regatta.pb.regatta_pb2 import PutRequest, RangeRequest, TxnRequest, WatchRequest, WatchResponse
 from regatta.server.api.rest import NO_SUCH_PATH
 from testing.daemon import Daemon
+from testing.unknown_groups import GROUPS, put_with, txn_with
 from testing.waiting import TIMEOUT_S
 from tests.integration.daemon.raw_http2 import H2, connected, frame
 from tests.integration.daemon.tables import Table
-from tests.unit.base.wire.encodings import bytes_field
 
 PUT, RANGE, TXN = PutRequest, RangeRequest, TxnRequest
 
@@ -96,27 +89,16 @@ def test_field_with_wrong_wire_type_is_treated_as_unknown(channel: grpc.Channel)
             assert code_and_text(sender(channel, method), data) == ("INVALID_ARGUMENT", text)
 
 
-# Unknown groups that the native decoder skips, and that protobuf rejects.
-GROUPS = {"field 0": b"\x7b\x00\x01\x7c", "deep": b"\x7b" * 100 + b"\x7c" * 100}
-
-
-def txn_with(group: bytes, table: bytes, operation: RequestOp) -> bytes:
-    encoded = bytes_field(3, operation.SerializeToString() + group, 0)
-    return TxnRequest(table=table).SerializeToString() + encoded
-
-
 @pytest.mark.parametrize("name", GROUPS)
 def test_watch_reads_transaction_that_protobuf_rejects(
-    channel: grpc.Channel, table: Table, name: str
+    shared_daemon: Daemon, channel: grpc.Channel, table: Table, name: str
 ) -> None:
     table.put(b"key")
-    put = RequestOp(request_put=RequestOp.Put(key=b"key", value=b"odd"))
-    response = sender(channel, "Txn")(txn_with(GROUPS[name], table.name, put))
-    revision = TxnResponse.FromString(response).header.revision
-    request = WatchRequest(table=table.name, key=b"key", since_revision=revision - 1)
+    revision = put_with(GROUPS[name], shared_daemon, table.name)
+    request = WatchRequest(table=table.name, key=b"odd", since_revision=revision - 1)
     call = channel.unary_stream("/regatta.v1.Watch/Watch")
     responses = map(WatchResponse.FromString, call(request.SerializeToString(), timeout=TIMEOUT_S))
-    assert next(one for one in responses if one.changes).changes[0].put.value == b"odd"
+    assert next(one for one in responses if one.changes).changes[0].put.value == b"1"
 
 
 @pytest.mark.parametrize("name", GROUPS)

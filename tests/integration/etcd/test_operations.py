@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from regatta.etcd.pb.rpc_pb2 import WatchResponse
+from regatta.etcd.pb.rpc_pb2 import DeleteRangeRequest, PutRequest, WatchResponse
 from testing.daemon import Certificate, Daemon
 from testing.etcd import Client, WatchStream, etcd_client
 from testing.waiting import TIMEOUT_S, wait_until
@@ -248,3 +248,11 @@ def test_check_finds_no_damage(site: EtcdSite) -> None:
         check=False,
     )
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("depth", [98, 99, 100])
+def test_deeply_nested_unknown_groups_are_ignored(node: Daemon, depth: int) -> None:
+    encoded = b"\x0a\x01k" + b"\x7b" * depth + b"\x7c" * depth
+    with etcd_client(node) as client:
+        client.put(PutRequest.FromString(encoded))
+        assert client.delete_range(DeleteRangeRequest.FromString(encoded)).deleted == 1

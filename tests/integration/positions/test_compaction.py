@@ -21,6 +21,7 @@ from regatta.pb.replication_pb2 import ReplicateRequest, SnapshotChunk
 from regatta_client import OutOfRange, Table
 from testing import fixtures
 from testing.daemon import Certificate, Daemon
+from testing.unknown_groups import GROUPS, put_with
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.etcd.calls import COMPACTED, changes, get, next_events, refusal, watching
 from tests.integration.etcd.nodes import EtcdSite, etcd_site
@@ -215,3 +216,17 @@ def test_etcd_api_hides_compacted_values(site: EtcdSite) -> None:
             client.put(key=b"password", value=LAST)
             assert [(one.prev_kv.value, one.kv.value) for one in next_events(last)] == [(b"", LAST)]
         assert changes(next_events(running)) == [(b"password", LAST)]
+
+
+@pytest.mark.parametrize("name", GROUPS)
+def test_transaction_that_protobuf_rejects_is_compacted(
+    site: EtcdSite, nodes: list[Daemon], table: Table, name: str
+) -> None:
+    calls = readers_of_log(site, nodes[0], table.name)
+    put_with(GROUPS[name], nodes[0], table.name, "admin")
+    table.put("password", SECRET)
+    table.delete("password")
+    table.compact()
+    table.put("last", LAST)
+    assert not [path for path, request in calls if reveals(nodes[0], path, request, "reader")]
+    assert "DecodeError" not in nodes[0].stderr

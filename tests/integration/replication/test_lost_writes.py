@@ -5,10 +5,12 @@ import shutil
 import pytest
 
 from regatta.storage.revision_floors import SHORT_CLOCK
+from testing.unknown_groups import GROUPS, put_with
 from testing.waiting import wait_until
 from tests.integration.replication.clusters import (
     problem_of,
     rewind,
+    start_chain,
     state_of,
     swap,
     wait_for_state,
@@ -135,3 +137,20 @@ def test_follower_keeps_lost_writes_whose_revisions_are_ahead_of_the_clock(site,
     assert loss.here.table("gone").get("lost").mod_revision > SHORT_CLOCK.now()
     loss.recover()
     loss.check_rewind()
+
+
+@pytest.mark.parametrize("name", GROUPS)
+def test_transaction_that_protobuf_rejects_is_rewound(site, name):
+    (hub, eu), _ = start_chain(site, (), ())
+    eu.stop()
+    put_with(GROUPS[name], hub, b"table")
+    hub.kill_9()
+    eu.start()
+    (here := site.client(eu)).promote(force=True)
+    here.table("table").put("key", "new")
+    hub.flags += tuple(site.following(eu))
+    hub.start()
+    wait_for_state(there := site.client(hub), "table", "which has it up to revision")
+    wait_until(lambda: not problem_of(there), "the connection")
+    assert [one["key"] for one in rewind(hub)] == ["odd"]
+    assert [pair.value for pair in wait_until_equal(here, there, "table")] == [b"new"]

@@ -10,6 +10,8 @@ from regatta.raft import Entry
 from regatta.replication.downgrade import CannotAddTtl, without_added_ttls
 from regatta.storage import ReadSnapshot, StateMachine
 from regatta.tables.history._entry_batches import encode_batches
+from regatta.tables.history.logged_commands import decode_logged
+from testing.unknown_groups import GROUPS, with_length
 from tests.unit.storage.random_commands import add_ttl, increment_until, put_until
 from tests.unit.storage.storage import GROUP, Applier, put, running
 
@@ -46,3 +48,13 @@ def test_only_touch_that_adds_ttl_requires_full_copy(tmp_path: Path) -> None:
         assert (found.type, found.kv.deadline_ms, found.marks) == (Command.TOUCH, 9, b"")
         with pytest.raises(CannotAddTtl):
             sent(applier, add_ttl(b"a", 9, b"c"))
+
+
+@pytest.mark.parametrize("name", GROUPS)
+def test_transaction_that_protobuf_rejects_is_passed_on(name: str) -> None:
+    txn = with_length(b"\x3a", with_length(b"\x12", GROUPS[name]))
+    first = with_length(b"\x52", Command(type=Command.TXN).SerializeToString() + txn)
+    second = Command(sequence=[Command(type=Command.INCREMENT_WITH_TTL)]).SerializeToString()
+    sent = without_added_ttls(first + second)
+    assert txn[3:] in sent
+    assert [one.type for one in decode_logged(sent).sequence] == [Command.TXN, Command.DUMMY]
