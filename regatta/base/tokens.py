@@ -4,6 +4,8 @@ import base64
 import re
 from contextlib import suppress
 
+# Since Python 3.15, the URL-safe decoders warn about + and /.
+FROM_URL_SAFE = bytes.maketrans(b"-_", b"+/")
 PREFIX = b"base64:"
 VISIBLE_ASCII = re.compile(rb"[!-~]+")
 
@@ -17,8 +19,10 @@ def token_for(secret: bytes) -> bytes:
 
 def secret_in(token: bytes) -> bytes:
     """Return the secret for which `token_for` returns *token*, or else the token itself."""
+    if not token.startswith(PREFIX):
+        return token
     with suppress(ValueError):
-        secret = base64.urlsafe_b64decode(token.removeprefix(PREFIX))
-        if secret and token.startswith(PREFIX) and token_for(secret) == token:
+        secret = base64.b64decode(token.removeprefix(PREFIX).translate(FROM_URL_SAFE))
+        if secret and token_for(secret) == token:
             return secret
     return token

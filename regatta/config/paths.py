@@ -1,7 +1,9 @@
 """Parses paths, expanding ~ and $HOME, which the shell does not always expand."""
 
+import locale
 import os
 import re
+from contextlib import suppress
 from glob import escape, iglob
 
 from regatta.config.stray_characters import slip_in
@@ -18,10 +20,22 @@ def parse_path(text: str) -> str:
     if b"\0" in os.fsencode(text):
         raise ValueError(text)
     if not is_odd(text) or is_there(text):
-        return text
+        return in_existing_encoding(text)
     path = os.path.expanduser(HOME.sub("~", text, count=1) if text.startswith("$") else text)
     if path.startswith("~/") or slip_in(path):
         raise ValueError(text)
+    return in_existing_encoding(path)
+
+
+def in_existing_encoding(path: str) -> str:
+    """Return a path in the locale's encoding if only that form exists.
+
+    Python encoded paths that way before 3.15, and now uses UTF-8.
+    """
+    with suppress(UnicodeEncodeError):
+        earlier = os.fsdecode(path.encode(locale.getencoding(), "surrogateescape"))
+        if earlier != path and not is_there(path) and is_there(earlier):
+            return earlier
     return path
 
 

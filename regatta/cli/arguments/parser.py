@@ -71,7 +71,8 @@ class Parser(argparse.ArgumentParser):
         if lines:
             epilog = "\n".join(["examples:", *lines]).replace("%", "%%")
         if sys.version_info >= (3, 14):
-            settings["color"] = False
+            # argparse would suggest `members remove` for `members demote`.
+            settings |= {"color": False, "suggest_on_error": False}
         super().__init__(
             prog,
             f"{prog} {usage}" if usage else None,

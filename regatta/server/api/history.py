@@ -18,6 +18,7 @@ from regatta.base.errors import (
     Unimplemented,
     table_read_only,
 )
+from regatta.base.tokens import FROM_URL_SAFE
 from regatta.pb.regatta_pb2 import (
     DESCRIPTOR,
     ChangesRequest,
@@ -282,7 +283,7 @@ def parse_token(token: str) -> tuple[int, int, bytes] | None:
     if not token:
         return None
     try:
-        data = base64.b64decode(token, b"-_", validate=True)
+        data = base64.b64decode(token.encode().translate(FROM_URL_SAFE), validate=True)
         first, second = TOKEN_HEAD.unpack_from(data)
     except (ValueError, struct.error):
         raise invalid_token() from None

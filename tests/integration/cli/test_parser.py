@@ -90,3 +90,9 @@ def test_misspelt_flag_is_never_treated_as_operand(name: str) -> None:
                 if shown not in found.flags:
                     with pytest.raises(Misread, match=f"^unknown flag: {shown}$"):
                         found.parse_args([slip])
+
+
+def test_argparse_suggests_no_action() -> None:
+    with pytest.raises(Misread) as caught:
+        module_of("members").parser().parse_args(["demote", "1"])
+    assert "maybe" not in str(caught.value)

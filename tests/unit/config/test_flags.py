@@ -151,6 +151,17 @@ def test_home_directory_is_expanded_in_config_path(home: Path) -> None:
     assert settings(REGATTA_CONFIG="~/config.yaml\r").raft.node_id == 7
 
 
+def test_existing_data_in_directory_with_latin_1_name_stays_in_use(monkeypatch) -> None:
+    monkeypatch.setattr("locale.getencoding", lambda: "ISO-8859-1")
+    flag = "--raft.node-host-dir=größe"
+    assert settings(flag).raft.log_dir.name == "größe"
+    for name in (b"gr\xf6\xdfe", "größe".encode()):
+        os.mkdir(name)
+        Path(os.fsdecode(name), "data.mdb").touch()
+        found = os.fsencode(settings(flag).raft.log_dir.name)
+        assert found == name
+
+
 def test_existing_data_in_directory_named_tilde_stays_in_use() -> None:
     """Earlier versions did not expand ~, so expanding it now would hide their data."""
     flags = ("--raft.node-host-dir=~/raft", "--raft.state-machine-dir=~/data")
