@@ -72,7 +72,7 @@ class AvroGenerator:
     def _reference(self, kind, namespace):
         own, _, name = kind.label.rpartition(".")
         text = name if own == namespace and self._chance.random() < 0.5 else kind.label
-        return kind._replace(schema=self._chance.choice([text, {"type": text}]))
+        return kind._replace(schema=text)
 
     def _enum(self, namespace):
         name, attributes = self._name(namespace)

@@ -153,6 +153,14 @@ def test_protobuf_converter_of_confluent(producers, registry, cases):
         check(head + b"\0" + data, expected(outer, row, as_object))
 
 
+def test_avro_name_may_be_wrapped_in_an_object(registry):
+    """The Java library accepted this form before 1.12.2, so registries have such schemas."""
+    size = {"type": "enum", "name": "Size", "symbols": ["S", "L"]}
+    schema = avro_record("Row", first=size, second={"type": "Size"})
+    head = framed(registry, "t-value", json.dumps(schema))
+    checker("avro", registry.url)(head + b"\0\2", {"first": "S", "second": "L"})
+
+
 def test_avro_library(producers, registry):
     check = checker("avro", registry.url)
     for seed in range(COUNT):
