@@ -5,6 +5,7 @@ none between assignments, or when a Python function returns to another.
 """
 
 import threading
+from _thread import RLock
 from collections import deque
 from contextlib import suppress
 from operator import attrgetter, call
@@ -38,6 +39,14 @@ class Mutex:
 
     else:
         __exit__ = property(attrgetter("_exit"))  # a handler could run when a method begins
+
+
+class SystemMutex(RLock):  # type: ignore[misc]
+    """A reentrant Mutex that belongs to a system thread, also under gevent."""
+
+    def __enter__(self) -> bool:  # type: ignore[override]
+        (is_held,) = map(call, (self.acquire,))  # as in Mutex
+        return is_held
 
 
 class Wakeup:

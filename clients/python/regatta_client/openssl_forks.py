@@ -5,7 +5,7 @@ the GIL: during calls of the `ssl` module, and when they exit, after their last 
 """
 
 import os
-from _thread import RLock, _local, get_native_id
+from _thread import _local, get_native_id
 from collections import deque
 from collections.abc import Callable
 from functools import partial
@@ -14,7 +14,7 @@ from operator import methodcaller
 from weakref import WeakSet
 
 from regatta_client import clock
-from regatta_client.interrupts import Wakeup
+from regatta_client.interrupts import SystemMutex, Wakeup
 
 delay_s_max = 1.0  # for the locks, and again for the exits
 poll_s = 0.0005
@@ -34,17 +34,17 @@ class Guards:
     """
 
     def __init__(self) -> None:
-        self._mutex = RLock()  # held across a fork
-        self._locks: WeakSet[RLock] = WeakSet()
+        self._mutex = SystemMutex()  # held across a fork
+        self._locks: WeakSet[SystemMutex] = WeakSet()
         self._exiting: set[int] = set()  # native thread IDs
         self._fork = Fork()
         # Runs no Python code, where the handler of a signal from during the fork would run. That
         # would leave the locks held, and Python discards the exceptions of fork hooks.
         self.release = partial(methodcaller("release"), self._fork)
 
-    def new_lock(self) -> RLock:
+    def new_lock(self) -> SystemMutex:
         """Return a lock to hold during calls of OpenSSL, or imports, which hold a module's lock."""
-        lock = RLock()
+        lock = SystemMutex()
         with self._mutex:
             self._locks.add(lock)
         return lock
@@ -65,8 +65,8 @@ class Guards:
     def before_fork(self) -> None:
         """Take all locks, and wait for exiting threads."""
         until_s = clock.monotonic() + delay_s_max
-        held: list[RLock] = []
-        release: Callable[[], object] = partial(deque, map(RLock.release, held), 0)
+        held: list[SystemMutex] = []
+        release: Callable[[], object] = partial(deque, map(SystemMutex.release, held), 0)
         try:
             acquire_into(held, self._mutex, until_s)
             if held:
@@ -79,10 +79,10 @@ class Guards:
     def after_fork_in_child(self) -> None:
         """Release the locks, and forget those that other threads may have held."""
         self.release()
-        self._mutex, self._locks = RLock(), WeakSet()
+        self._mutex, self._locks = SystemMutex(), WeakSet()
 
 
-def acquire_into(held: list[RLock], lock: RLock, until_s: float) -> None:
+def acquire_into(held: list[SystemMutex], lock: SystemMutex, until_s: float) -> None:
     """Acquire a lock in time and append it to *held*, with no signal handler in between."""
     timeout_s = max(until_s - clock.monotonic(), 0.0)
     held.extend(compress([lock], map(lock.acquire, [True], [timeout_s])))

@@ -1,6 +1,5 @@
 """Streaming calls for threads, with a timeout on each read."""
 
-import _thread
 import atexit
 import math
 import sys
@@ -21,7 +20,7 @@ from regatta_client.green import (
     uses_gevent,
 )
 from regatta_client.interceptors import InterceptedStream
-from regatta_client.interrupts import Wakeup, take_first
+from regatta_client.interrupts import SystemMutex, Wakeup, take_first
 from regatta_client.reasons import Reason
 from regatta_client.time_limit import time_limit
 
@@ -84,7 +83,7 @@ class GrpcStream:
         self._room = GreenWakeup() if grpc_yields() else Wakeup()
         self._is_closed = self._is_stopped = self._has_reader = False
         self._reading = system_lock()  # after Ctrl-C, a second reader may be started
-        self._in_library = _thread.RLock()  # held by the reader, which may also call close()
+        self._in_library = SystemMutex()  # held by the reader, which may also call close()
 
     def read(self, until_s: float) -> bytes | None:
         """Return the next message, or None at *until_s*. Raises RegattaError at the call's end."""
