@@ -76,6 +76,8 @@ class Router:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
+        # Since Python 3.12, gather does not wait for the callbacks of tasks that were done.
+        await asyncio.sleep(0)
 
 
 class CallDispatcher:
