@@ -11,6 +11,7 @@ from regatta.pb.mvcc_pb2 import Command, Compare, KeyValue, RequestOp, Txn
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.storage.table_meta import Upstream
 from tests.fuzz.mutation import below, mutate_bytes, pick, shuffle_some
+from tests.unit.base.wire.encodings import is_comparable
 
 TABLE = b"table"
 KEYS = (b"key", b"k", b"key2", b"\0", b"\xff", b"a" * 40, b"z" * 1024)
@@ -121,9 +122,9 @@ def changed(chance: Random, message: bytes) -> bytes:
     turn = chance.random()
     if turn < 0.2:
         return message
-    if turn < 0.9:
-        message = change_fields(chance, message)
-    return mutate_bytes(chance, message) if turn > 0.75 else message
+    made = change_fields(chance, message) if turn < 0.9 else message
+    made = mutate_bytes(chance, made) if turn > 0.75 else made
+    return made if is_comparable(made) else message
 
 
 def range_request(chance: Random) -> bytes:

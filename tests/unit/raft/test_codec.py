@@ -38,6 +38,7 @@ from tests.unit.base.wire.encodings import (
     bytes_field,
     cuts,
     flags,
+    is_comparable,
     number_field,
     numbers,
     odd_messages,
@@ -248,7 +249,7 @@ def test_unusual_encodings_decode_like_protobuf(
 @pytest.mark.parametrize("kind", DECODERS, ids=lambda kind: kind.__name__)
 def test_arbitrary_bytes_decode_like_protobuf(kind: type[PbMessage]) -> None:
     @settings(max_examples=examples(300))
-    @given(st.binary(max_size=40))
+    @given(st.binary(max_size=40).filter(is_comparable))
     def hold(encoded: bytes) -> None:
         assert_read_as_protobuf_reads_it(kind, encoded)
 

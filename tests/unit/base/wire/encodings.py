@@ -1,5 +1,6 @@
 """Generators of protobuf encodings: canonical, unusual and damaged ones."""
 
+from io import BytesIO
 from typing import TypeVar
 
 from google.protobuf.message import DecodeError, Message
@@ -89,3 +90,34 @@ def odd_messages(
         ],
     ]
     return st.lists(st.one_of(some), max_size=8).map(b"".join)
+
+
+def read_varint(stream: BytesIO) -> int:
+    value = shift = 0
+    while byte := stream.read(1):
+        value, shift = value | (byte[0] & 0x7F) << shift, shift + 7
+        if byte[0] < 0x80:
+            break
+    return value
+
+
+def is_comparable(data: bytes) -> bool:
+    """Return whether no group in a message, or in what may be a nested one, has the field 0.
+
+    Protobuf rejects that since 7.37. The native decoder accepts it, since logs may contain it.
+    """
+    pending = [data]
+    while pending:
+        stream, depth = BytesIO(message := pending.pop()), 0
+        while stream.tell() < len(message):
+            number, kind = divmod(read_varint(stream), 8)
+            if number == 0 and depth > 0:
+                return False
+            if number == 0 or kind > 5:
+                break
+            depth += (kind == 3) - (kind == 4)
+            value = read_varint(stream) if kind in (0, 2) else 0
+            if kind == 2:
+                pending.append(stream.read(min(value, len(message))))
+            stream.read({1: 8, 5: 4}.get(kind, 0))
+    return True

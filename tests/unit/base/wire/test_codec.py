@@ -19,6 +19,7 @@ from tests.unit.base.wire.encodings import (
     cuts,
     damaged,
     flags,
+    is_comparable,
     numbers,
     odd_messages,
     parse,
@@ -82,6 +83,11 @@ def test_command_decoding_matches_protobuf(
 def test_field_number_0_in_group_is_skipped_as_in_earlier_releases(codec: ModuleType) -> None:
     data = Command(table=b"t", kv=KeyValue(key=b"k")).SerializeToString()
     assert codec.command(data + b"\xfb\x07\x00\x01\xfc\x07") == codec.command(data) is not None
+
+
+def test_only_field_number_0_in_group_is_not_compared() -> None:
+    assert not any(map(is_comparable, (b"{\0\0|", b"\x1a\4{\0\0|")))
+    assert all(map(is_comparable, (b"{\x08\0|", b"\0\0", b"{|\0\0", b"{\x0a\2\0\0|")))
 
 
 def source_of(command: Command) -> tuple[bytes, int, int, int, int, bytes] | None:
@@ -197,7 +203,7 @@ def test_comparison_decoding_matches_protobuf(
 
 
 @settings(max_examples=examples(500))
-@given(st.binary(max_size=40))
+@given(st.binary(max_size=40).filter(is_comparable))
 def test_arbitrary_bytes_are_valid_only_if_protobuf_accepts_them(
     codec: ModuleType, data: bytes
 ) -> None:

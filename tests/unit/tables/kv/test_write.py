@@ -34,6 +34,7 @@ from testing.h2peer import Answer, Peer, frame, peer, request_headers
 from testing.selection import examples
 from testing.waiting import wait_until_async
 from tests.fuzz.writes import is_for_the_router
+from tests.unit.base.wire.encodings import is_comparable
 from tests.unit.cluster.replica import nodes
 
 PUT = "/regatta.v1.KV/Put"
@@ -251,7 +252,10 @@ def test_commands_and_responses_match_python_handlers(node: Node, request: Reque
 
 @pytest.mark.long
 @settings(max_examples=examples(500))
-@given(tail=st.one_of(st.binary(max_size=40), requests_encoded), deletes=st.booleans())
+@given(
+    tail=st.one_of(st.binary(max_size=40).filter(is_comparable), requests_encoded),
+    deletes=st.booleans(),
+)
 def test_bytes_after_request_are_decoded_as_protobuf_decodes_them(
     node: Node, tail: bytes, deletes: bool
 ) -> None:
@@ -276,12 +280,18 @@ def test_bytes_after_request_are_decoded_as_protobuf_decodes_them(
 @given(
     request=txns,
     tail=st.one_of(
-        st.binary(max_size=20),
+        st.binary(max_size=20).filter(is_comparable),
         st.sampled_from(
             [b"\x12\x00", b"\x1a\x00", b"\x22\x02\x12\x00", b"\x1a\x04\x12\x02\x0a\x00"]
         ),
-        st.builds(lambda inner: b"\x1a" + bytes([len(inner)]) + inner, st.binary(max_size=20)),
-        st.builds(lambda inner: b"\x12" + bytes([len(inner)]) + inner, st.binary(max_size=20)),
+        st.builds(
+            lambda inner: b"\x1a" + bytes([len(inner)]) + inner,
+            st.binary(max_size=20).filter(is_comparable),
+        ),
+        st.builds(
+            lambda inner: b"\x12" + bytes([len(inner)]) + inner,
+            st.binary(max_size=20).filter(is_comparable),
+        ),
     ),
 )
 def test_bytes_after_transaction_are_decoded_as_protobuf_decodes_them(
