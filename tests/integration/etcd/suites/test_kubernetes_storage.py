@@ -23,12 +23,16 @@ from tests.integration.etcd.suites.programs import kubernetes_tests, needs_go
 RUN_S_MAX = 1500
 pytestmark = [pytest.mark.long, needs_go, pytest.mark.timeout(RUN_S_MAX + 60)]
 
-# Expects a put to have the revision of the previous put plus 1. In Regatta the compaction and the
-# failed transaction between them are log entries, which leave a gap.
-EXPECTED_FAILURES = {"TestCompactConflict"}
-# These watch from revision 1, or take revision 102 for a future one. They also fail with an etcd
-# that has been used and compacted.
-NEED_NEW_STORE = {"TestTooLargeResourceVersionErrorForWatchList"} | {
+# These expect a put to have the previous revision plus 1. In Regatta, elections, compactions and
+# failed transactions are log entries, which leave a gap.
+EXPECTED_FAILURES = {"TestCompactConflict", "TestCorrectness"}
+# These watch from revision 1, compact at the first revision, or take revision 102 for a future one.
+# They also fail with an etcd that has been used and compacted.
+NEED_NEW_STORE = {
+    "TestTooLargeResourceVersionErrorForWatchList",
+    "TestList/rangeStream=false",
+    "TestList/rangeStream=true",
+} | {
     f"TestWatch/RangeStream={streams}/WatchSemantics{decoding}/allowWatchBookmarks={bookmarks},"
     "_sendInitialEvents=false,_RV=1"
     for streams in ("false", "true")
@@ -153,5 +157,5 @@ def test_used_etcd_fails_the_tests_that_need_a_new_store(tmp_path):
     if find_etcd() is None:
         pytest.skip(NO_ETCD)
     log = tmp_path / "suite.log"
-    chosen = "^TestWatch$/./^WatchSemantics|^TestTooLargeResourceVersionErrorForWatchList$"
+    chosen = "^TestWatch$/./^WatchSemantics|^TestList$|^TestTooLargeResourceVersionErrorForWatchList$"
     assert failures(run_suite(used_etcd, log, chosen)) == NEED_NEW_STORE, f"see {log}"
