@@ -4,6 +4,7 @@ Prints the totals and the last events of failing seeds. Exits with status 1 if a
 """
 
 import argparse
+import multiprocessing
 import os
 import sys
 import time
@@ -29,7 +30,8 @@ def outcomes(seeds: range, step_count: int, process_count: int) -> Iterator[Tota
     if process_count == 1:
         yield from (outcome(seed, step_count) for seed in seeds)
         return
-    with ProcessPoolExecutor(process_count) as pool:
+    # Only forked workers have the functions of this module.
+    with ProcessPoolExecutor(process_count, multiprocessing.get_context("fork")) as pool:
         yield from pool.map(outcome, seeds, [step_count] * len(seeds), chunksize=4)
 
 
