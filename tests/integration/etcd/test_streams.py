@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import time
 from collections import Counter
 from contextlib import ExitStack, closing
 from pathlib import Path
@@ -154,9 +155,11 @@ def test_leases_that_expire_together_end_in_small_responses(site: EtcdSite) -> N
                     stream.send(LeaseKeepAliveRequest(ID=lease))
                 assert all(stream.receive().TTL for _ in batch)
 
+    renewed_s = time.monotonic()
     while len(leases) < count:
-        if len(leases) % 200 == 0:  # on a busy machine, these writes outlast the TTL
+        if time.monotonic() > renewed_s + 2:  # on a busy machine, these writes outlast the TTL
             renew_all()
+            renewed_s = time.monotonic()
         leases.append(lease := grant(client, ttl_s=15))
         client.txn(success=[op_put(b"k/%d/%d" % (lease, n), bytes(12_000), lease) for n in (1, 2)])
     start = client.range(key=b"k").header.revision + 1
