@@ -157,5 +157,7 @@ def test_used_etcd_fails_the_tests_that_need_a_new_store(tmp_path):
     if find_etcd() is None:
         pytest.skip(NO_ETCD)
     log = tmp_path / "suite.log"
-    chosen = "^TestWatch$/./^WatchSemantics|^TestList$|^TestTooLargeResourceVersionErrorForWatchList$"
+    chosen = (
+        "^TestWatch$/./^WatchSemantics|^TestList$|^TestTooLargeResourceVersionErrorForWatchList$"
+    )
     assert failures(run_suite(used_etcd, log, chosen)) == NEED_NEW_STORE, f"see {log}"
