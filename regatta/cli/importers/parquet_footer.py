@@ -15,10 +15,11 @@ STOP, TRUE, FALSE, BYTE, I16, I32, I64, DOUBLE, BINARY, LIST, SET, MAP, STRUCT =
 SCHEMA, ROW_GROUPS = 2, 4  # of FileMetaData
 TYPE, TYPE_LENGTH, NAME, CHILD_COUNT, LOGICAL_TYPE = 1, 2, 4, 5, 10  # of SchemaElement
 VARIANT = 16  # of LogicalType
+OF_BYTES = {1, 4, 12, 13, 14, 15, 17, 18}  # the logical types that only bytes can have, like UUID
 COLUMNS = 1  # of RowGroup
 META_DATA, CRYPTO_METADATA = 3, 8  # of ColumnChunk
 SIZE, DATA_OFFSET, DICTIONARY_OFFSET = 7, 9, 11  # of ColumnMetaData
-INT96, FIXED_LEN_BYTE_ARRAY = 3, 7
+INT96, BYTE_ARRAY, FIXED_LEN_BYTE_ARRAY = 3, 6, 7
 # Fields that give a SchemaElement the type of twelve bytes. They override the earlier ones.
 AS_BYTES = bytes([I32, 2 * TYPE, 2 * FIXED_LEN_BYTE_ARRAY, I32, 2 * TYPE_LENGTH, 2 * 12])
 
@@ -28,6 +29,7 @@ class Footer(NamedTuple):
 
     int96: set[int]
     variants: set[int]  # the leaf "metadata" of each
+    misannotated: set[int]  # numbers with a logical type of bytes, which readers are to ignore
     encrypted: set[int]
     # The footer with twelve bytes in place of INT96, whose range or digits pyarrow would cut.
     patched: bytes
@@ -100,7 +102,7 @@ def footer_bytes(file: BinaryIO) -> bytes:
 
 def parsed(data: bytes) -> Footer:
     """Parse a footer up to its first row group, which is typical of all. Raises OSError."""
-    reader, found = ThriftReader(data), Footer(set(), set(), set(), data)
+    reader, found = ThriftReader(data), Footer(set(), set(), set(), set(), data)
     with errors_explained():
         if reader.find(SCHEMA, LIST):
             found = with_schema(reader, data)
@@ -131,7 +133,7 @@ def errors_explained() -> Iterator[None]:
 
 def with_schema(reader: ThriftReader, data: bytes) -> Footer:
     """Read the list of schema elements, which are in depth-first order."""
-    int96, variants, leaf = set(), set(), 0
+    int96, variants, misannotated, leaf = set(), set(), set(), 0
     parents: list[bool] = []  # for each element to come: whether its parent is a variant
     cuts = [0]
     for _ in range(reader.list_header()[0]):
@@ -142,9 +144,12 @@ def with_schema(reader: ThriftReader, data: bytes) -> Footer:
             continue
         if is_in_variant and element[NAME] == b"metadata":
             variants.add(leaf)
+        is_number = element[TYPE] not in (BYTE_ARRAY, FIXED_LEN_BYTE_ARRAY)
+        if is_number and not OF_BYTES.isdisjoint(element.get(LOGICAL_TYPE, ())):
+            misannotated.add(leaf)
         if element[TYPE] == INT96:
             int96.add(leaf)
             cuts.append(reader.at - 1)
         leaf += 1
     parts = (data[start:end] for start, end in zip(cuts, [*cuts[1:], None], strict=True))
-    return Footer(int96, variants, set(), AS_BYTES.join(parts))
+    return Footer(int96, variants, misannotated, set(), AS_BYTES.join(parts))

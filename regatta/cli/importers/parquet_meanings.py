@@ -102,7 +102,7 @@ class Meanings:
             column = self._schema.column(leaf)
             annotation = column.logical_type
             name = "INTERVAL" if column.converted_type == "INTERVAL" else annotation.type
-            if name in UNKNOWN:
+            if name in UNKNOWN and leaf not in self._footer.misannotated:
                 raise UnknownType(UNKNOWN[name])
             if name in ANNOTATED:
                 return ANNOTATED[name]

@@ -92,7 +92,11 @@ class ParquetPart:
             computed = {one.name: one.compute(rows) for one in columns if one.compute}
             yield dict(zip(stored, batch.columns, strict=True)) | computed
         if rows.stop != self.row_count:
-            raise OSError(f"it has {rows.stop:,} of {self.row_count:,} rows")
+            raise Refused(
+                f"pyarrow reads {rows.stop:,} rows instead of {self.row_count:,}: the Parquet file "
+                "is damaged, or has a data page without values, at which pyarrow stops",
+                "Copy it again, or export it with another program.",
+            )
 
     def _rows_max(self, leaves: list[int]) -> int:
         """Return how many rows a batch may have, although large values may follow small ones."""

@@ -16,6 +16,7 @@ SPARK = "org.apache.spark."
 # Fields of a schema element in Thrift: a converted type, or a logical type.
 ENUM, BSON, INTERVAL = b"\x05\x0c\x08", b"\x05\x0c\x28", b"\x05\x0c\x2a"
 GEOMETRY, VARIANT, FUTURE = (b"\x0c\x14\x0c%c\0\0" % (2 * number) for number in (17, 16, 60))
+STRING, DATE, UUID = (b"\x0c\x14\x0c%c\0\0" % (2 * number) for number in (1, 6, 14))
 POINT = struct.pack("<BIdd", 1, 1, 1, 2.5)
 NAMES = b"\x01\x02\x00\x01\x02ab"  # the metadata of a variant
 
@@ -45,6 +46,9 @@ def values_in(data):
         (pa.scalar(bytes(12), pa.binary(12)), {"annotation": INTERVAL}, "PT0S"),
         ("é".encode(), {"annotation": ENUM}, "é"),
         (POINT, {"annotation": GEOMETRY}, "POINT (1 2.5)"),
+        (7, {"annotation": UUID}, 7),
+        (1.5, {"annotation": STRING}, 1.5),
+        (True, {"annotation": GEOMETRY}, True),
         (POINT, {"extension": ("geoarrow.wkb", {})}, "POINT (1 2.5)"),
         (649, {"extension": ("pandas.period", {"freq": "M"})}, "2024-02"),
         (-1, {"extension": ("pandas.period", {"freq": "Q-DEC"})}, "1969Q4"),
@@ -74,6 +78,9 @@ def test_declared_type_is_converted(value, declared, expected):
     [
         (b"a", {"annotation": BSON}, "BSON"),
         (b"a", {"annotation": FUTURE}, "UNDEFINED"),
+        (1, {"annotation": FUTURE}, "UNDEFINED"),
+        (1, {"annotation": DATE}, "UNDEFINED"),  # defined only for 32 bits
+        (b"a", {"annotation": UUID}, "UNDEFINED"),
         (1, {"extension": ("my.money", {})}, "my.money"),
         (1, {"extension": ("pandas.period", {"freq": "C"})}, r"pandas.period\[C\]"),
         (b"a", {"spark": {"type": "udt", "class": "my.Shape", "sqlType": "binary"}}, "my.Shape"),
@@ -241,6 +248,15 @@ def test_column_with_dot_is_not_confused_with_field():
 def test_rows_are_read_if_footer_counts_none():
     data = saved({"key": ["a"] * 3, "value": [1] * 3})
     assert len(read(with_footer(data, b"\x16\x06\x19\x1c", b"\x16\x00\x19\x1c"))) == 3
+
+
+def test_file_is_rejected_if_pyarrow_stops_at_empty_page():
+    data = saved(
+        {"key": ["a"] * 3, "value": [1] * 3}, use_dictionary=False, data_page_version="1.0"
+    )
+    page_of_three, empty_page = b"\x2c\x15\x06", b"\x2c\x15\x00"
+    with pytest.raises(Refused, match=r"reads 0 rows instead of 3: .* page without values"):
+        read(data.replace(page_of_three, empty_page))
 
 
 def test_ttl_may_be_decimal():
