@@ -1,6 +1,7 @@
 """Runs a daemon that catches up with topics, and measures the cost."""
 
 import re
+import sys
 import time
 import urllib.request
 from collections.abc import Sequence
@@ -38,6 +39,7 @@ class TopicDaemon(Daemon):
     ) -> None:
         """Consume the topics *consumed* from the broker at *address*, in a new consumer group."""
         super().__init__(directory, certificate)
+        self.executable = sys.executable, "-m", "bench.kafka.named"
         self.consume(address, consumed)
 
     def consume(self, address: str, consumed: Sequence[str]) -> None:
@@ -48,11 +50,6 @@ class TopicDaemon(Daemon):
             f"--kafka.topics={','.join(consumed)}",
             "--log-level=INFO",
         )
-
-    def command(self) -> list[str]:
-        """Return the command line of the daemon."""
-        python, option, _, *flags = super().command()
-        return [python, option, "bench.kafka.named", *flags]
 
     def metric(self, name: str) -> dict[str, float]:
         """Return the values of a metric, keyed by their label strings."""

@@ -1,6 +1,7 @@
 """Measures how fast a node decodes topics, and the latency of reads meanwhile.
 
     python -m bench.kafka.decoded [--records=1000000] [--cases=avro,protobuf] [--reads=2000]
+    python -m bench.kafka.decoded --before=CHECKOUT [--rounds=5]
 
 Each case is a topic of rows with eight columns, about 200 bytes as JSON. The Debezium cases wrap
 them in change events with PostgreSQL's `source` block. `raw` stores the JSON topic without
@@ -9,16 +10,22 @@ decoding. The registry is a local stand-in, which is asked once for each schema.
 The rate per core is the number of records divided by the CPU time of the node and its decoding
 process, from the partition assignment until the last record is applied. In a second run, single
 keys of an idle table are read at a fixed rate, during the catch-up and after it.
+
+With --before, a node of this checkout and one of another built checkout consume each topic at the
+same time on one core, so that changes in the machine's speed affect both alike.
 """
 
 import argparse
 import json
+import os
+import statistics
 import sys
 import tempfile
 import time
 from base64 import b64encode
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
@@ -35,7 +42,7 @@ from bench.kafka.reads import Reads
 from regatta.pb.regatta_pb2 import RangeRequest
 from testing import processes
 from testing.broker import Broker, missing_programs
-from testing.daemon import KV, Certificate
+from testing.daemon import KV, Certificate, other_build
 from testing.program import ProgramError
 from testing.schema_registry import StandInRegistry
 from testing.serializing import avro_record, avro_writer, compiled, frame
@@ -188,10 +195,21 @@ def reads(daemon: TopicDaemon, topic: str, given: argparse.Namespace) -> tuple[R
     return None if is_over else during, after
 
 
-def measure(
+@contextmanager
+def new_daemon(
+    source: Source, flags: Sequence[str], directory: Path, *consumed: str
+) -> Iterator[TopicDaemon]:
+    """Yield a daemon that is not started yet, and remove its directories afterwards."""
+    with tempfile.TemporaryDirectory(dir=directory) as place:
+        daemon = TopicDaemon(Path(place), Certificate.make(Path(place)), source.address, consumed)
+        daemon.flags += tuple(flags)
+        yield daemon
+
+
+def fill(
     source: Source, registry: StandInRegistry, name: str, given: argparse.Namespace, directory: Path
-) -> str:
-    """Fill the topic of a case, and return its line of results."""
+) -> tuple[str, list[str]]:
+    """Fill the topic of a case. Return its name, and the flags that decode it."""
     case, topic = case_of(name, registry, directory), f"decoded-{name}"
 
     def with_key(data: bytes) -> Callable[[int], bytes]:
@@ -201,27 +219,61 @@ def measure(
     topics.fill(
         source.address, topic, range(given.records), with_key(case.key), with_key(case.value)
     )
+    settings = [f"--kafka.topic-setting={topic}.{one}" for one in case.settings]
+    return topic, [f"--kafka.registry-url={registry.url}", *settings]
 
-    def daemon(place: str, *consumed: str) -> TopicDaemon:
-        found = TopicDaemon(Path(place), Certificate.make(Path(place)), source.address, consumed)
-        found.flags += (f"--kafka.registry-url={registry.url}",)
-        found.flags += tuple(f"--kafka.topic-setting={topic}.{one}" for one in case.settings)
-        return found
 
-    with tempfile.TemporaryDirectory(dir=directory) as place:
-        per_core, per_s = rates(daemon(place, topic), topic, given.records)
+def measure(
+    source: Source, registry: StandInRegistry, name: str, given: argparse.Namespace, directory: Path
+) -> str:
+    """Fill the topic of a case, and return its line of results."""
+    topic, flags = fill(source, registry, name, given, directory)
+    with new_daemon(source, flags, directory, topic) as daemon:
+        per_core, per_s = rates(daemon, topic, given.records)
     line = (
         f"{name:<15}{per_core:>12,.0f}{per_s:>12,.0f}  {compare.verdict(per_core >= RATE_GOAL):<12}"
     )
     if not given.reads:
         return line
-    with tempfile.TemporaryDirectory(dir=directory) as place:
-        during, after = reads(daemon(place, IDLE_TOPIC, topic), topic, given)
+    with new_daemon(source, flags, directory, IDLE_TOPIC, topic) as daemon:
+        during, after = reads(daemon, topic, given)
     if during is None:
         return f"{line}the catch-up ended before the reads: increase --records"
     ratio = during.p99_ms / after.p99_ms
     line += f"{after.p99_ms:>8.2f}{during.p99_ms:>10.2f}{ratio:>7.1f}"
     return f"{line}  {compare.verdict(ratio <= P99_RATIO_GOAL)}"
+
+
+def measure_both(
+    source: Source, registry: StandInRegistry, name: str, given: argparse.Namespace, directory: Path
+) -> str:
+    """Fill the topic of a case, and return the rates per core of both checkouts."""
+    topic, flags = fill(source, registry, name, given, directory)
+
+    def per_core(checkout: Path | None) -> float:
+        with new_daemon(source, flags, directory, topic) as daemon:
+            daemon.command_prefix = "taskset", "--cpu-list", str(min(os.sched_getaffinity(0)))
+            if checkout:
+                daemon.executable = other_build(checkout / ".venv/bin/regatta")
+            return rates(daemon, topic, given.records)[0]
+
+    with ThreadPoolExecutor(2) as pool:
+        pairs = [tuple(pool.map(per_core, [given.before, None])) for _ in range(given.rounds)]
+    before, now = map(statistics.median, zip(*pairs, strict=True))
+    ratios = [second / first for first, second in pairs]
+    spread = f"{min(ratios):.3f} to {max(ratios):.3f}"
+    return f"{name:<15}{before:>12,.0f}{now:>12,.0f}{statistics.median(ratios):>8.3f}  {spread}"
+
+
+def print_heading(given: argparse.Namespace) -> None:
+    """Print the titles of the columns."""
+    if given.before:
+        print(f"Decoding {given.records:,} records. Records per second of CPU time, as medians:")
+        print(f"{'before':>27}{'now':>12}{'ratio':>8}  range of {given.rounds} rounds")
+        return
+    print(f"Decoding {given.records:,} records. Goals: {RATE_GOAL:,} per second of CPU time, and")
+    print(f"at most {P99_RATIO_GOAL:g} times the p99 of reads (in ms, when idle and meanwhile).")
+    print(f"{'per CPU s':>27}{'per second':>12}{'idle':>22}{'meanwhile':>10}{'ratio':>7}")
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -232,6 +284,8 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--cases", type=compare.names(CASES), default=list(CASES))
     parser.add_argument("--reads", type=int, default=2_000, help="reads per second; 0 for none")
     parser.add_argument("--disturbed-seconds", type=float, default=3, help="length of a read run")
+    parser.add_argument("--before", type=Path, help="another built checkout to compare with")
+    parser.add_argument("--rounds", type=int, default=5, help="runs of each case with --before")
     return parser.parse_known_args()[0]
 
 
@@ -241,9 +295,8 @@ def main() -> int:
     if missing := missing_programs():
         print(f"bench-kafka: a broker needs {missing}", file=sys.stderr)
         return 2
-    print(f"Decoding {given.records:,} records. Goals: {RATE_GOAL:,} per second of CPU time, and")
-    print(f"at most {P99_RATIO_GOAL:g} times the p99 of reads (in ms, when idle and meanwhile).")
-    print(f"{'per CPU s':>27}{'per second':>12}{'idle':>22}{'meanwhile':>10}{'ratio':>7}")
+    print_heading(given)
+    line_of = measure_both if given.before else measure
     with (
         tempfile.TemporaryDirectory(prefix="regatta-broker-") as name,
         StandInRegistry() as registry,
@@ -254,7 +307,7 @@ def main() -> int:
                 topics.create(source.address, IDLE_TOPIC, 1)
                 topics.fill(source.address, IDLE_TOPIC, range(IDLE_KEYS))
                 for case in given.cases:
-                    print(measure(source, registry, case, given, Path(name)), flush=True)
+                    print(line_of(source, registry, case, given, Path(name)), flush=True)
         except (WrongResult, ProgramError, KafkaException) as error:
             print(f"bench-kafka: {error}", file=sys.stderr)
             return 1

@@ -1,6 +1,7 @@
 """Small-scale tests that the Kafka catch-up benchmark measures what it claims to."""
 
 import argparse
+import sys
 from pathlib import Path
 
 import pytest
@@ -88,6 +89,22 @@ def test_decoded_rows_are_checked_and_measured(
         name, per_core, *_ = decoded.measure(source, registry, case, given, tmp_path).split()
     assert name == case
     assert int(per_core.replace(",", "")) > 0
+
+
+def test_other_checkout_decodes_same_topic_in_each_round(
+    source: compare.Source, tmp_path: Path
+) -> None:
+    starts, program = tmp_path / "starts", tmp_path / "before/.venv/bin/regatta"
+    program.parent.mkdir(parents=True)
+    program.write_text(f'#!/bin/sh\necho >>"{starts}"\nexec "{sys.executable}" -m regatta "$@"\n')
+    program.chmod(0o755)
+    given = argparse.Namespace(records=RECORDS, partitions=2, before=tmp_path / "before", rounds=2)
+    with StandInRegistry() as registry:
+        line = decoded.measure_both(source, registry, "avro", given, tmp_path)
+    name, _, _, ratio, lowest, _, highest = line.split()
+    assert name == "avro"
+    assert 0 < float(lowest) <= float(ratio) <= float(highest)
+    assert starts.read_text() == "\n\n"
 
 
 def test_digest_detects_one_wrong_value() -> None:
