@@ -27,7 +27,7 @@ PADDING = re.compile(r"\s+|(?<!\d)0+|(?<=[.,])\d+")
 MARKUP = "#*>|/`•"  # begins headings, lists and comments, but no formula
 # Spreadsheets drop or change control characters, except for a line feed in text. If they split
 # rows at semicolons, as in many locales, what follows one could begin a formula.
-FRAGILE = re.compile(r"[\0-\t\v-\x1f]|[;\n][\s\"]*[=+@-]")
+FRAGILE = re.compile(r"[\0-\t\v-\x1f]|[;\n](?:[^\S\n]|\")*+[=+@-]")
 PIECE = re.compile(rf"([\0-\x1f])|([^\0-\x1f]{{1,{constant_length_max // 2}}})")
 AFTER_SEMICOLON = re.compile(r"(?<=;)(?=[\s\"]*[=+@-])")
 NAME = re.compile(r'"=""(\w+)"" *"')

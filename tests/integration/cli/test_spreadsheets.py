@@ -84,7 +84,7 @@ def test_no_formula_appears_if_rows_are_split_at_semicolons() -> None:
 def test_limits_of_excel_are_kept() -> None:
     formula = spreadsheet_cells.cell_of("1" + "😀" * 300)
     assert max(len(part.encode("utf-16-le")) for part in formula.split('"')) <= 2 * 255
-    for text in ("a" * 32_768, "a" + "😀" * 16_384, "=" * 32_768):
+    for text in ("a" * 32_768, "a" + "😀" * 16_384, "=" * 32_768, "a" + '"\n' * 200_000):
         with pytest.raises(TooLong):
             row_of(b"a", text.encode(), 0)
     for text in ("=" * 8192, "- item\n" * 600):
