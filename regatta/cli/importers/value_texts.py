@@ -22,7 +22,7 @@ UNIT_DIGITS = {"s": 0, "ms": 3, "us": 6, "ns": 9}
 
 
 def float_text(text: str) -> str:
-    """Respell a float. Whole numbers keep their digits: pandas stores ids as floats."""
+    """Respell a float. Whole numbers get no exponent: pandas stores ids as floats."""
     if "e+" in text and abs(float(text)) < 1e16:
         return f"{Decimal(text):f}"
     return NOT_FINITE.get(text, text)
