@@ -86,7 +86,9 @@ def health_of(node: int, answers: dict[int, Answer], member: "MemberStatus") -> 
         problems += [member.problem] if member.problem else []
         problems += own.status.errors
         blocked = [one for one in own.status.topic_problems if one.is_blocked]
-        problems += [f"topic {one.topic}: {one.message}" for one in blocked]
+        problems += [
+            with_connection(f"topic {one.topic}: {one.message}", one.table) for one in blocked
+        ]
     if missing_at:
         problems.append(
             f"unreachable from node{'s' if len(missing_at) > 1 else ''} {listed(missing_at)}"

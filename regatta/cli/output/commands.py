@@ -65,19 +65,22 @@ def command_line(
     return shell_line([*command.split(), *operands, *all_flags])
 
 
-def with_connection(message: str) -> str:
+def with_connection(message: str, table: str = "") -> str:
     """Return a message, also that of a node, whose commands in backticks reach this cluster.
 
     A command that is followed by "at" or "there" is meant for another cluster, and gets a
-    placeholder for its address.
+    placeholder for its address. *table* is what the message is about, if not the running command's.
     """
-    return re.sub(IN_MESSAGE, completed, message) if "`" in message else message
+    if "`" not in message:
+        return message
+    return re.sub(IN_MESSAGE, lambda match: completed(match, table), message)
 
 
-def completed(match: re.Match[str]) -> str:
+def completed(match: re.Match[str], table: str) -> str:
     """Return the replacement for a command in a message."""
     words: list[str] = re.findall(WORD, match["words"])
-    flags, table = running.get(Invocation())
+    invocation = running.get(Invocation())
+    flags, table = invocation.connection_flags, table or invocation.table
     if words[0] not in COMMANDS or words[0] in OFFLINE_COMMANDS or "--help" in words:
         return match[0]
     given = [word for word in words if re.fullmatch(r"--to=\d+", word)]

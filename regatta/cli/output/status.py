@@ -17,7 +17,7 @@ def as_text(status: "Status") -> str:
     errors = map(with_connection, status.errors)
     lines = [head, *(f"{label_of(error)}: {printable(error)}" for error in errors)]
     for one in status.topic_problems:
-        text = printable(with_connection(f"topic {one.topic}: {one.message}"))
+        text = printable(with_connection(f"topic {one.topic}: {one.message}", one.table))
         lines.append(f"{'BLOCKED' if one.is_blocked else 'WARNING'}: {text}")
     return "\n".join([*lines, *aligned(rows(status))])
 

@@ -7,9 +7,10 @@ from pathlib import Path
 import pytest
 
 from regatta.cli.client.health import Answer, as_text, health_of
+from regatta.cli.output import status as status_output
 from regatta.pb.regatta_pb2 import MemberStatus
 from regatta_client import Status, TableStatus
-from regatta_client.cluster import to_member_status
+from regatta_client.cluster import TopicProblem, to_member_status
 from testing.daemon import Daemon
 from testing.nodes import cluster
 from testing.waiting import TIMEOUT_S, wait_until
@@ -44,6 +45,14 @@ def test_unresponsive_node_is_unhealthy() -> None:
     assert silent.problems == ["no response: connection refused"]
     assert silent.behind is None
     assert "node 2: no response" in as_text([silent])
+
+
+def test_remedy_for_blocked_topic_names_its_table() -> None:
+    own, remedy = answer(1, 10, 10, 1), "use `regatta tables set-quota`"
+    own.status.topic_problems = [TopicProblem("topic", "orders", "space", remedy, True)]
+    health = health_of(1, {1: own}, own.members[1])
+    for text in (as_text([health]), status_output.as_text(own.status)):
+        assert "`regatta tables set-quota orders" in text
 
 
 def status(node: Daemon, *flags: str) -> subprocess.CompletedProcess[str]:
