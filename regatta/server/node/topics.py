@@ -81,5 +81,5 @@ class Topics:
             raise Unavailable(
                 "the node is starting", reason=Reason.NODE_STARTING, outcome=Outcome.NOT_APPLIED
             )
-        effects.current().begin_step()  # the consumer's threads propose the refill
-        return RefillTableResponse(**(await self._consumer.refill(table, force))._asdict())
+        with effects.single_step():  # the consumer's threads propose the refill
+            return RefillTableResponse(**(await self._consumer.refill(table, force))._asdict())

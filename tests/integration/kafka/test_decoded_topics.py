@@ -40,6 +40,8 @@ from tests.unit.cluster.replica.nodes import engine_in, pairs
 
 pytestmark = pytest.mark.long
 
+SESSION = "--kafka.property=session.timeout.ms=6000"  # the mock broker is slow to join
+
 
 @pytest.fixture
 def cluster() -> MockCluster:
@@ -54,8 +56,7 @@ def test_raw_table_is_decoded_by_a_confirmed_refill(
         value = avro_writer(registry, avro_record("Row", name="string"))
         raw = {key({"id": 42}): value({"name": "Ada"}), key({"id": 43}): value({"name": "Bo"})}
         cluster.produce(TOPIC, list(raw.items()))
-        session = "--kafka.property=session.timeout.ms=6000"  # the mock broker is slow to join
-        with TopicDaemon(tmp_path, certificate, cluster.address, [TOPIC], session) as node:
+        with TopicDaemon(tmp_path, certificate, cluster.address, [TOPIC], SESSION) as node:
             wait_until(lambda: node.table(TOPIC) == raw)
             assert node.stop() == 0
             assert node.stderr.count("seem to be in Schema Registry framing") == 1
@@ -124,6 +125,23 @@ def test_topic_waits_for_registry_while_others_continue(
             assert counts(engine) == (4, 0)
 
     asyncio.run(scene())
+
+
+def test_refill_that_fails_before_the_swap_is_not_in_doubt(
+    tmp_path: Path, certificate: Certificate, cluster: MockCluster, registry: StandInRegistry
+) -> None:
+    cluster.produce(TOPIC, [(b"a", avro_writer(registry, "int")(1))])
+    flags = (
+        f"--kafka.topic-setting={TOPIC}.value-format=avro",
+        f"--kafka.registry-url={registry.url}",
+    )
+    with TopicDaemon(tmp_path, certificate, cluster.address, [TOPIC], SESSION, *flags) as node:
+        wait_until(lambda: node.table(TOPIC) == {b"a": b"1"})
+        registry.stop()
+        problem = run(node, "tables", "refill", TOPIC, "--yes").stderr
+        assert "gave up waiting for the Schema Registry" in problem
+        assert problem.endswith("nothing was written\n")
+        assert node.table(TOPIC) == {b"a": b"1"}
 
 
 def test_bad_record_stops_topic_until_it_may_be_skipped(
