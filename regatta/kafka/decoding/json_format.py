@@ -14,6 +14,7 @@ from regatta.kafka.decoding.connect_types import (
 from regatta.kafka.decoding.errors import Unreadable
 from regatta.kafka.decoding.framing import FRAME_BYTES, Convert
 from regatta.kafka.decoding.keys import from_json
+from regatta.kafka.decoding.unusual_json import read_unusual, without_surrogates
 
 BYTE_ORDER_MARK = b"\xef\xbb\xbf"
 TYPES = (
@@ -64,8 +65,18 @@ def read_json(data: bytes, is_event: bool) -> Any:
             return read(data)
         payload = read(wrapper.payload)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise Unreadable(str(error)) from None
+        return read_rejected(data, str(error))
     return convert(payload)
+
+
+def read_rejected(data: bytes, problem: str) -> Any:
+    """Return the content of JSON in which msgspec has found a *problem*, if it is valid."""
+    try:
+        content, wrapper = read_unusual(data), wrapper_of(without_surrogates(data))
+        convert = wrapper and payload_converter(wrapper)
+    except ValueError:
+        raise Unreadable(problem) from None
+    return convert(content["payload"]) if convert else content
 
 
 def wrapper_of(data: bytes) -> Wrapper | None:

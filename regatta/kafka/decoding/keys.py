@@ -5,11 +5,16 @@ from typing import Any
 
 import msgspec
 
+from regatta.kafka.decoding import corrections
 from regatta.kafka.decoding.errors import Undecodable
 
 to_json = msgspec.json.Encoder().encode
 from_json = msgspec.json.Decoder(float_hook=msgspec.Raw).decode  # fractions keep all their digits
 fields_shown_max = 10
+
+
+class Unordered(dict[str, Any]):
+    """An object whose members may come in another order in each process. Keys sort them."""
 
 
 def key_of(content: Any, fields: Sequence[str]) -> bytes:
@@ -23,7 +28,8 @@ def key_of(content: Any, fields: Sequence[str]) -> bytes:
         if len(content) == 1:
             [(name, value)] = content.items()
             return text_of(value, name)
-        parts = [text_of(value, name) for name, value in content.items()]
+        members = in_order(content) if isinstance(content, Unordered) else content
+        parts = [text_of(value, name) for name, value in members.items()]
     elif content is None:
         raise Undecodable("its key is null")
     else:
@@ -54,4 +60,22 @@ def text_of(value: Any, name: str) -> bytes:
         return value.encode()
     if value is None:
         raise Undecodable(f"key field {name[:50]!r} is null")
-    return to_json(value).strip(b'"')  # times and bytes become strings that need no escapes
+    if isinstance(value, int):
+        return to_json(value)
+    if isinstance(value, msgspec.Raw) and bytes(value).startswith(b'"'):
+        raise Undecodable("its key has an unpaired surrogate")
+    # Times and bytes become strings that need no escapes.
+    return to_json(in_order(value)).strip(b'"')
+
+
+def in_order(content: Any) -> Any:
+    """Return *content* with the members of each Unordered sorted by name."""
+    if isinstance(content, list):
+        return list(map(in_order, content))
+    if not isinstance(content, dict):
+        return content
+    names = list(content)
+    if isinstance(content, Unordered) and len(names) > 1:
+        corrections.note("Protobuf's Struct and Any in keys")
+        names.sort()
+    return {name: in_order(content[name]) for name in names}

@@ -12,14 +12,16 @@ from uuid import UUID
 import msgspec
 
 from regatta.config.topic_settings import PLACEHOLDER
-from regatta.kafka.decoding.errors import Undecodable
+from regatta.kafka.decoding.errors import Undecodable, Unreadable
 from regatta.kafka.decoding.keys import to_json
+from regatta.kafka.decoding.unusual_json import read_unusual
 
 WHOLE = None  # in place of a column's name: the value has no columns, and is a placeholder itself
 REMEDY = (
     "have the database log unchanged values (REPLICA IDENTITY FULL in PostgreSQL), and update the "
     "row again"
 )
+default_bytes_max = 256  # a longer value is not taken for the default of its column
 parse_columns = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
@@ -52,24 +54,23 @@ class Placeholders:
 
     def is_in(self, row: Any) -> bool:
         """Return whether any column of a row has a placeholder."""
-        if type(row) is not dict:
+        if not isinstance(row, dict):
             return self._is_placeholder(row)
-        columns: dict[str, Any] = row
-        for value in columns.values():  # noqa: SIM110
+        for value in row.values():  # noqa: SIM110
             if self._is_placeholder(value):
                 return True
         return False
 
     def columns(self, row: Any) -> list[str | None]:
         """Return the names of the columns that have a placeholder."""
-        columns = row if type(row) is dict else {WHOLE: row}
+        columns = row if isinstance(row, dict) else {WHOLE: row}
         return [name for name, value in columns.items() if self._is_placeholder(value)]
 
     def _is_placeholder(self, value: Any) -> bool:
         if type(value) is str:
             length = len(value)
             return length >= self._length_min and length in self._lengths and value in self._texts
-        is_other = type(value) is bytes or type(value) is list or type(value) is dict
+        is_other = type(value) is bytes or type(value) is list or isinstance(value, dict)
         return is_other and len(value) in self._sizes and value in self._others
 
     def was_recognized(self, row: Any, columns: list[str | None]) -> bool:
@@ -93,7 +94,8 @@ class Placeholders:
         for name in columns:
             value = previous.get(name)
             logged = msgspec.Raw(to_json(before[name])) if before.get(name) else None
-            if self._is_data(logged) and (is_whole or not self._is_data(value)):
+            is_real = is_whole or len(logged or b"") > default_bytes_max
+            if self._is_data(logged) and (is_real or not self._is_data(value)):
                 value = logged
             if not self._is_data(value):
                 column = "its value" if name is WHOLE else f"column {name[:100]!r}"
@@ -117,4 +119,14 @@ def columns_of(stored: bytes | None) -> dict[str | None, msgspec.Raw]:
         columns: dict[Any, msgspec.Raw] = parse_columns(whole) if bytes(whole)[:1] == b"{" else {}
         return columns | {WHOLE: whole}
     except (msgspec.DecodeError, UnicodeDecodeError):
+        return unusual_columns_of(stored or b"")
+
+
+def unusual_columns_of(stored: bytes) -> dict[str | None, msgspec.Raw]:
+    """Return the columns of a row that msgspec rejects, if it is valid JSON."""
+    try:
+        row = read_unusual(stored)
+    except (ValueError, Unreadable, RecursionError):
         return {}
+    columns = (row if isinstance(row, dict) else {}) | {WHOLE: row}
+    return {name: msgspec.Raw(to_json(one)) for name, one in columns.items()}

@@ -1,6 +1,6 @@
 """Reads Protobuf with the schema that it was written with."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from datetime import date, datetime, time, timedelta
 from functools import partial
 from operator import methodcaller
@@ -17,6 +17,7 @@ from regatta.kafka.decoding import corrections, scalars
 from regatta.kafka.decoding._avro import AvroType
 from regatta.kafka.decoding.errors import Unreadable
 from regatta.kafka.decoding.framing import EVENT_FIELDS, SOURCE_FIELDS, Convert
+from regatta.kafka.decoding.keys import Unordered
 from regatta.kafka.decoding.variants import variant
 
 messages_max = 1_000  # types whose functions are cached, per schema
@@ -138,19 +139,21 @@ class Converters:
 
     def _dynamic(self, message: Message) -> Any:
         try:
-            return MessageToDict(
+            content = MessageToDict(
                 message, preserving_proto_field_name=True, descriptor_pool=self._pool
             )
         except TypeError:
             raise ValueError("an Any has a type that the schema does not import") from None
+        return unordered(content)
 
-    def _of_fields(self, title: str, descriptors: Iterable[Any], **given: Convert) -> Convert:
+    def _of_fields(self, title: str, descriptors: Sequence[Any], **given: Convert) -> Convert:
         fields: list[tuple[str, bool, Convert | None]] = []
 
         def convert_fields(message: Message) -> dict[str, Any]:
             found: dict[str, Any] = {}
             for name, may_be_unset, convert in fields:
-                if may_be_unset and not message.HasField(name):
+                # A field hides the method of the same name.
+                if may_be_unset and not type(message).HasField(message, name):
                     found[name] = None
                 elif convert is None:
                     found[name] = getattr(message, name)
@@ -158,13 +161,17 @@ class Converters:
                     found[name] = convert(getattr(message, name))
             return found
 
-        self._known[title] = convert_fields  # first, since a type may contain itself
+        converter: Convert = convert_fields
+        if any(field.has_default_value and field.containing_oneof for field in descriptors):
+            converter = corrections.noting("defaults in a oneof of Protobuf", converter)
+        self._known[title] = converter  # first, since a type may contain itself
         for field in descriptors:
-            may_be_unset = field.has_presence and not field.has_default_value
+            has_default = field.has_default_value and not field.containing_oneof
+            may_be_unset = field.has_presence and not has_default
             fields.append(
                 (field.name, may_be_unset, given.get(field.name) or self._of_field(field))
             )
-        return convert_fields
+        return converter
 
     def _of_field(self, field: Any) -> Convert | None:
         """Return the converter for the value of a field, or None if it needs none."""
@@ -203,6 +210,13 @@ def usual_or_plain(usual: Convert, plain: Convert) -> Convert:
             return plain(message)
 
     return convert
+
+
+def unordered(content: Any) -> Any:
+    """Mark the objects in a result of MessageToDict, which keeps the library's order of maps."""
+    if isinstance(content, dict):
+        return Unordered({name: unordered(one) for name, one in content.items()})
+    return list(map(unordered, content)) if isinstance(content, list) else content
 
 
 def decimal(message: Any) -> str:

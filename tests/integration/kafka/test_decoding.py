@@ -42,7 +42,7 @@ from testing.daemon import Certificate
 from testing.schema_registry import StandInRegistry
 from testing.serializing import avro_record, avro_writer, compiled, frame
 from testing.waiting import wait_until
-from tests.integration.kafka.decoding import decoding, settings, stored
+from tests.integration.kafka.decoding import PLACEHOLDER, decoding, settings, stored
 
 CONTEXT = SerializationContext("t", "value")
 
@@ -54,6 +54,19 @@ CONTEXT = SerializationContext("t", "value")
 def test_json_keeps_all_digits(head: bytes) -> None:
     text = '{"a":0.10000000000000000001,"b":123456789012345678901234567890,"c":"é","d":1E400}'
     assert decoding(settings())(head + text.encode()).values == [text.encode()]
+
+
+@pytest.mark.parametrize(
+    "value", ["9" * 5000, "-" + "9" * 4300, r'"é \ud83d"', r'["\udc00 \\ud83d 😀\n"]'], ids=range(4)
+)
+def test_json_that_msgspec_rejects_is_kept(value: str) -> None:
+    row = f'{{"a":{value},"b":0.10}}'
+    wrapped = f'{{"schema":{{"type":"struct"}},"payload":{row}}}'
+    event = f'{{"schemaId":1,"payload":{{"op":"c","after":{row}}}}}'
+    for text, is_debezium in ((row, False), (wrapped, False), (event, True)):
+        assert decoding(settings(is_debezium=is_debezium))(text.encode()).values == [row.encode()]
+    update = decoding(settings())({"a": PLACEHOLDER, "b": 1}, row=row.encode())
+    assert update.values == [row.replace("0.10", "1").encode()]
 
 
 def test_wrapper_of_connect_is_removed_and_its_types_are_converted() -> None:
@@ -126,8 +139,11 @@ def test_different_parts_give_different_keys(rows: list[tuple[str, str]]) -> Non
         (b'{"id": 1}', b"", "its value cannot be read as json"),
         (b'{"id": 1}', b"[" * 100_000, "its value cannot be read as json"),
         (b'{"id": 1}', b'"%b"' % (b"x" * (2 << 20)), "its value has 2,097,154 bytes"),
+        (rb'{"id": "\ud83d"}', b"1", "its key has an unpaired surrogate"),
+        (b'{"id": 1}', rb'{"\ud83d": 1}', "its value cannot be read as json: the name of a member"),
+        (b'{"id": 1}', rb'["\ud83d", NaN]', "its value cannot be read as json"),
     ],
-    ids=range(8),
+    ids=range(11),
 )
 def test_bad_record_stops_or_is_skipped(key: bytes | None, value: bytes, problem: str) -> None:
     one = settings(key_format="json", key_fields=("id",))

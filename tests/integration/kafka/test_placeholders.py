@@ -81,7 +81,7 @@ def test_hstore_in_protobuf_keeps_the_stored_column(registry):
     assert decoding(settings("protobuf"), registry.url)(data, row=OLD).values == [NEW]
 
 
-def test_row_before_the_event_wins_only_if_it_is_whole():
+def test_row_before_the_event_wins_unless_it_may_have_defaults():
     decode = decoding(settings(is_debezium=True))
 
     def column(before, row):
@@ -91,6 +91,7 @@ def test_row_before_the_event_wins_only_if_it_is_whole():
 
     assert column({"n": 1, "big": "logged"}, b'{"big":"stored"}') == "logged"
     assert column({"n": 0, "big": "default"}, b'{"big":null}') is None
+    assert column({"n": 0, "big": "no default" * 30}, b'{"big":"stored"}') == "no default" * 30
     assert column({"n": 0, "big": "logged"}, None) == "logged"
     assert column({"n": 0, "big": ""}, None) == "record"
 

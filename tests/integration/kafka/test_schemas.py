@@ -5,7 +5,7 @@ from base64 import b64encode
 
 import pytest
 from confluent_kafka.schema_registry.confluent.type.variant_utils import parse_json
-from google.protobuf import any_pb2, duration_pb2, timestamp_pb2, wrappers_pb2
+from google.protobuf import any_pb2, duration_pb2, struct_pb2, timestamp_pb2, wrappers_pb2
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from google.type import date_pb2, decimal_pb2, timeofday_pb2
 
@@ -13,9 +13,10 @@ from regatta.kafka.decoding import records, registry as registry_module, scalars
 from regatta.kafka.decoding.process import TopicDecoders
 from regatta.kafka.decoding.protobuf_files import BUILT_IN
 from testing.schema_registry import APICURIO_PATH
-from testing.serializing import avro_record, avro_writer, frame
+from testing.serializing import avro_record, avro_writer, compiled, frame
 from testing.waiting import wait_until
-from tests.integration.kafka.decoding import decoding, settings, stored
+from tests.integration.kafka.decoding import PLACEHOLDER, decoding, settings, stored
+from tests.unit.base.wire.encodings import bytes_field
 
 DECIMAL = {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 0}
 CONNECT = "org.apache.kafka.connect.data."
@@ -278,6 +279,52 @@ def test_well_known_type_as_field_and_as_whole_schema(registry, message, value):
     file = FileDescriptorProto.FromString(kind.file.serialized_pb)
     file.name, index = "default", list(kind.file.message_types_by_name).index(kind.name)
     assert stored(decode(protobuf(registry, file) + bytes([2, 2 * index]) + data)) == value
+
+
+def test_struct_gives_same_key_in_each_process(registry):
+    members = dict.fromkeys("abcdefgh", "x")
+    labels, packed = struct_pb2.Struct(), any_pb2.Any()
+    labels.update(members | {"i": [members]})
+    packed.Pack(labels, "")
+    text = json.dumps(members | {"i": [members]}, separators=",:")
+    expected = text, f'{{"@type":"/google.protobuf.Struct","value":{text}}}'
+    for message, key in zip((labels, packed), expected, strict=True):
+        kind, data = message.DESCRIPTOR, message.SerializeToString()
+        head = protobuf(registry, file_with(kind.full_name, kind.file.name))
+        record = head + b"\0" + bytes_field(1, data, 0)
+        as_value = decoding(settings("protobuf"), registry.url)(record)
+        assert (stored(as_value), as_value.corrections) == ({"a": json.loads(key)}, ())
+        for one in (
+            settings("raw", key_format="protobuf"),
+            settings("protobuf", key_fields=("a",), is_key_in_value=True),
+        ):
+            found = decoding(one, registry.url)(record, record)
+            assert (found.keys, len(found.corrections)) == ([key.encode()], 1)
+
+
+def test_struct_is_whole_key_and_whole_row(registry):
+    file = FileDescriptorProto.FromString(struct_pb2.DESCRIPTOR.serialized_pb)
+    key, row, head = struct_pb2.Struct(), struct_pb2.Struct(), protobuf(registry, file) + b"\0"
+    key.update({name: name for name in "hgfedcba"})
+    row.update({"big": PLACEHOLDER})
+    decode = decoding(settings("protobuf", key_format="protobuf"), registry.url)
+    found = decode(head + row.SerializeToString(), head + key.SerializeToString(), b'{"big":1}')
+    assert (found.keys, stored(found)) == ([b"a/b/c/d/e/f/g/h"], {"big": 1})
+
+
+@pytest.mark.parametrize(
+    ("fields", "row", "correction_count"),
+    [
+        ("optional int32 a = 1 [default = 4]; optional int32 b = 2;", {"a": 4, "b": 1}, 0),
+        ("oneof one { int32 a = 1 [default = 4]; int32 b = 2; }", {"a": None, "b": 1}, 1),
+        ("optional int32 a = 1; optional int32 HasField = 2;", {"a": None, "HasField": 1}, 0),
+    ],
+)
+def test_unset_field(registry, tmp_path, fields, row, correction_count):
+    pool = compiled(tmp_path, {"row.proto": f'syntax = "proto2"; message Row {{ {fields} }}'})
+    file = FileDescriptorProto.FromString(pool.FindFileByName("row.proto").serialized_pb)
+    found = decoding(settings("protobuf"), registry.url)(protobuf(registry, file) + b"\0\x10\1")
+    assert (stored(found), len(found.corrections)) == (row, correction_count)
 
 
 def test_wrapper_with_the_fields_of_another_type_is_rejected(registry):
