@@ -130,8 +130,9 @@ coverage: $(DEV) ## report which lines of Python and Cython the tests reach; muc
 	.venv/bin/python -m coverage report
 
 # AddressSanitizer and UBSan abort the process at the first error. Most tests that start a daemon are
-# left out, because the daemon is instrumented, too.
-SANITIZED = PYTHONMALLOC=malloc ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_stacktrace=1 \
+# left out, because the daemon is instrumented, too. When a thread exits, AddressSanitizer would try
+# to unmap the signal stack that Python's faulthandler has given it.
+SANITIZED = PYTHONMALLOC=malloc ASAN_OPTIONS=detect_leaks=0:use_sigaltstack=0 UBSAN_OPTIONS=print_stacktrace=1 \
   LD_PRELOAD="$$(cc -print-file-name=libasan.so) $$(cc -print-file-name=libubsan.so)"
 SANITIZED_TESTS := tests/unit/base/wire tests/unit/base/http1 tests/unit/base/http2 tests/unit/raft tests/unit/storage \
   tests/unit/tables tests/unit/replication/test_swap_copies.py tests/unit/cluster/replica \
