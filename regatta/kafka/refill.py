@@ -135,7 +135,7 @@ class Refill:
         can_move = len(positions) > 1 and self._settings.has_placeholders
         self._moved_keys = MovedKeys() if can_move else None
         self._incoming: StagedTable | None = None
-        self._may_have_replaced = False
+        self._has_tried_swap = False  # until then, a failure leaves the table unchanged
         self._commands: list[Command] = []  # that are not appended to the new table yet
         self._incomplete: dict[bytes, str] = {}  # why the last record of a key cannot be stored
         self._near_miss_count = 0  # how often the old table was ahead by a few records
@@ -171,7 +171,7 @@ class Refill:
                     self._run_on_loop(self._discard())
             kind = Internal if trace else Unavailable
             failure = error if isinstance(error, RegattaError) else kind(str(error))
-            outcome = None if self._may_have_replaced else Outcome.NOT_APPLIED
+            outcome = Outcome.UNKNOWN if self._has_tried_swap else Outcome.NOT_APPLIED
             self.result.set_exception(failure.replace(outcome=outcome))
         finally:
             self._decoder.close()
@@ -228,9 +228,8 @@ class Refill:
                 if self._is_guarded and skipped_count:
                     key_count = self._run_on_loop(incoming.stored()).key_count
                     check_loss(Refilled(previous_count, key_count, skipped_count))
-                self._may_have_replaced = True  # also if the attempt raises
-                self._may_have_replaced = self._run_on_loop(self._replace_table(incoming))
-                if self._may_have_replaced:
+                self._has_tried_swap = True
+                if self._run_on_loop(self._replace_table(incoming)):
                     if order.disorder_warning:
                         log.warning("%s", order.disorder_warning)
                     self._finish()
