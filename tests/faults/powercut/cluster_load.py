@@ -105,6 +105,7 @@ class ClusterLoad:
         node, stub = self._nodes[number - 1], self._stubs.pop(number)
         os.kill(node.process_id, signal.SIGSTOP)
         self.note("paused", number)
+        clients.append(asyncio.create_task(self._write()))  # all others may wait for that node
         await self._wait_for_writes(clients)
         self.note("resumed", number)
         os.kill(node.process_id, signal.SIGCONT)
