@@ -653,7 +653,7 @@ class Consumer:
         for topic in self._topics.values():
             if topic.name in description:
                 topic.id = description[topic.name].id or topic.id
-                topic.is_compacted |= description[topic.name].is_compacted
+                topic.note_policy(description[topic.name])
             self._set_cursors(topic, [p.partition for p in partitions if p.topic == topic.name])
             if topic.cursors and not self._engine.peers.is_alone:
                 # _resume looks for a backlog. Here a request for metadata would abort the process,
@@ -766,10 +766,12 @@ class Consumer:
             if text:
                 log.warning("topic %s, partition %d%s", topic.name, partition, text)
             if position != cursor.position:
-                topic.has_lost = topic.has_lost or position < cursor.position
+                has_lost = position < cursor.position
                 self._gaps.note_loss(topic, partition)
                 topic.move(cursor, position)
                 self._lookaheads.cancel(topic.name)
+                if has_lost and (batch := self._refills.require(topic, cursor)):
+                    self._propose(batch)
             self._assign(client)
         except KafkaException as error:
             self._stop_flow(topic)
@@ -875,7 +877,7 @@ class Consumer:
     def _process_description(self, client: Client, topic: Topic, description: Description) -> None:
         """Check a topic's description for a recreated topic or for deletes the table missed."""
         self._note_id(client, topic, description.id)
-        topic.is_compacted |= description.is_compacted
+        topic.note_policy(description)
         if description.markers_s is None:
             if description.id and topic.name not in self._undescribed:
                 self._undescribed.add(topic.name)

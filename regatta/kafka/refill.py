@@ -120,6 +120,7 @@ class Refill:
         old_table = (
             None if distrusts_table else OldTable(engine, self._topic, topic_id, self._table)
         )
+        self._trusts_table = not distrusts_table
         self._applied_below = old_table.positions if old_table else {}
         self._contents = TopicContents(self._topic, self._partitions, topic_id, ttl_ms, old_table)
         ttls = stored_ttls(engine, self._settings, ttl_ms)
@@ -444,9 +445,12 @@ class Refill:
         is_late = now_ms - self._begun_ms > self._incomplete_ms_max  # avoids refilling forever
         complete_ms = now_ms if is_late else self._begun_ms
         new = self._contents.positions.values()
+        # Values of the old table may be among those that the brokers have lost in the meantime.
+        has_lost = self._trusts_table and needs_refill(self._engine.positions(self._table))
         positions = [
             one._replace(
                 complete_ms=complete_ms,
+                needs_refill=has_lost,
                 ttl_ms=self._stored_ttls_ms[one.partition],
                 settings=self._fingerprint,
             )
@@ -471,6 +475,11 @@ class Refill:
             self._near_miss_count += 1
             return False
         return True
+
+
+def needs_refill(stored: Sequence[Position]) -> bool:
+    """Return whether a table has applied records that the brokers have lost."""
+    return any(one.needs_refill for one in stored)
 
 
 def check_loss(outcome: Refilled) -> None:

@@ -12,14 +12,15 @@ from confluent_kafka import KafkaException
 
 from regatta.base import clock
 from regatta.base.errors import FailedPrecondition, Outcome, Reason, Unavailable
+from regatta.kafka._topic_batch import Cursor, TopicBatch
 from regatta.kafka.client import SILENT, new_consumer, partitions_in
 from regatta.kafka.descriptions import Descriptions, unix_ms
 from regatta.kafka.obstacles import Obstacle, changed_settings, followed_table, old_members
 from regatta.kafka.outdated import is_unchecked
-from regatta.kafka.refill import Refill, Refilled
+from regatta.kafka.refill import Refill, Refilled, needs_refill
 from regatta.kafka.subscription import is_followed
 from regatta.kafka.topic import Topic
-from regatta.pb.members_pb2 import CHECKED_TOPICS, DECODED_TOPICS, TOPIC_ENDS
+from regatta.pb.members_pb2 import CHECKED_TOPICS, DECODED_TOPICS, PENDING_REFILLS, TOPIC_ENDS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.tables.engine import Engine, Position
 
@@ -60,13 +61,24 @@ class Refills:
         for started in self._started.values():
             started.refill.stop()
 
+    def require(self, topic: Topic, cursor: Cursor) -> TopicBatch | None:
+        """Note that the brokers have lost applied records; return a batch that stores this, if any.
+
+        Once the cursor's new position is stored, a restart cannot detect the loss again.
+        """
+        topic.has_lost = True
+        if not (topic.is_refillable and self._engine.peers.all_have(PENDING_REFILLS)):
+            return None
+        topic.describe_decoding(0, is_supported=True)
+        return topic.refill_batch(cursor)
+
     def start_if_incomplete(self, topic: Topic, stored: Sequence[Position]) -> None:
         """Start a refill if the table may have keys that are deleted in the topic."""
         now_ms = unix_ms()
         is_first = stored[0].partition in topic.cursors  # only one node runs the refill
         if is_first and any(topic.has_missed(one.complete_ms, now_ms) for one in stored):
             reason = "the table lagged for longer than the topic retains tombstones"
-        elif topic.has_lost:
+        elif topic.has_lost or (is_first and needs_refill(stored)):
             reason = "the brokers lost records that the table has applied"
         else:
             return
@@ -133,10 +145,11 @@ class Refills:
         log.warning("topic %s: refilling its table alongside the old one: %s", topic.name, reason)
         topic.refill_count += 1
         is_outdated = any(one.decoding == Command.Source.OUTDATED for one in positions)
+        has_lost = topic.has_lost or needs_refill(positions)
         refill = Refill(
             *(self._engine, self._loop, self._properties, positions, topic_id),
             *(topic.incomplete_ms_max, topic.ttl_ms),
-            distrusts_table=topic.has_lost or is_confirmed or is_outdated,
+            distrusts_table=has_lost or is_confirmed or is_outdated,
             is_guarded=is_guarded,
             is_compacted=topic.is_compacted,
             settings=topic.settings,

@@ -11,6 +11,7 @@ from regatta.kafka.backlog import TopicBacklog
 from regatta.kafka.backoff import Backoff
 from regatta.kafka.catch_up import CatchUp, unknown
 from regatta.kafka.decoding.protocol import merged_tables
+from regatta.kafka.descriptions import Description
 from regatta.kafka.obstacles import OF_TABLES, SPACE, Obstacle
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.tables.engine import Position
@@ -56,7 +57,7 @@ class Topic:
     markers_s: float = math.inf  # how long tombstones are retained
     marks: dict[int, tuple[int, int]] = field(default_factory=dict)
     proposed_complete_ms: dict[int, int] = field(default_factory=dict)
-    # The brokers have lost records that the table has.
+    # The brokers have lost records that the table has. The positions may not store that yet.
     has_lost: bool = False
     ttl_differs: bool = False  # the table has records that were stored with a different TTL
     is_outdated: bool = False  # the table has records that an earlier version decoded differently
@@ -64,6 +65,7 @@ class Topic:
         default_factory=dict
     )  # not stored yet, by partition
     is_compacted: bool = False
+    is_refillable: bool = False  # only compaction removes its records
     sparse_partitions: set[int] = field(default_factory=set)  # whose last poll had gaps
     has_transactions: bool | None = None  # None until that matters
     # In a cluster: the backlog that one node reads for all, whether to look for one before reading
@@ -81,6 +83,11 @@ class Topic:
     def __post_init__(self) -> None:
         self.name, self.table = self.settings.topic, self.settings.table.encode()
         self.fingerprint = self.settings.fingerprint
+
+    def note_policy(self, description: Description) -> None:
+        """Record how the brokers remove the topic's records."""
+        self.is_compacted |= description.is_compacted
+        self.is_refillable |= bool(description.ends)
 
     def set_cursor(self, partition: int, stored: Position | None) -> Cursor:
         """Set the partition's cursor to continue after the *stored* position, and return it.
@@ -297,6 +304,12 @@ class Topic:
     def position_batch(self, cursors: list[Cursor], *, with_epochs: bool) -> TopicBatch:
         """Return a batch without records that stores the positions of *cursors*."""
         return self._batch(cursors, self._sources(cursors, with_epochs=with_epochs))
+
+    def refill_batch(self, cursor: Cursor) -> TopicBatch:
+        """Return a batch that stores a position, and that the table needs a refill."""
+        (part,) = self._sources([cursor], with_epochs=True)
+        part.source.needs_refill = True
+        return self._batch([cursor], [part])
 
     def deletion_batch(self, deletes: Iterable[tuple[int, bytes]]) -> TopicBatch:
         """Return a batch that deletes keys, given with their partitions, and moves no cursor."""

@@ -36,6 +36,7 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     REWIND_ORIGINS: _ClassVar[Feature]
     SHORT_REVISIONS: _ClassVar[Feature]
     CHECKED_TOPICS: _ClassVar[Feature]
+    PENDING_REFILLS: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -63,6 +64,7 @@ HOLD_CONDITIONS: Feature
 REWIND_ORIGINS: Feature
 SHORT_REVISIONS: Feature
 CHECKED_TOPICS: Feature
+PENDING_REFILLS: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained", "etcd_url", "etcd_table")

@@ -206,7 +206,7 @@ class Command(_message.Message):
     SET_ROLE: Command.CommandType
     SET_QUOTA: Command.CommandType
     class Source(_message.Message):
-        __slots__ = ("topic", "partition", "previous", "next", "skipped", "topic_id", "leader_epoch", "complete_ms", "ttl_ms", "applied", "settings", "decoding", "source_table", "gap_revision", "gap_end", "loss_revision")
+        __slots__ = ("topic", "partition", "previous", "next", "skipped", "topic_id", "leader_epoch", "complete_ms", "ttl_ms", "applied", "settings", "decoding", "source_table", "gap_revision", "gap_end", "loss_revision", "needs_refill")
         class Decoding(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
             __slots__ = ()
             UNCHECKED: _ClassVar[Command.Source.Decoding]
@@ -233,6 +233,7 @@ class Command(_message.Message):
         GAP_REVISION_FIELD_NUMBER: _ClassVar[int]
         GAP_END_FIELD_NUMBER: _ClassVar[int]
         LOSS_REVISION_FIELD_NUMBER: _ClassVar[int]
+        NEEDS_REFILL_FIELD_NUMBER: _ClassVar[int]
         topic: str
         partition: int
         previous: int
@@ -249,7 +250,8 @@ class Command(_message.Message):
         gap_revision: int
         gap_end: int
         loss_revision: int
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., skipped: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., complete_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., applied: _Optional[int] = ..., settings: _Optional[int] = ..., decoding: _Optional[_Union[Command.Source.Decoding, str]] = ..., source_table: _Optional[int] = ..., gap_revision: _Optional[int] = ..., gap_end: _Optional[int] = ..., loss_revision: _Optional[int] = ...) -> None: ...
+        needs_refill: bool
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., skipped: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., complete_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., applied: _Optional[int] = ..., settings: _Optional[int] = ..., decoding: _Optional[_Union[Command.Source.Decoding, str]] = ..., source_table: _Optional[int] = ..., gap_revision: _Optional[int] = ..., gap_end: _Optional[int] = ..., loss_revision: _Optional[int] = ..., needs_refill: _Optional[bool] = ...) -> None: ...
     class Restore(_message.Message):
         __slots__ = ("id", "previous", "next", "incarnation", "last_write_ms", "purpose", "displaces", "slot", "ignores_conflicts", "changed")
         class Purpose(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):

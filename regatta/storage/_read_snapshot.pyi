@@ -61,6 +61,7 @@ class Position(NamedTuple):
     gap_revision: int = 0  # this and the next fields are as in Command.Source
     gap_end: int = 0
     loss_revision: int = 0
+    needs_refill: bool = False
 
 class HistoryState(NamedTuple):
     """The indexes after which a table's log entries have known effects."""

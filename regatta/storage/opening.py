@@ -29,7 +29,7 @@ from regatta.storage.crash import CrashReport, check_after_crash
 
 # Raise it whenever stored or logged bytes change; tests/unit/storage/test_format.py checks that.
 # docs/storage.md lists what each format has added.
-format_version = 28
+format_version = 29
 lock_name = "regatta.lock"
 # Parts of error messages: how to choose other directories, and what to do if one is lost.
 example = "--raft.node-host-dir=$HOME/regatta/raft --raft.state-machine-dir=$HOME/regatta/data"

@@ -33,6 +33,7 @@ cdef struct SourcePosition:
     uint64_t gap_revision       # this and the next fields are as in Command.Source
     uint64_t gap_end
     uint64_t loss_revision
+    bint needs_refill
 
 # Load the stored position of *source* in the table of *group*, and check that the batch continues
 # it. Otherwise *status* is set: ABORTED if *source* begins elsewhere or has other settings,

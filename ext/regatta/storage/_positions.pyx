@@ -37,12 +37,14 @@ cdef packed struct End:         # describes the applied records; omitted if all 
     uint64_t gap_revision
     uint64_t gap_end
     uint64_t loss_revision
+    uint8_t needs_refill        # omitted if 0
 
 cdef enum:
     SHORT_END_SIZE = 12         # size of an End without its TTL
     TTL_END_SIZE = 20           # size of an End without its settings
     SETTINGS_END_SIZE = 28      # size of an End without its decoding
-    RECORD_SIZE_MAX = 32 + TOPIC_ID_SIZE_MAX + 61
+    DECODING_END_SIZE = 61      # size of an End without needs_refill
+    RECORD_SIZE_MAX = 32 + TOPIC_ID_SIZE_MAX + 62
 
 cdef enum:                      # as in Command.Source
     UNCHECKED, CURRENT, OUTDATED, KEEP
@@ -77,6 +79,7 @@ cdef int position_advance(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Sour
     if source.gap_end:
         position.gap_revision, position.gap_end = gap_revision, source.gap_end
     position.loss_revision = max(position.loss_revision, source.loss_revision)
+    position.needs_refill = position.needs_refill or source.needs_refill
     position.next = source.next
     position.applied += record_count
     position.skipped += <uint64_t>source.skipped
@@ -204,10 +207,12 @@ cdef int _store(MDB_txn *txn, MDB_dbi meta, uint64_t group,
     end.ttl_ms, end.settings = position.ttl_ms, position.settings
     end.decoding, end.source_table = position.decoding, position.source_table
     end.gap_revision, end.gap_end = position.gap_revision, position.gap_end
-    end.loss_revision = position.loss_revision
+    end.loss_revision, end.needs_refill = position.loss_revision, <uint8_t>position.needs_refill
     record.checksum = 0
-    if end.decoding or end.source_table or end.gap_end or end.loss_revision:
+    if end.needs_refill:
         record.end_size = sizeof(end)
+    elif end.decoding or end.source_table or end.gap_end or end.loss_revision:
+        record.end_size = DECODING_END_SIZE
     elif end.settings:
         record.end_size = SETTINGS_END_SIZE
     elif end.ttl_ms:
@@ -241,7 +246,7 @@ cdef int position_parse(const MDB_val *key, const MDB_val *value, uint64_t group
     if value.mv_size < sizeof(record) or not checksum_matches(key, value):
         return CATALOGUE_DAMAGED
     memcpy(&record, value.mv_data, sizeof(record))
-    if (record.end_size not in (0, SHORT_END_SIZE, TTL_END_SIZE, SETTINGS_END_SIZE, sizeof(end))
+    if (record.end_size not in (0, SHORT_END_SIZE, TTL_END_SIZE, SETTINGS_END_SIZE, DECODING_END_SIZE, sizeof(end))
             or record.rest_size < record.end_size
             or record.rest_size - record.end_size > TOPIC_ID_SIZE_MAX
             or value.mv_size != sizeof(record) + record.rest_size):
@@ -262,7 +267,7 @@ cdef int position_parse(const MDB_val *key, const MDB_val *value, uint64_t group
     position.ttl_ms, position.settings = end.ttl_ms, end.settings
     position.decoding, position.source_table = end.decoding, end.source_table
     position.gap_revision, position.gap_end = end.gap_revision, end.gap_end
-    position.loss_revision = end.loss_revision
+    position.loss_revision, position.needs_refill = end.loss_revision, end.needs_refill != 0
     return 0
 
 

@@ -103,6 +103,7 @@ class Position(NamedTuple):
     gap_revision: int = 0
     gap_end: int = 0
     loss_revision: int = 0
+    needs_refill: bool = False
 
 
 class RestoreState(NamedTuple):
@@ -434,7 +435,7 @@ cdef object _position(const SourcePosition *position):
     return Position(topic.decode("ascii"), position.partition, position.next, position.applied,
                     position.skipped, topic_id, position.leader_epoch, position.complete_ms,
                     position.ttl_ms, position.settings, position.decoding, position.source_table,
-                    position.gap_revision, position.gap_end, position.loss_revision)
+                    position.gap_revision, position.gap_end, position.loss_revision, position.needs_refill)
 
 
 @cython.final

@@ -28,6 +28,7 @@ from regatta.pb.members_pb2 import (
     LAST_BACKUP,
     MEMBERS,
     ORIGIN_CONDITIONS,
+    PENDING_REFILLS,
     QUOTAS,
     REPLACED_PROMOTIONS,
     REPLACEMENTS,
@@ -50,6 +51,7 @@ features |= ADDED_TTLS | REVISION_FLOORS | HISTORY | KEY_SPACES | SWITCHOVERS
 features |= DECODED_TOPICS | QUOTAS | REPLACEMENTS | LAST_BACKUP | COPIED_WRITES | ROLE_STATES
 features |= STAGING_PURPOSES | EMPTY_PARTITIONS | REPLACED_PROMOTIONS | ORIGIN_CONDITIONS
 features |= DEFAULT_OPTIONS | HOLD_CONDITIONS | REWIND_ORIGINS | SHORT_REVISIONS | CHECKED_TOPICS
+features |= PENDING_REFILLS
 id_bytes = 16  # length of directory ids and run ids
 # Version 0.6 sends no rejection kind, so its rejections are recognized by these phrases.
 old_refusals = {

@@ -82,6 +82,7 @@ def sources_of(positions: Iterable[Position], *, in_turn: bool = False) -> list[
             gap_revision=one.gap_revision,
             gap_end=one.gap_end,
             loss_revision=one.loss_revision,
+            needs_refill=one.needs_refill,
         )
         for one in positions
     ]

@@ -15,6 +15,9 @@ import regatta.kafka.topic
 from regatta.kafka.client import BrokerAdmin, client_properties
 from regatta.kafka.consumer import Consumer
 from regatta.kafka.descriptions import describe
+from regatta.kafka.refill import needs_refill
+from regatta.kafka.refills import Refills
+from regatta.pb.members_pb2 import PENDING_REFILLS
 from regatta.tables.engine import Engine
 from testing.broker import COMPACTED, Broker
 from testing.waiting import wait_until, wait_until_async
@@ -69,9 +72,13 @@ def test_consumer_recovers_when_broker_loses_newest_records(
 class Node:
     """A node that consumes one compacted topic, in this process."""
 
-    def __init__(self, directory: Path, broker: Broker, topic: str) -> None:
+    def __init__(
+        self, directory: Path, broker: Broker, topic: str, missing_features: int = 0
+    ) -> None:
         self.refill_count = 0  # refills during the last run
-        self._directory, self._topic = directory, topic
+        self.needs_refill = False  # as stored after the last run
+        self.table = topic.encode()
+        self._directory, self._topic, self._missing_features = directory, topic, missing_features
         self._properties = client_properties([broker.address], f"of-{topic}", 10.0, None, {})
 
     def run_until(self, is_done: Callable[[Engine], bool]) -> None:
@@ -79,6 +86,7 @@ class Node:
 
     async def _run_until(self, is_done: Callable[[Engine], bool]) -> None:
         async with engine_in(self._directory) as engine:
+            engine.peers.all_have = lambda wanted: not wanted & self._missing_features
             admin = BrokerAdmin(self._properties)
             consumer = Consumer(
                 *(self._properties, [self._topic], engine, asyncio.get_running_loop()),
@@ -90,24 +98,53 @@ class Node:
             finally:
                 await consumer.stop()
             self.refill_count = consumer._topics[self._topic].refill_count
+            self.needs_refill = needs_refill(engine.positions(self.table))
 
 
-def test_compacted_topic_table_drops_records_lost_by_broker(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, broker: Broker, topic: str, account: Account
-) -> None:
-    monkeypatch.setattr(regatta.kafka.descriptions, "interval_s", 0.3)
-    table, node = topic.encode(), Node(tmp_path, broker, topic)
-    broker.create_topic(topic, config={"cleanup.policy": "compact"})
+def lose_applied_records(node: Node, broker: Broker, topic: str, account: Account) -> dict:
+    """Make the broker replace records that the node has applied; return the topic's pairs."""
     Writer(broker.address, account, SMALL_BATCHES).send_all(topic, 0, numbered("old", 1_000))
-    node.run_until(lambda engine: any(one.next == 1_000 for one in engine.positions(table)))
+    node.run_until(lambda engine: any(one.next == 1_000 for one in engine.positions(node.table)))
     broker.kill_9()
     broker.lose_records(topic)
     broker.start()
     Writer(broker.address, account).send_all(topic, 0, numbered("new", 1_000))
     kept = {record.key: record.value for record in read(broker.address, topic, 2_000, timeout_s=2)}
     assert 1_000 < len(kept) < 2_000
-    node.run_until(lambda engine: pairs(engine, table) == kept)
+    return kept
+
+
+@pytest.mark.parametrize("restarts", [False, True], ids=["running", "restarted"])
+def test_compacted_topic_table_drops_records_lost_by_broker(
+    tmp_path, monkeypatch, broker, topic, account, restarts
+) -> None:
+    monkeypatch.setattr(regatta.kafka.descriptions, "interval_s", 0.3)
+    node = Node(tmp_path, broker, topic)
+    broker.create_topic(topic, config={"cleanup.policy": "compact"})
+    kept = lose_applied_records(node, broker, topic, account)
+    if restarts:
+        with monkeypatch.context() as patched:
+            patched.setattr(Refills, "start_if_incomplete", lambda *_: None)
+            node.run_until(lambda engine: len(pairs(engine, node.table)) == 2_000)
+    node.run_until(lambda engine: pairs(engine, node.table) == kept)
     assert node.refill_count == 1
+    assert not node.needs_refill
+
+
+@pytest.mark.parametrize(
+    ("policy", "features"),
+    [("delete", 0), ("compact,delete", 0), ("compact", PENDING_REFILLS)],
+    ids=["delete", "compact,delete", "older member"],
+)
+def test_loss_is_stored_only_for_a_refill_and_with_all_members(
+    tmp_path, monkeypatch, broker, topic, account, policy, features
+) -> None:
+    monkeypatch.setattr(Refills, "start_if_incomplete", lambda *_: None)
+    node = Node(tmp_path, broker, topic, missing_features=features)
+    broker.create_topic(topic, config={"cleanup.policy": policy})
+    lose_applied_records(node, broker, topic, account)
+    node.run_until(lambda engine: len(pairs(engine, node.table)) == 2_000)
+    assert not node.needs_refill
 
 
 def drop_markers(broker: Broker, writer: Writer, topic: str) -> None:

@@ -13,6 +13,7 @@ from regatta.base.errors import Aborted, Unavailable
 from regatta.config.topic_settings import TopicSettings
 from regatta.kafka.descriptions import Description, unix_ms
 from regatta.kafka.refill import Refill
+from regatta.pb.mvcc_pb2 import Command
 from regatta.tables.engine import Engine
 from testing.waiting import wait_until_async
 from tests.integration.kafka import decoded_topics
@@ -173,5 +174,23 @@ def test_refill_for_lost_records_runs_again_after_an_outage(tmp_path, cluster, m
             consumer._topics[TOPIC].has_lost = True
             await wait_until_async(lambda: pairs(engine, TABLE) == dict(numbered(0, 10)))
             assert consumer._topics[TOPIC].refill_count == 2
+
+    run(scene)
+
+
+@pytest.mark.parametrize("distrusts_table", [False, True])
+def test_only_a_refill_from_the_topic_alone_repairs_a_loss(tmp_path, cluster, distrusts_table):
+    cluster.produce(TOPIC, numbered(0, 10))
+    source = Command.Source(topic=TOPIC, next=10, needs_refill=True)
+    batch = Command(type=Command.SEQUENCE, source=source).SerializeToString()
+
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine:
+            await engine.tables.for_staging(TABLE, creates=True, is_explicit=True)
+            await apply_batch(engine, TABLE, batch)
+            given = asyncio.get_running_loop(), properties_of(cluster), engine.positions(TABLE)
+            refill = Refill(engine, *given, b"", 1e9, distrusts_table=distrusts_table)
+            await asyncio.wrap_future(refill.result)
+            assert position(engine).needs_refill is not distrusts_table
 
     run(scene)

@@ -218,6 +218,10 @@ def topic_log() -> Log:
         "batch of a topic": topic_batch(),
         "batch of a decoded topic": decoded_batch(),
         "batch of change events": checked_batch(),
+        "position that needs a refill": Command(
+            type=Command.SEQUENCE,
+            source=Command.Source(topic="orders", partition=4, next=7, needs_refill=True),
+        ),
         "part of a restore": restore_part(),
         "close": Command(type=Command.CLOSE_TABLE),
     }

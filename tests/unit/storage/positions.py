@@ -20,6 +20,7 @@ def source(
     source_table: int = 0,
     gap_end: int = 0,
     loss_revision: int = 0,
+    needs_refill: bool = False,
 ) -> Command.Source:
     return Command.Source(
         topic=topic,
@@ -35,6 +36,7 @@ def source(
         source_table=source_table,
         gap_end=gap_end,
         loss_revision=loss_revision,
+        needs_refill=needs_refill,
     )
 
 

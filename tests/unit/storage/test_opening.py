@@ -123,16 +123,16 @@ def test_directories_of_different_nodes_are_rejected(
 
 def test_newer_format_is_rejected(log_dir: Path, data_dir: Path) -> None:
     stores = open_stores(log_dir, data_dir)
-    stores.data.write_meta({b"format": (29).to_bytes(4, "little")})
+    stores.data.write_meta({b"format": (30).to_bytes(4, "little")})
     stores.close()
     error = refusal(log_dir, data_dir)
     assert str(error) == (
         f"{data_dir} was written by a newer version of Regatta "
-        "(format 29, this version supports up to 28)"
+        "(format 30, this version supports up to 29)"
     )
 
 
-@pytest.mark.parametrize("version", range(1, 28))
+@pytest.mark.parametrize("version", range(1, 29))
 def test_older_format_is_upgraded(log_dir: Path, data_dir: Path, version: int) -> None:
     stores = open_stores(log_dir, data_dir)
     for environment in (stores.log, stores.data):
@@ -140,7 +140,7 @@ def test_older_format_is_upgraded(log_dir: Path, data_dir: Path, version: int) -
     stores.close()
     stores = open_stores(log_dir, data_dir)
     for environment in (stores.log, stores.data):
-        assert environment.read_meta(b"format") == (28).to_bytes(4, "little")
+        assert environment.read_meta(b"format") == (29).to_bytes(4, "little")
     stores.close()
 
 

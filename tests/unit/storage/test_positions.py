@@ -109,6 +109,14 @@ def test_position_keeps_its_last_gap_and_its_highest_loss(applier: Applier) -> N
     assert (position.gap_end, position.loss_revision) == (12, 7)
 
 
+def test_position_keeps_the_need_for_a_refill(applier: Applier) -> None:
+    found = []
+    for offset, needs_refill in enumerate([False, True, False]):
+        applier.apply(sequence(source=source(offset, offset + 1, needs_refill=needs_refill)))
+        found.append(positions(applier)[0].needs_refill)
+    assert found == [False, True, True]
+
+
 def test_truncate_keeps_its_position(applier: Applier) -> None:
     applier.apply(sequence(puts(b"a", b"b"), source=source(0, 2, topic_id=b"id", settings=7)))
     truncate = Command(type=Command.DELETE, kv=KeyValue(key=b"\0"), range_end=b"\0")

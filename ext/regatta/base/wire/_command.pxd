@@ -128,6 +128,7 @@ cdef struct Source:             # the origin of a Kafka batch; the numbers may b
     uint64_t gap_revision
     uint64_t gap_end
     uint64_t loss_revision
+    bint needs_refill
 
 cdef struct Restore:            # one part of a restore
     Slice id                    # identifies the restore

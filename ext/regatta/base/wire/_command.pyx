@@ -219,6 +219,8 @@ cdef int _source_merge(Slice message, Source *source) noexcept nogil:
                 source.gap_end = field.value
             elif field.number == 16:
                 source.loss_revision = field.value
+            elif field.number == 17:
+                source.needs_refill = field.value != 0
         elif field.kind == KIND_BYTES:
             if field.number == 1:
                 source.topic = field.bytes
