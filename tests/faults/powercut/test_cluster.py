@@ -35,7 +35,8 @@ pytestmark = needs_tracing
 CUT_COUNT = min(1000, int(os.environ.get("REGATTA_CUTS", "20")))
 SEED = os.environ.get("REGATTA_CUT_SEED", "1")
 CUTS_A_RECORDING = 250
-CONTROL_CUT_COUNT = 10
+CONTROL_CUT_COUNT = 10  # per round
+CONTROL_ROUNDS_MAX = 10
 DAEMON_CUT_COUNT = max(1, CUT_COUNT // 50)
 CALL_S = 20.0
 
@@ -201,13 +202,18 @@ def read_all(node: Daemon) -> dict[bytes, bytes]:
 @pytest.mark.long
 def test_followers_that_acknowledge_before_sync_lose_writes(tmp_path: Path, scratch: Path) -> None:
     (recording,) = recordings_of(tmp_path, 1, hasty=True)
-    cuts = [
-        cut._replace(order=(*set(NODES) - {HONEST}, HONEST), powerless=NODES)
-        for cut in choose(recording, CONTROL_CUT_COUNT, random.Random(SEED), after_answers=True)
-    ]
     # Some of these clusters never elect a leader, or never converge.
-    check = partial(problem_of_nodes, timeout_s=10.0)
-    problems = cut_power(recording, cuts, scratch, check)
-    print(f"{len(problems)} of {len(cuts)} cuts with problems, for example")
-    print("\n".join(problems[:3]))
-    assert any("HistoryError: missing" in problem for problem in problems)
+    check, chance = partial(problem_of_nodes, timeout_s=10.0), random.Random(SEED)
+    # A cut loses a write only if its response has overtaken the mutants' writes. The share of such
+    # responses depends on the machine's load.
+    for _ in range(CONTROL_ROUNDS_MAX):
+        cuts = [
+            cut._replace(order=(*set(NODES) - {HONEST}, HONEST), powerless=NODES)
+            for cut in choose(recording, CONTROL_CUT_COUNT, chance, after_answers=True)
+        ]
+        problems = cut_power(recording, cuts, scratch, check)
+        print(f"{len(problems)} of {len(cuts)} cuts with problems, for example")
+        print("\n".join(problems[:3]))
+        if any("HistoryError: missing" in problem for problem in problems):
+            return
+    pytest.fail("no cut has lost an acknowledged write")
