@@ -380,8 +380,7 @@ class Consumer:
     def _end_piece(self, client: Client, topic: Topic, piece: Piece, record: Message) -> None:
         """Apply a truncate, or block the topic at a record that was not decoded."""
         partition, offset = place_of(record)
-        cursor = topic.cursors.get(partition)
-        if cursor is None or offset < cursor.position:
+        if (cursor := topic.cursors.get(partition)) is None or offset < cursor.position:
             return  # fetched before a seek
         if piece.incomplete_key:
             self._lookaheads.require(topic, clock.monotonic(), frees_quota=False)
@@ -679,7 +678,9 @@ class Consumer:
         targets = [target(cursor) for topic in topics for cursor in topic.cursors.values()]
         client.assign(targets)
         for topic_partition in targets:
-            if topic_partition.leader_epoch is not None:
+            # A loss is reported only once, and a held topic would miss it. It seeks on resuming.
+            is_held = self._topics[topic_partition.topic].held
+            if topic_partition.leader_epoch is not None and not is_held:
                 seek(client, topic_partition)
         for topic in topics:
             self._begin_ordering(client, topic)
@@ -768,7 +769,8 @@ class Consumer:
             if position != cursor.position:
                 has_lost = position < cursor.position
                 self._gaps.note_loss(topic, partition)
-                topic.move(cursor, position)
+                # The brokers have named this offset as the end of the epoch, unless it is removed.
+                topic.move(cursor, position, cursor.leader_epoch if position > oldest else -1)
                 self._lookaheads.cancel(topic.name)
                 if has_lost and (batch := self._refills.require(topic, cursor)):
                     self._propose(batch)
@@ -893,6 +895,5 @@ class Consumer:
             # A recreated topic may have fewer partitions than before.
             stored = [one for one in self._positions(topic) if one.partition in description.ends]
             topic.add_marks(description.asked_ms, description.ends, stored)
-            is_blocked = topic.obstacle or table_obstacle(self._engine, topic)
-            if stored and topic.cursors and not is_blocked:
+            if stored and topic.cursors and not table_obstacle(self._engine, topic):
                 self._refills.start_if_incomplete(topic, stored)

@@ -34,6 +34,7 @@ class TopicContents:
         self._keys = RecentKeys(keys_bytes_max)
         # By partition, the position after the converted records.
         self.positions = {one: Position(topic, one, 0, 0, 0, topic_id) for one in partitions}
+        self._before_markers: dict[int, Position] = {}  # the last one that an end has replaced
 
     def add(self, messages: Sequence[Message], now_ms: int = 0) -> list[Command]:
         """Return commands with the changes in *messages*, each sized for one restore log entry.
@@ -73,6 +74,18 @@ class TopicContents:
         size = self.positions[partition].next - self._applied_below.get(partition, 0)
         return self._new_counts[partition] < size
 
+    def final_positions(self, old: Sequence[Position]) -> list[Position]:
+        """Return the positions to store in place of the *old* ones.
+
+        Markers of transactions have no known leader epoch, without which lost records would go
+        unnoticed. So a position stays before the last markers, unless it would move backwards.
+        """
+        starts, found = {one.partition: one.next for one in old}, dict(self.positions)
+        for partition, before in self._before_markers.items():
+            if found[partition].leader_epoch < 0 and before.next >= starts.get(partition, 0):
+                found[partition] = before
+        return list(found.values())
+
     def truncate(self, record: Message) -> Command:
         """Advance past a truncate, and return the command that deletes all keys."""
         self._advance(record)
@@ -108,6 +121,8 @@ class TopicContents:
         position = self.positions[partition]
         if error is not None:
             if offset > position.next:  # the end may lie beyond the last record
+                if position.leader_epoch >= 0:
+                    self._before_markers[partition] = position
                 self.positions[partition] = position._replace(next=offset, leader_epoch=-1)
             return False
         key_bytes, value_bytes = len(message.key() or b""), len(message.value() or b"")

@@ -444,9 +444,10 @@ class Refill:
         now_ms = unix_ms()
         is_late = now_ms - self._begun_ms > self._incomplete_ms_max  # avoids refilling forever
         complete_ms = now_ms if is_late else self._begun_ms
-        new = self._contents.positions.values()
+        old = self._engine.positions(self._table)
+        new = self._contents.final_positions([] if self._replaces_settings() else old)
         # Values of the old table may be among those that the brokers have lost in the meantime.
-        has_lost = self._trusts_table and needs_refill(self._engine.positions(self._table))
+        has_lost = self._trusts_table and needs_refill(old)
         positions = [
             one._replace(
                 complete_ms=complete_ms,

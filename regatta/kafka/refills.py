@@ -76,10 +76,16 @@ class Refills:
         """Start a refill if the table may have keys that are deleted in the topic."""
         now_ms = unix_ms()
         is_first = stored[0].partition in topic.cursors  # only one node runs the refill
-        if is_first and any(topic.has_missed(one.complete_ms, now_ms) for one in stored):
-            reason = "the table lagged for longer than the topic retains tombstones"
-        elif topic.has_lost or (is_first and needs_refill(stored)):
+        if is_stored := needs_refill(stored):
+            topic.has_lost = False
+        if topic.has_lost or (is_first and is_stored):
             reason = "the brokers lost records that the table has applied"
+            if topic.obstacle and not topic.lacks_space:  # the lost records may fill the quota
+                return
+        elif is_first and any(topic.has_missed(one.complete_ms, now_ms) for one in stored):
+            reason = "the table lagged for longer than the topic retains tombstones"
+            if topic.obstacle:  # a quota would otherwise only delay the topic's records
+                return
         else:
             return
         is_checkable = topic.settings.formats and self._engine.peers.all_have(CHECKED_TOPICS)
@@ -128,7 +134,8 @@ class Refills:
         try:
             return partitions_in(client, topic.name)
         except KafkaException as error:
-            raise Unavailable(f"no Kafka broker responds: {error.args[0].str()}") from None
+            text = f"no Kafka broker responds: {error.args[0].str()}"
+            raise Unavailable(text, outcome=Outcome.NOT_APPLIED) from None
         finally:
             client.close()
 

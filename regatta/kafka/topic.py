@@ -110,9 +110,9 @@ class Topic:
             cursor.leader_epoch = stored.leader_epoch
         return cursor
 
-    def move(self, cursor: Cursor, position: int) -> None:
+    def move(self, cursor: Cursor, position: int, leader_epoch: int = -1) -> None:
         """Continue reading at *position*, regardless of what was read before."""
-        cursor.position, cursor.leader_epoch = position, -1
+        cursor.position, cursor.leader_epoch = position, leader_epoch
         self.applied[cursor.partition] = position
         self.ends.pop(cursor.partition, None)
         self.marks.pop(cursor.partition, None)

@@ -3,7 +3,8 @@
 import asyncio
 import signal
 import time
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
 
@@ -12,18 +13,23 @@ import pytest
 import regatta.kafka.consumer
 import regatta.kafka.descriptions
 import regatta.kafka.topic
+from regatta.base.errors import Outcome, Unavailable
+from regatta.cluster.replica.table_commands import quota_command
+from regatta.config.topic_settings import TopicSettings
 from regatta.kafka.client import BrokerAdmin, client_properties
 from regatta.kafka.consumer import Consumer
 from regatta.kafka.descriptions import describe
-from regatta.kafka.refill import needs_refill
+from regatta.kafka.refill import Refill, needs_refill
 from regatta.kafka.refills import Refills
 from regatta.pb.members_pb2 import PENDING_REFILLS
-from regatta.tables.engine import Engine
+from regatta.tables.engine import Engine, Position
 from testing.broker import COMPACTED, Broker
 from testing.waiting import wait_until, wait_until_async
+from tests.integration.kafka.decoded_topics import consuming
 from tests.integration.kafka.faults import Scene, TopicDaemon
 from tests.integration.kafka.reading import read
 from tests.integration.kafka.records import Account, Pair, Writer
+from tests.unit.cluster.replica.neighbours import Neighbours
 from tests.unit.cluster.replica.nodes import engine_in, pairs
 
 pytestmark = pytest.mark.long
@@ -53,9 +59,7 @@ def test_consumer_recovers_when_broker_loses_newest_records(
         daemon.process.send_signal(signal.SIGSTOP)
     else:
         assert daemon.stop() == 0
-    broker.kill_9()
-    broker.lose_records(topic)
-    broker.start()
+    lose_half(broker, topic)
     # Write more than were lost, so that the stored position is also valid in the new log.
     Writer(broker.address, account, SMALL_BATCHES).send_all(topic, 0, numbered("new", 2_000))
     if is_running:
@@ -69,6 +73,17 @@ def test_consumer_recovers_when_broker_loses_newest_records(
     assert daemon.stop() == 0
 
 
+@asynccontextmanager
+async def member_in(directory: Path) -> AsyncIterator[Engine]:
+    """Run a cluster of two nodes, and yield the first."""
+    nodes = Neighbours(directory, (1, 2))
+    await nodes.start(1, 2)
+    try:
+        yield nodes.engines[1]
+    finally:
+        await nodes.close()
+
+
 class Node:
     """A node that consumes one compacted topic, in this process."""
 
@@ -77,19 +92,28 @@ class Node:
     ) -> None:
         self.refill_count = 0  # refills during the last run
         self.needs_refill = False  # as stored after the last run
-        self.table = topic.encode()
+        self.table, self.engine_in = topic.encode(), engine_in
         self._directory, self._topic, self._missing_features = directory, topic, missing_features
-        self._properties = client_properties([broker.address], f"of-{topic}", 10.0, None, {})
+        self.properties = client_properties([broker.address], f"of-{topic}", 10.0, None, {})
 
     def run_until(self, is_done: Callable[[Engine], bool]) -> None:
         asyncio.run(self._run_until(is_done))
 
+    def set_quota(self, key_count: int) -> None:
+        async def propose() -> None:
+            async with self.engine_in(self._directory) as engine:
+                replica = await engine.tables.for_write(self.table)
+                command = quota_command(0, key_count).SerializeToString()
+                await engine.propose(replica, command, adds_data=False)
+
+        asyncio.run(propose())
+
     async def _run_until(self, is_done: Callable[[Engine], bool]) -> None:
-        async with engine_in(self._directory) as engine:
+        async with self.engine_in(self._directory) as engine:
             engine.peers.all_have = lambda wanted: not wanted & self._missing_features
-            admin = BrokerAdmin(self._properties)
+            admin = BrokerAdmin(self.properties)
             consumer = Consumer(
-                *(self._properties, [self._topic], engine, asyncio.get_running_loop()),
+                *(self.properties, [self._topic], engine, asyncio.get_running_loop()),
                 partial(describe, admin),
             )
             consumer.start()
@@ -101,25 +125,31 @@ class Node:
             self.needs_refill = needs_refill(engine.positions(self.table))
 
 
-def lose_applied_records(node: Node, broker: Broker, topic: str, account: Account) -> dict:
-    """Make the broker replace records that the node has applied; return the topic's pairs."""
-    Writer(broker.address, account, SMALL_BATCHES).send_all(topic, 0, numbered("old", 1_000))
-    node.run_until(lambda engine: any(one.next == 1_000 for one in engine.positions(node.table)))
+def lose_half(broker: Broker, topic: str) -> None:
     broker.kill_9()
     broker.lose_records(topic)
     broker.start()
-    Writer(broker.address, account).send_all(topic, 0, numbered("new", 1_000))
+
+
+def lose_applied_records(node, broker, topic, account, new_count=1_000) -> dict:
+    """Make the broker replace records that the node has applied; return the topic's pairs."""
+    Writer(broker.address, account, SMALL_BATCHES).send_all(topic, 0, numbered("old", 1_000))
+    node.run_until(lambda engine: any(one.next == 1_000 for one in engine.positions(node.table)))
+    lose_half(broker, topic)
+    Writer(broker.address, account).send_all(topic, 0, numbered("new", new_count))
     kept = {record.key: record.value for record in read(broker.address, topic, 2_000, timeout_s=2)}
-    assert 1_000 < len(kept) < 2_000
+    assert new_count < len(kept) < 990 + new_count
     return kept
 
 
+@pytest.mark.parametrize("start", [engine_in, member_in])
 @pytest.mark.parametrize("restarts", [False, True], ids=["running", "restarted"])
 def test_compacted_topic_table_drops_records_lost_by_broker(
-    tmp_path, monkeypatch, broker, topic, account, restarts
+    tmp_path, monkeypatch, broker, topic, account, restarts, start
 ) -> None:
     monkeypatch.setattr(regatta.kafka.descriptions, "interval_s", 0.3)
     node = Node(tmp_path, broker, topic)
+    node.engine_in = start
     broker.create_topic(topic, config={"cleanup.policy": "compact"})
     kept = lose_applied_records(node, broker, topic, account)
     if restarts:
@@ -145,6 +175,75 @@ def test_loss_is_stored_only_for_a_refill_and_with_all_members(
     lose_applied_records(node, broker, topic, account)
     node.run_until(lambda engine: len(pairs(engine, node.table)) == 2_000)
     assert not node.needs_refill
+
+
+def test_second_loss_before_any_new_record_is_noticed(
+    tmp_path, monkeypatch, broker, topic, account
+) -> None:
+    monkeypatch.setattr(Refills, "start_if_incomplete", lambda *_: None)
+    node = Node(tmp_path, broker, topic)
+    broker.create_topic(topic, config={"cleanup.policy": "compact"})
+    lose_applied_records(node, broker, topic, account)
+    node.set_quota(1_000)  # holds back the new records
+    node.run_until(lambda engine: 0 < engine.positions(node.table)[0].next < 1_000)
+    node.set_quota(0)
+    broker.kill_9()
+    for _ in range(2):
+        broker.lose_records(topic)
+    broker.start()
+    Writer(broker.address, account).send_all(topic, 0, numbered("last", 1_000))
+    node.run_until(lambda engine: len(pairs(engine, node.table)) == 2_000)
+
+
+def test_loss_after_a_refill_with_transactions_is_noticed(tmp_path, broker, topic, account) -> None:
+    node = Node(tmp_path, broker, topic)
+    broker.create_topic(topic)
+    writer = Writer(broker.address, account, {"transactional.id": topic})
+    for name, count in ("kept", 1), ("lost", 100):
+        with writer.transaction():
+            writer.send_all(topic, 0, numbered(name, count))
+
+    async def refill() -> None:
+        async with engine_in(tmp_path) as engine:
+            start = [Position(topic, 0, 0, 0, 0, b"")]
+            given = asyncio.get_running_loop(), node.properties, start, b"", 1e9
+            running = Refill(engine, *given, distrusts_table=True)
+            assert (await asyncio.wrap_future(running.result)).key_count == 101
+
+    assert len(read(broker.address, topic, 101)) == 101  # the last marker is written
+    asyncio.run(refill())
+    lose_half(broker, topic)
+    Writer(broker.address, account).send_all(topic, 0, numbered("new", 200))
+    node.run_until(lambda engine: len(pairs(engine, node.table)) == 301)
+
+
+def test_table_is_refilled_if_lost_records_fill_its_quota(
+    tmp_path, monkeypatch, broker, topic, account
+) -> None:
+    monkeypatch.setattr(regatta.kafka.descriptions, "interval_s", 0.3)
+    node, start = Node(tmp_path, broker, topic), Refills.start_if_incomplete
+    broker.create_topic(topic, config={"cleanup.policy": "compact"})
+    kept = lose_applied_records(node, broker, topic, account, new_count=10)
+
+    def start_once_blocked(refills, blocked, stored) -> None:
+        if blocked.lacks_space:
+            start(refills, blocked, stored)
+
+    node.set_quota(1_000)
+    monkeypatch.setattr(Refills, "start_if_incomplete", start_once_blocked)
+    node.run_until(lambda engine: pairs(engine, node.table) == kept)
+
+
+def test_refill_without_brokers_is_not_in_doubt(tmp_path, broker, topic) -> None:
+    async def refill() -> None:
+        settings = TopicSettings(topic, topic)
+        async with engine_in(tmp_path) as engine, consuming(engine, broker, settings) as consumer:
+            await consumer.refill(topic.encode())
+
+    broker.kill_9()
+    with pytest.raises(Unavailable, match="no Kafka broker responds") as raised:
+        asyncio.run(refill())
+    assert raised.value.outcome is Outcome.NOT_APPLIED
 
 
 def drop_markers(broker: Broker, writer: Writer, topic: str) -> None:
