@@ -390,8 +390,10 @@ def test_backup_retries_after_node_restart(daemon: Daemon, tmp_path: Path) -> No
     taking = subprocess.Popen(command("backup", daemon, directory), stderr=subprocess.PIPE)
     part = directory / "table.bak.part"
     wait_until(lambda: part.exists() and part.stat().st_size > MIB, "a partial backup")
+    taking.send_signal(signal.SIGSTOP)  # a slow start must not use up its attempts
     daemon.kill_9()
     daemon.start()
+    taking.send_signal(signal.SIGCONT)
     _, said = taking.communicate(timeout=TIMEOUT_S)
     assert taking.returncode == 0, said
     assert b"retrying" in said
