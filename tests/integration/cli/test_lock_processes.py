@@ -259,10 +259,13 @@ def test_terminal_keys_send_their_signals_once(user: User) -> None:
 
 def test_command_reads_terminal_and_can_be_suspended(user: User) -> None:
     with interactive_shell(user) as terminal:
-        terminal.type("regatta lock suspend --ttl=1h -- sed s/^/read:/\none\n")
-        terminal.expect("read:one")
+        terminal.type("regatta lock suspend --ttl=1h -- sh -c 'exec sed s/^/pid=$$,read:/'\none\n")
+        terminal.expect("pid=")
+        stat = Path(f"/proc/{terminal.expect(',read:one')}/stat")
         terminal.type(CTRL_Z)
         assert "Stopped" in terminal.expect(PROMPT)
+        # Until the command has stopped too, it could read the shell's next line.
+        wait_until(lambda: stat.read_text().split()[2] == "T")
         terminal.type("fg\ntwo\n")
         terminal.expect("read:two")
         terminal.type(CTRL_C)
