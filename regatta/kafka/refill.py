@@ -411,14 +411,14 @@ class Refill:
         new = self._contents.positions
         if any(new[partition].next < end for partition, end in ends.items()):
             return False
-        old = [] if self._replaces_settings() else self._engine.positions(self._table)
+        stored = self._engine.positions(self._table)
+        old = [] if self._replaces_settings(stored) else stored
         behind = [one.next - new[one.partition].next for one in old if one.partition in new]
         self._near_miss_count += 0 < max(behind, default=0) <= records_max
         return max(behind, default=0) <= (records_max if self._may_go_back else 0)
 
-    def _replaces_settings(self) -> bool:
+    def _replaces_settings(self, old: Sequence[Position]) -> bool:
         """Return whether the old table has other settings, so that its positions don't matter."""
-        old = self._engine.positions(self._table)
         return any(one.next and one.settings != self._fingerprint for one in old)
 
     @property
@@ -445,7 +445,8 @@ class Refill:
         is_late = now_ms - self._begun_ms > self._incomplete_ms_max  # avoids refilling forever
         complete_ms = now_ms if is_late else self._begun_ms
         old = self._engine.positions(self._table)
-        new = self._contents.final_positions([] if self._replaces_settings() else old)
+        replaces_settings = self._replaces_settings(old)
+        new = self._contents.final_positions([] if replaces_settings else old)
         # Values of the old table may be among those that the brokers have lost in the meantime.
         has_lost = self._trusts_table and needs_refill(old)
         positions = [
@@ -463,7 +464,7 @@ class Refill:
                 one._replace(decoding=decoding, source_table=self._source_table)
                 for one in positions
             ]
-        in_turn = not (self._may_go_back or self._replaces_settings())
+        in_turn = not (self._may_go_back or replaces_settings)
         fields = Command(positions=sources_of(positions, in_turn=in_turn))
         fields.compares_all_positions = in_turn and self._engine.peers.all_have(EMPTY_PARTITIONS)
         if in_turn and not fields.compares_all_positions:
