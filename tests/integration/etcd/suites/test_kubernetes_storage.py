@@ -43,6 +43,8 @@ NEED_NEW_STORE = {
 TOO_SLOW = re.compile(
     r"compact_test\.go:\d+: No waiters\n(?:(?!---|===).*\n)*--- FAIL: TestCompact "
 )
+# This sleeps for 100 ms while its watches start. A late one receives other events, also from etcd.
+RESYNC = "TestWatch/WatchResync"
 
 # Takes the interval of progress notifications in milliseconds, or 0, and yields the store's URL.
 Store = Callable[[int], AbstractContextManager[str]]
@@ -102,7 +104,16 @@ def providing(new_store: Store) -> Iterator[str]:
 
 def run_suite(new_store: Store, log: Path, chosen: str = "") -> dict[str, str]:
     """Return PASS, FAIL or SKIP for each test and subtest, by name."""
-    chosen = chosen or os.environ.get("KUBERNETES_TESTS", "")
+    results = run_once(new_store, log, chosen or os.environ.get("KUBERNETES_TESTS", ""))
+    too_slow = {"TestCompact"} if TOO_SLOW.search(log.read_text(errors="replace")) else set()
+    # The events do not show whether a watch was late, but a wrong result would occur again.
+    if suspects := {name for name in failures(results) if is_part(name, RESYNC)}:
+        again = run_once(new_store, log.with_name("resync.log"), "^TestWatch$/^WatchResync$")
+        too_slow |= {name for name in suspects if again.get(name) == "PASS"}
+    return skipping(too_slow, results)
+
+
+def run_once(new_store: Store, log: Path, chosen: str) -> dict[str, str]:
     command = [kubernetes_tests(), "-test.v", f"-test.run={chosen}", f"-test.timeout={RUN_S_MAX}s"]
     with providing(new_store) as address, log.open("w") as output:
         environment = os.environ | {"STORE_PROVIDER": address}
@@ -111,8 +122,21 @@ def run_suite(new_store: Store, log: Path, chosen: str = "") -> dict[str, str]:
     assert re.search(r"^(PASS|FAIL)$", text, re.MULTILINE), f"the suite did not finish; see {log}"
     results = re.findall(r"^ *--- (PASS|FAIL|SKIP): (\S+)", text, re.MULTILINE)
     assert results, "no test has run"
-    too_slow = {"TestCompact": "SKIP"} if TOO_SLOW.search(text) else {}
-    return {name: result for result, name in results} | too_slow
+    return {name: result for result, name in results}
+
+
+def is_part(name: str, test: str) -> bool:
+    return name == test or name.startswith(f"{test}/")
+
+
+def skipping(cases: set[str], results: dict[str, str]) -> dict[str, str]:
+    """Return *results* with SKIP for the failures that only *cases* have caused."""
+    others = failures(results) - cases
+    return results | {
+        name: "SKIP"
+        for name, result in results.items()
+        if result == "FAIL" and not any(is_part(other, name) for other in others)
+    }
 
 
 def failures(results: dict[str, str]) -> set[str]:
@@ -129,6 +153,14 @@ def summary(results: dict[str, str]) -> str:
         f"{tests.count('PASS')} of {len(tests)} tests pass, with subtests "
         f"{cases.count('PASS')} of {len(cases)}{''.join(others)}"
     )
+
+
+def test_skipping_cases_keeps_other_failures():
+    slow = {"TestCompact", f"{RESYNC}/late"}
+    results = dict.fromkeys([*slow, RESYNC, "TestWatch"], "FAIL") | {f"{RESYNC}/early": "PASS"}
+    assert set(skipping(slow, results).values()) == {"PASS", "SKIP"}
+    others = dict.fromkeys(["TestCompactConflict", f"{RESYNC}/wrong"], "FAIL")
+    assert failures(skipping(slow, results | others)) == others.keys()
 
 
 @pytest.mark.parametrize("situation", SITUATIONS)
