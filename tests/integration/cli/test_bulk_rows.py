@@ -40,9 +40,15 @@ def dumped(formatted, pairs, now_ms=1000):
     return b"".join(lines for lines, _ in chunks)
 
 
-@pytest.mark.parametrize("count", [150, pytest.param(20_000, marks=pytest.mark.long)])
-def test_scanners_change_no_record_line_note_or_error(count):
-    in_bulk = sum(imports.check(Random(seed)) for seed in range(count))
+@pytest.mark.parametrize(
+    ("first", "count"),
+    [
+        (0, 150),
+        *(pytest.param(first, 2000, marks=pytest.mark.long) for first in range(0, 20_000, 2000)),
+    ],
+)
+def test_scanners_change_no_record_line_note_or_error(first, count):
+    in_bulk = sum(imports.check(Random(seed)) for seed in range(first, first + count))
     assert in_bulk > 3 * count
 
 
