@@ -4,12 +4,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from regatta.server.node.certificate_authority import (
-    FOR_CLIENTS,
-    FOR_SERVERS,
-    issue,
-    make_authority,
-)
+from regatta.node.certificate_authority import FOR_CLIENTS, FOR_SERVERS, issue, make_authority
 
 BROKER_NAME = "broker.test"  # clients never connect to this host name
 days = 1

@@ -63,7 +63,7 @@ ALLOWED: dict[str, str] = {
     "server.admin": "base cluster.peer tables.engine kafka server.net server.api server.workers "
     "etcd.figures",
     "server.console": "base pb config tables.engine kafka server.net server.api server.admin",
-    "server.node": "*",
+    "node": "*",
     "cli": "*",
     "cli.formats": "*",
     "cli.output": "*",
@@ -105,7 +105,7 @@ GO_BY_IT = {
     "regatta/kafka/decoding/scalars.py",
     "regatta/kafka/decoding/times.py",
     "regatta/server/api/backups.py",
-    "regatta/server/node/certificate_authority.py",
+    "regatta/node/certificate_authority.py",
     "regatta/server/net/certificate_expiry.py",
     "regatta/storage/revision_floors.py",
     "regatta/tables/history/timeline.py",
@@ -340,7 +340,7 @@ def test_nothing_depends_on_how_python_was_built() -> None:
     # Its rules for certificates changed in Python 3.13.
     assert users(re.compile(r"= ssl\.create_default_context"), [*MODULES, *CLIENT]) == {"schemas"}
     # Since Python 3.14 it ignores all errors, so a node would take unreadable data for none.
-    stores = [path for path in MODULES if {"storage", "server", "cluster"} & {*path.parts}]
+    stores = [path for path in MODULES if {"storage", "server", "cluster", "node"} & {*path.parts}]
     assert users(re.compile(r"\.exists\(\)"), stores) == {"banner"}
 
 
@@ -454,6 +454,6 @@ def test_cython_definitions_of_every_form_are_recognized():
 
 
 def test_architecture_page_lists_packages_in_import_order() -> None:
-    text = (ROOT / "docs/architecture.md").read_text().partition("\n## Packages\n")[2]
+    text = (ROOT / "docs/internals/architecture.md").read_text().partition("\n## Packages\n")[2]
     listed = re.findall(r"^\| `([\w/]+)` \|", text, re.MULTILINE)
     assert listed == [layer.replace(".", "/") for layer in LAYERS[:-2]]

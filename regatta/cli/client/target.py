@@ -194,7 +194,7 @@ def has_default_address() -> bool:
 def given_in(options: argparse.Namespace) -> Context:
     """Return the connection flags on the command line, and hide any token from `ps`."""
     if options.token:
-        from regatta.server.node.secret_arguments import hide
+        from regatta.node.secret_arguments import hide
 
         hide([options.token])
     values = {name: getattr(options, name, None) for name in NAMES}

@@ -8,7 +8,7 @@ from pathlib import Path
 from regatta.base.errors import StartError
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.output.text import print_text
-from regatta.server.node.certificate_authority import (
+from regatta.node.certificate_authority import (
     FOR_CLIENTS,
     FOR_SERVERS,
     Issued,

@@ -23,7 +23,7 @@ from regatta.cli.output.text import counted, print_text
 from regatta.config import FLAGS, Settings
 from regatta.config.flags import Source, starred
 from regatta.config.sources import find_sources
-from regatta.server.node.secret_arguments import hide
+from regatta.node.secret_arguments import hide
 
 USAGE = "[--output FILE] [--log FILE] [node flags] [flags]"
 DESCRIPTION = """\

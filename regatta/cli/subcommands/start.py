@@ -14,7 +14,7 @@ from regatta.cli.exits import FAILED, SUCCESS, Misread
 from regatta.cli.output.text import discard
 from regatta.cli.registry import COMMANDS, listed
 from regatta.config import FLAGS, LEADER_DEFAULTS, Settings
-from regatta.server.node.secret_arguments import hide
+from regatta.node.secret_arguments import hide
 
 USAGE = """\
 Regatta is a read-optimised key-value store: gRPC and REST on one port.
@@ -79,9 +79,9 @@ def start(settings: Settings, config_path: Path | None) -> int:
     import uvloop
 
     from regatta.base import logs
+    from regatta.node import certificate
+    from regatta.node.serve import serve
     from regatta.server.net import Loop
-    from regatta.server.node import certificate
-    from regatta.server.node.serve import serve
 
     gc.freeze()
     gc.enable()

@@ -12,10 +12,10 @@ import pytest
 from cryptography import x509
 
 from regatta.base.errors import StartError
+from regatta.node.certificate_authority import FOR_CLIENTS, FOR_SERVERS, Issued, issue
 from regatta.server.net.certificate_expiry import Expiry
 from regatta.server.net.served_certificate import shake_hands
 from regatta.server.net.tls import mutual_tls
-from regatta.server.node.certificate_authority import FOR_CLIENTS, FOR_SERVERS, Issued, issue
 from testing.waiting import TIMEOUT_S
 
 LOG = logging.getLogger("regatta.test")

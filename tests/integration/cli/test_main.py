@@ -179,7 +179,7 @@ def test_closed_standard_streams_are_reopened_before_files_reuse_their_descripto
 
 def test_node_startup_does_not_import_aiohttp() -> None:
     """Importing aiohttp would double the startup time."""
-    code = "import regatta.server.node.serve, sys; print('aiohttp' in sys.modules)"
+    code = "import regatta.node.serve, sys; print('aiohttp' in sys.modules)"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert done.stdout == "False\n"
 

@@ -290,7 +290,7 @@ def test_writes_are_rejected_without_console_write_flag(stopped_daemon: Daemon) 
 @pytest.mark.long
 def test_console_is_not_imported_at_startup() -> None:
     code = (
-        "import sys, regatta.server.node.serve, regatta.server.admin.port\n"
+        "import sys, regatta.node.serve, regatta.server.admin.port\n"
         "sys.exit(any(name.startswith('regatta.server.console') for name in sys.modules))"
     )
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0

@@ -7,11 +7,11 @@ import pytest
 
 from regatta.base import limits
 from regatta.config import FLAGS, load
+from regatta.node.serve import link_of
 from regatta.replication.follower_node import Follower, FollowerOptions
 from regatta.replication.receiving import Receiver
 from regatta.replication.roles.keeper import RoleKeeper
 from regatta.replication.roles.locality import LocalFlags
-from regatta.server.node.serve import link_of
 from testing.waiting import wait_until_async
 from tests.integration.replication.clusters import Site
 from tests.unit.cluster.replica.nodes import engine_in

@@ -13,8 +13,8 @@ from regatta.base.errors import StartError
 from regatta.cli import main
 from regatta.cli.arguments.node_settings import gather
 from regatta.config import FLAGS
+from regatta.node import serve
 from regatta.server.net import listener
-from regatta.server.node import serve
 from regatta.storage import _env
 from regatta.storage._page_cache import simulate_misses
 from tests.faults.system.machines import CLIENTS, Exit, Machines, Port, Route

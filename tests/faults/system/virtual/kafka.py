@@ -11,7 +11,7 @@ from confluent_kafka import OFFSET_END, TIMESTAMP_CREATE_TIME, KafkaError, Messa
 
 from regatta.kafka import client
 from regatta.kafka.descriptions import Description
-from regatta.server.node import topics
+from regatta.node import topics
 from tests.faults.system.machines import PARTITIONS, TOPIC
 from tests.faults.system.virtual.scheduler import Process, Scheduler
 

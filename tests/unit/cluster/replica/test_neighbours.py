@@ -15,9 +15,9 @@ from regatta.cluster.members.members_record import Record
 from regatta.cluster.peer import identity
 from regatta.cluster.replica import admission, opening
 from regatta.cluster.replica.ticks import NODES as NODES_GROUP
+from regatta.node.peer_addresses import addresses
 from regatta.pb.members_pb2 import Member
 from regatta.raft import DamagedLog, Message, MessageType
-from regatta.server.node.peer_addresses import addresses
 from regatta.tables.engine import Engine, Replica
 from testing import virtual_time
 from testing.waiting import wait_until_async

@@ -16,10 +16,10 @@ import pytest
 import uvloop
 
 from regatta.base.http2 import Call
+from regatta.node.certificate_authority import FOR_CLIENTS, Issued, issue
 from regatta.server.net import Listener, RequiredNames, listen, tls, tls_context, validity
 from regatta.server.net.client_certificates import ANY, is_for
 from regatta.server.net.client_identity import Peer
-from regatta.server.node.certificate_authority import FOR_CLIENTS, Issued, issue
 from testing.authority import Authority, client_context, credentials
 from testing.waiting import TIMEOUT_S, wait_until_async
 from tests.unit.server.net.nodes import echo

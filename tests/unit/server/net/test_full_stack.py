@@ -10,10 +10,10 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 
 from regatta.base.errors import StartError
+from regatta.node.certificate_authority import FOR_SERVERS, Issued, issue, make_authority
 from regatta.server.net.origin import Hosts
 from regatta.server.net.served_certificate import shake_hands
 from regatta.server.net.tls import tls_context
-from regatta.server.node.certificate_authority import FOR_SERVERS, Issued, issue, make_authority
 
 AUTHORITY = make_authority("authority", 30)
 NODE = issue("kv", ["kv.example.com"], [FOR_SERVERS], 30, AUTHORITY)

@@ -15,8 +15,8 @@ import uvloop
 from regatta.base import clock
 from regatta.base.errors import StartError
 from regatta.base.http2 import Call
+from regatta.node.ports import connection_age
 from regatta.server.net import listen, listener as listener_module, tls_context
-from regatta.server.node.ports import connection_age
 from testing.waiting import TIMEOUT_S, wait_until_async
 from tests.unit.server.net.nodes import echo, node, run_on_virtual_time, write_certificate
 

@@ -9,13 +9,13 @@ from regatta.base.http2 import Call
 from regatta.config import Settings
 from regatta.config.replication_port import CLOSED
 from regatta.config.settings import ReplicationPortSettings
+from regatta.node import banner, ports
 from regatta.server.api.router import CallDispatcher, Router
 from regatta.server.net import Bounds, Hosts, Listener, listen, tls_context
 from regatta.server.net.certificate_expiry import Expiry
 from regatta.server.net.client_certificates import ANY
 from regatta.server.net.client_identity import Peer
 from regatta.server.net.refusals import refuse
-from regatta.server.node import banner, ports
 
 # The prefixes of the paths that are served.
 SERVED = (

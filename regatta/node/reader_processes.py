@@ -4,9 +4,9 @@ from pathlib import Path
 
 from regatta.base.http2 import memory_state
 from regatta.config import Settings
+from regatta.node.etcd_port import EtcdPort
+from regatta.node.ports import OpenPort, PortHandlers, required_names_of
 from regatta.server.net import Bounds, listen
-from regatta.server.node.etcd_port import EtcdPort
-from regatta.server.node.ports import OpenPort, PortHandlers, required_names_of
 from regatta.server.workers.config import EtcdWorkerConfig, WorkerConfig
 from regatta.server.workers.shared_memory import SharedMemory
 from regatta.server.workers.supervisor import SharedPort, WorkerSupervisor

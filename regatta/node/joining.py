@@ -16,11 +16,11 @@ from regatta.cluster.peer.runs import OwnRuns
 from regatta.config import Settings
 from regatta.config.flags import Address
 from regatta.config.replica_set import FOUNDER_ID
+from regatta.node.peer_addresses import addresses, own_member
+from regatta.node.ports import suggesting_address
+from regatta.node.replica_set import ReplicaSetNode
 from regatta.pb.members_pb2 import MEMBERS
 from regatta.server.net.listener import bind
-from regatta.server.node.peer_addresses import addresses, own_member
-from regatta.server.node.ports import suggesting_address
-from regatta.server.node.replica_set import ReplicaSetNode
 from regatta.storage import ReadSnapshot
 from regatta.storage.opening import Stores, lock_name
 from regatta.tables.engine import Engine

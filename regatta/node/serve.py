@@ -25,6 +25,24 @@ from regatta.cluster.replica.retention import LogBounds
 from regatta.config import KafkaSettings, RaftSettings, Settings
 from regatta.config.settings import ReplicationSettings
 from regatta.etcd.request_limits import allow_forwarded_writes
+from regatta.node import banner, configured_tables, leaving
+from regatta.node.admin_port import OperatorsPort
+from regatta.node.etcd_port import EtcdForwarding, EtcdPort, PortParts, open_etcd_port
+from regatta.node.joining import Joining, join_cluster, wait_for_permission
+from regatta.node.peer_addresses import cluster_config, own_member, peer_tls
+from regatta.node.ports import (
+    PortHandlers,
+    api_tls,
+    connection_bounds,
+    open_api_port,
+    raise_descriptor_limit,
+    suggesting_address,
+    with_port_of,
+)
+from regatta.node.replica_set import ReplicaSetNode
+from regatta.node.replication_port import ReplicationPort
+from regatta.node.service_manager import notify
+from regatta.node.shutdown import FAILED, Shutdown
 from regatta.pb.members_pb2 import Member
 from regatta.replication.follower_node import Follower, FollowerOptions
 from regatta.replication.leader_connection import ConnectionOptions, LeaderConnection
@@ -55,24 +73,6 @@ from regatta.server.api.timeouts import TimerWheel
 from regatta.server.api.watch import Watch, WatchContinuer
 from regatta.server.auth.authorizer import Authorizer
 from regatta.server.net.certificate_expiry import Expiry
-from regatta.server.node import banner, configured_tables, leaving
-from regatta.server.node.admin_port import OperatorsPort
-from regatta.server.node.etcd_port import EtcdForwarding, EtcdPort, PortParts, open_etcd_port
-from regatta.server.node.joining import Joining, join_cluster, wait_for_permission
-from regatta.server.node.peer_addresses import cluster_config, own_member, peer_tls
-from regatta.server.node.ports import (
-    PortHandlers,
-    api_tls,
-    connection_bounds,
-    open_api_port,
-    raise_descriptor_limit,
-    suggesting_address,
-    with_port_of,
-)
-from regatta.server.node.replica_set import ReplicaSetNode
-from regatta.server.node.replication_port import ReplicationPort
-from regatta.server.node.service_manager import notify
-from regatta.server.node.shutdown import FAILED, Shutdown
 from regatta.storage.opening import Stores, open_stores
 from regatta.storage.recovery_mark import check_ended
 from regatta.tables.engine import Engine, HistoryBounds
@@ -81,8 +81,8 @@ from regatta.tables.kv.table_limit import TableLimit
 from regatta.tables.staging.abandoned import cancel_abandoned
 
 if TYPE_CHECKING:
+    from regatta.node.topics import Topics
     from regatta.server.auth.acl_file import AccessFile
-    from regatta.server.node.topics import Topics
 
 
 async def serve(settings: Settings, log: logging.Logger) -> int:
@@ -230,7 +230,7 @@ class Node:
             port = await open_api_port(settings.api, self._clients_tls, self._bounds, handlers)
         workers = None
         if settings.api.workers:
-            from regatta.server.node.reader_processes import start_workers
+            from regatta.node.reader_processes import start_workers
 
             workers = await start_workers(settings, self._bounds, handlers, engine, port, etcd)
             router.rest.native_counts += workers.rest_counts
@@ -356,7 +356,7 @@ def topics_of(kafka: KafkaSettings) -> "Topics | None":
     """
     if not kafka.topics:
         return None
-    from regatta.server.node.topics import Topics
+    from regatta.node.topics import Topics
 
     return Topics(kafka)
 

@@ -14,8 +14,8 @@ import pytest
 
 from regatta.base.errors import StartError
 from regatta.config import ApiSettings, load
+from regatta.node import certificate
 from regatta.server.net import tls_context
-from regatta.server.node import certificate
 
 LOG = logging.getLogger("regatta.test")
 

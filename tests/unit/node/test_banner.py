@@ -10,9 +10,9 @@ import pytest
 from regatta.config import load
 from regatta.config.endpoint import parse_endpoint
 from regatta.config.flags import Given
-from regatta.server.node.banner import announce, banner, reboot_risk
+from regatta.node.banner import announce, banner, reboot_risk
 
-ROOT = Path(__file__).parents[4]
+ROOT = Path(__file__).parents[3]
 
 
 @pytest.mark.parametrize(

@@ -12,12 +12,12 @@ from regatta.base.errors import StartError
 from regatta.config import Settings
 from regatta.config.endpoint import Endpoint
 from regatta.config.flags import Address
+from regatta.node.health_socket import HealthSocket
+from regatta.node.ports import own_hosts, required_names_of, suggesting_address
 from regatta.server.admin import NodeStatus
 from regatta.server.net import tls_context
 from regatta.server.net.listener import bind
 from regatta.server.net.origin import is_loopback
-from regatta.server.node.health_socket import HealthSocket
-from regatta.server.node.ports import own_hosts, required_names_of, suggesting_address
 
 if TYPE_CHECKING:
     from aiohttp import web

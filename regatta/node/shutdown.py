@@ -8,7 +8,7 @@ from collections.abc import Coroutine
 from functools import partial
 
 from regatta.base import limits
-from regatta.server.node.service_manager import notify
+from regatta.node.service_manager import notify
 
 STOPPED, FAILED = 0, 1
 

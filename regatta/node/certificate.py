@@ -81,7 +81,7 @@ def write_whole(path: Path, data: bytes, *, mode: int) -> None:
 def self_signed_pair() -> tuple[bytes, bytes]:
     """Return a new certificate for this machine and its key, both in PEM format."""
     # Imported here: a node with a certificate of its own never needs it.
-    from regatta.server.node.certificate_authority import FOR_SERVERS, issue
+    from regatta.node.certificate_authority import FOR_SERVERS, issue
 
     made = issue("Regatta development", names, [FOR_SERVERS], validity_days, None)
     return made.certificate_pem, made.key_pem

@@ -14,6 +14,8 @@ from regatta.base.measure import NativeCalls
 from regatta.base.printable import table_name
 from regatta.config import Settings
 from regatta.etcd.request_limits import HIGHEST_LIMITS
+from regatta.node import banner, ports
+from regatta.node.peer_addresses import client_url
 from regatta.pb.following_pb2 import DESCRIPTOR, ForwardRequest, ForwardResponse
 from regatta.pb.members_pb2 import Member
 from regatta.server.admin.node_parts import NodeParts
@@ -22,8 +24,6 @@ from regatta.server.api.router import Router
 from regatta.server.api.service import Policy
 from regatta.server.net import Bounds, serve_sockets
 from regatta.server.net.client_certificates import ANY
-from regatta.server.node import banner, ports
-from regatta.server.node.peer_addresses import client_url
 from regatta.tables.engine import Engine
 
 if TYPE_CHECKING:

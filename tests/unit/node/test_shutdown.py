@@ -5,11 +5,11 @@ import sys
 
 import pytest
 
-from regatta.server.node.shutdown import FAILED, STOPPED
+from regatta.node.shutdown import FAILED, STOPPED
 
 NODE = """
 import asyncio, logging, signal, sys
-from regatta.server.node.shutdown import Shutdown
+from regatta.node.shutdown import Shutdown
 
 async def main(signal_count, reason):
     loop, handled = asyncio.get_running_loop(), asyncio.Event()
