@@ -23,7 +23,7 @@ ARCHIVES = ROOT / "tools/requirements/sources.txt"
 LMDB, NGHTTP2, LLHTTP, ZSTD = (FOLDER / name for name in ("lmdb", "nghttp2", "llhttp", "zstd"))
 
 # Patches that make LMDB return an error for a corrupt page: first those shipped with py-lmdb, in
-# the order of its setup.py, then ours. docs/decisions.md lists the omitted ones, with reasons.
+# the order of its setup.py, then ours. docs/internals/decisions.md explains the omitted ones.
 PY_LMDB_PATCHES = [
     "cve-2019-16224-validate-db-flags",
     "cve-2019-16225-reject-dirty-pages",

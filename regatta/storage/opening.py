@@ -28,7 +28,7 @@ from regatta.storage.checkpoint import file_name as checkpoint_name, restore
 from regatta.storage.crash import CrashReport, check_after_crash
 
 # Raise it whenever stored or logged bytes change; tests/unit/storage/test_format.py checks that.
-# docs/storage.md lists what each format has added.
+# docs/internals/storage.md lists what each format has added.
 format_version = 29
 lock_name = "regatta.lock"
 # Parts of error messages: how to choose other directories, and what to do if one is lost.

@@ -220,12 +220,12 @@ def test_make_help_lists_ten_targets_and_help_all_lists_all() -> None:
 
 def test_readme_links_to_every_page() -> None:
     linked = {target for target, _ in LINK.findall((ROOT / "README.md").read_text())}
-    pages = {f"docs/{path.name}" for path in (ROOT / "docs").glob("*.md")} - {"docs/package.md"}
+    pages = {str(path.relative_to(ROOT)) for path in (ROOT / "docs").rglob("*.md")}
     assert pages <= linked
 
 
 def test_package_page_has_no_relative_links() -> None:
-    assert not LINK.search((ROOT / "docs/package.md").read_text())
+    assert not LINK.search((ROOT / "tools/package.md").read_text())
 
 
 def test_changelog_starts_with_current_version() -> None:
