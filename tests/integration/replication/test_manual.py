@@ -59,10 +59,13 @@ class Operator:
         """Run each step's action, and then its command. Each step must have one of them."""
         for number, step in enumerate(PROCEDURES[heading], 1):
             example = re.search(r"^ +\$ regatta (.*)\n((?: +[^` ].*\n)*)", step, re.MULTILINE)
-            assert example or number in actions, f"step {number} is not run"
+            inline = re.search(r"`regatta (.* --address=\S+)`", step)
+            assert example or inline or number in actions, f"step {number} is not run"
             actions.get(number, str)()
             if example:
                 self.run(example[1], dedent(example[2]))
+            elif inline:
+                self.run(inline[1], "")
 
     def run(self, line: str, shown: str) -> None:
         line = line.replace("1204", str(self.revision))
@@ -85,12 +88,12 @@ def test_every_procedure_is_run():
 @pytest.mark.long
 def test_procedures_work_as_described(site):
     operator = Operator(site)
-    hub = operator.add("hub1")
-    eu, us = (operator.add(name, leaders=(hub,)) for name in ("eu", "us"))
-    there, here, other = map(site.client, (hub, eu, us))
+    us = operator.add("us1")
+    eu, asia = (operator.add(name, leaders=(us,)) for name in ("eu", "asia"))
+    there, here, other = map(site.client, (us, eu, asia))
 
-    def start_hub():
-        hub.start()
+    def start_leader():
+        us.start()
         operator.revision = there.table("prices").put("apple", "1").revision
 
     def wait_for(*clients):
@@ -98,37 +101,37 @@ def test_procedures_work_as_described(site):
             wait_until(lambda client=client: state_of(client, "prices") == "", "replication")
             wait_until_equal(there, client, "prices")
 
-    actions = {1: start_hub, 2: lambda: site.start(eu, us), 3: lambda: wait_for(here, other)}
+    actions = {1: start_leader, 2: lambda: site.start(eu, asia), 3: lambda: wait_for(here, other)}
     operator.follow(SET_UP, actions)
 
     operator.follow(ROLL_OUT, {3: lambda: wait_for(here)})
     assert wait_until_equal(there, other, "prices")[0].value == b"1"
 
     def trust_followers():
-        hub.flags += site.following(eu)[1:]
-        hub.restart()
+        us.flags += site.following(eu)[1:]
+        us.restart()
         wait_for(here)
 
     operator.follow(SWITCH_OVER, {1: trust_followers, 3: lambda: wait_for(there)})
 
     def redirect():
-        us.flags += site.following(eu)
-        us.start()
+        asia.flags += site.following(eu)
+        asia.start()
         here.table("prices").put("plum", "2")
         wait_until_equal(here, other, "prices")
 
     there.table("prices").put("apple", "2")
     wait_for(here, other)
     here.hold()
-    us.kill_9()
+    asia.kill_9()
     there.table("prices").put("pear", "3")
-    hub.kill_9()
+    us.kill_9()
     wait_until(lambda: "https://" in problem_of(here), "a failed connection")
     here.release()
     operator.follow(PROMOTE, {3: redirect})
 
     def start_old_leader():
-        hub.start()
+        us.start()
         wait_for_state(there, "prices", "which has it up to revision")
         wait_until(lambda: not problem_of(there), "the connection to the new leader")
 
@@ -140,8 +143,8 @@ def test_procedures_work_as_described(site):
 
     def rebuild():
         there.backup(site.directory / "backup")
-        put_back(hub, None)
-        site.client(hub).restore(site.directory / "backup")
+        put_back(us, None)
+        site.client(us).restore(site.directory / "backup")
 
     operator.follow(ADOPT, {1: rebuild})
-    assert len(wait_until_equal(site.client(hub), here, "prices")) == 3
+    assert len(wait_until_equal(site.client(us), here, "prices")) == 3
