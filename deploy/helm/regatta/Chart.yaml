@@ -1,6 +1,6 @@
 apiVersion: v2
 name: regatta
-description: A read-optimised key-value store, as a hub or a follower cluster
+description: A read-optimised key-value store, as a leader or a follower cluster
 type: application
 version: 0.9.0
 appVersion: 0.9.0

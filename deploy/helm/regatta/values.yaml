@@ -17,6 +17,7 @@ clusterId: 1  # change it only for `regatta recover`
 logLevel: INFO
 
 # Further settings of the nodes, as in their configuration file: {api: {workers: 2}}.
+# The chart's own settings take precedence.
 config: {}
 extraEnv: []
 extraVolumes: []
@@ -59,9 +60,9 @@ acl:
   followerRights: [read]  # write accepts the writes that followers forward; failover allows switchovers
   existingSecret: ""  # with access.yaml, and for scheduled backups backup-token
 
-# With leaderAddresses, this release is a follower cluster. A hub needs the Secrets for a switchover.
+# With leaderAddresses, this release is a follower cluster. A leader cluster needs the Secrets for a switchover.
 follower:
-  leaderAddresses: []  # such as hub-regatta.hub.svc.cluster.local:8443
+  leaderAddresses: []  # such as us-regatta.kv.svc.cluster.local:8443
   caSecret: ""  # with ca.crt; default: the system's CAs
   certSecret: ""  # with tls.crt and tls.key
   tokenSecret: ""

@@ -3,7 +3,7 @@ A parent chart may include this chart several times. .Release.RegattaOverrides t
 each cluster to its fullnameOverride. Like all conditions, those here yield "true" or nothing.
 */}}
 
-{{/* The path from the release's chart, such as hub or billing/regatta; empty without a parent. */}}
+{{/* The path from the release's chart, such as eu or billing/regatta; empty without a parent. */}}
 {{- define "regatta.alias" -}}
 {{- $path := get (.Template | default dict) "BasePath" | trimSuffix "/templates" -}}
 {{- splitList "/charts/" $path | rest | join "/" -}}
