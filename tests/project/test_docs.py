@@ -20,12 +20,13 @@ from regatta import __version__
 from regatta.base.errors import HTTP_STATUS, TOO_BUSY, Code, RegattaError
 from regatta.config import FLAGS
 from regatta.config.flags import BOOL, Flag
-from regatta.pb import maintenance_pb2, regatta_pb2, replication_pb2
+from regatta.pb import maintenance_pb2, regatta_pb2
 from regatta.server.api.rest import ROUTES
 from testing import java
 from testing.daemon import free_port
 from testing.toolchains import missing_tools
 from tools.openapi import messages_in, tables as tables_of
+from tools.proto_comments import comments
 
 ROOT = Path(__file__).parents[2]
 PAGES = [
@@ -39,11 +40,17 @@ PAGES = [
 ]
 LINK = re.compile(r"\]\(([^)#:]*)(?:#([^)]*))?\)")
 HEADING = re.compile(r"^#+ (.*)$", re.MULTILINE)
+QUOTED = re.compile(r"`(\w+)`")
 MAKEFILE = "".join(path.read_text() for path in [ROOT / "Makefile", *ROOT.glob("tools/make/*.mk")])
 # A code block of a page, optionally preceded by the name of the file that it belongs in.
 PIECE = re.compile(r"(?:^`(\S+)`:\n\n)?^```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 COLOUR = re.compile(r"\x1b\[[\d;]*m")  # ANSI colour codes, which Maven prints
 READY = re.compile(r"gRPC and REST on https://[\w.]+:(\d+)")
+SERVICES = dict(regatta_pb2.DESCRIPTOR.services_by_name)
+BACKUPS = maintenance_pb2.DESCRIPTOR.services_by_name["Maintenance"]
+TABULATED = ("KV", "Watch", "History")  # the services whose fields api.md lists
+# The sections of api.md that have a heading for each method, by service.
+SECTIONS = {"KV": "KV", "Watch": "Changes", "History": "History", "Tables": "Tables"}
 
 
 def row(flag: Flag) -> str:
@@ -53,9 +60,14 @@ def row(flag: Flag) -> str:
     return f"| `--{flag.name}` | {flag.kind.name} | {default} | {flag.help} |"
 
 
+def section_of(page: str, heading: str) -> str:
+    """Return the text under a heading of a page."""
+    return (ROOT / page).read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+
+
 def blocks(page: str, heading: str, language: str = "sh") -> list[str]:
     """Return the code blocks in *language* under a heading of a page."""
-    text = (ROOT / page).read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    text = section_of(page, heading)
     return re.findall(rf"^```{language}\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
 
 
@@ -151,36 +163,72 @@ def type_of(field: Any) -> str:
 
 
 def test_api_page_lists_every_route() -> None:
-    expected = [[f"`{path}`", f"`{route.grpc_path[1:]}`"] for path, route in ROUTES.items()]
-    assert tables("api.md")["route"] == expected
+    listed = {
+        route.strip("`").replace("METHOD", method): f"/regatta.v1.{service.strip('`')}/{method}"
+        for route, service, methods in tables("api.md")["route"]
+        for method in QUOTED.findall(methods)
+    }
+    expected = {}
+    for path, route in ROUTES.items():
+        service, _, method = route.grpc_path.rpartition("/")
+        expected[path] = f"{service}/{method.lower()}"
+    assert listed == expected
 
 
-def test_api_page_describes_every_method_and_field() -> None:
-    text, found = (ROOT / "docs/api.md").read_text(), tables("api.md")
+def messages_of(service: Any) -> list[Any]:
+    """Return the message types in a service's requests and responses."""
+    ends = [end for method in service.methods for end in (method.input_type, method.output_type)]
+    return [message for end in ends for message in messages_in(end) if not is_map_entry(message)]
+
+
+@pytest.mark.parametrize(
+    "service", [*SERVICES.values(), BACKUPS], ids=lambda found: found.full_name
+)
+def test_api_page_names_every_method(service: Any) -> None:
+    if service.name in SECTIONS:
+        named = HEADING.findall(section_of("docs/api.md", SECTIONS[service.name]))
+    elif service is BACKUPS or service.name == "Staging":
+        heading = "Backups" if service is BACKUPS else "Staging"
+        named = QUOTED.findall(section_of("docs/api.md", heading))
+    else:
+        rows = [row[1] for row in tables("api.md")["service"] if row[0] == f"`{service.name}`"]
+        named = QUOTED.findall(" ".join(rows))
+    assert [method.name for method in service.methods if method.name not in named] == []
+
+
+@pytest.mark.parametrize("service", TABULATED)
+def test_api_page_describes_every_field(service: str) -> None:
+    found = tables("api.md")
+    common = [row[:2] for row in found["common field"]]
     # Each operation of a transaction has one row that lists its fields.
     parts = {kind: fields for _, kind, fields in found["RequestOp"] + found["ResponseOp"]}
-    services = regatta_pb2.DESCRIPTOR.services_by_name.values()
-    for method in [method for service in services for method in service.methods]:
-        assert f"\n### {method.name}\n" in text
-        for message in [*messages_in(method.input_type), *messages_in(method.output_type)]:
-            name, names = name_of(message), [f"`{field.name}`" for field in message.fields]
-            if name in parts:
-                assert parts[name] == ", ".join(names)
-            elif names and not is_map_entry(message):
-                listed = [[f"`{field.name}`", type_of(field)] for field in message.fields]
-                assert [row[:2] for row in found[name]] == listed
+    for message in messages_of(SERVICES[service]):
+        name = name_of(message)
+        fields = [[f"`{field.name}`", type_of(field)] for field in message.fields]
+        if name in parts:
+            assert parts[name] == ", ".join(field for field, _ in fields)
+        else:
+            listed = [row[:2] for row in found[name] if row[:2] not in common]
+            assert listed == [field for field in fields if field not in common]
 
 
-def test_api_page_describes_backups() -> None:
-    text, found = (ROOT / "docs/api.md").read_text(), tables("api.md")
-    for message in (
-        *(maintenance_pb2.BackupRequest, maintenance_pb2.RestoreInfo),
-        *(maintenance_pb2.RestoreResponse, replication_pb2.SnapshotChunk, regatta_pb2.HashRequest),
-    ):
-        listed = [[f"`{field.name}`", type_of(field)] for field in message.DESCRIPTOR.fields]
-        assert [row[:2] for row in found[message.DESCRIPTOR.name]] == listed
-    for method in ("Backup", "Restore"):
-        assert f"\n### {method}\n" in text
+@pytest.mark.parametrize(
+    "service",
+    [*(SERVICES[name] for name in SERVICES if name not in TABULATED), BACKUPS],
+    ids=lambda service: service.full_name,
+)
+def test_proto_files_describe_what_api_page_leaves_to_them(service: Any) -> None:
+    found = tables("api.md")
+    common = [name.strip("`") for name, *_ in found["common field"]]
+    fields = [
+        field
+        for message in messages_of(service)
+        if message.file.package != "mvcc.v1" and name_of(message) not in found
+        for field in message.fields
+        if field.name not in common
+    ]
+    names = [element.full_name for element in (*service.methods, *fields)]
+    assert [name for name in names if name not in comments()] == []
 
 
 def test_api_page_lists_every_error_code_with_http_status() -> None:
@@ -287,13 +335,14 @@ def test_quick_start_works_verbatim(tmp_path: Path, heading: str, programs: list
     page = (ROOT / "docs/quick-start.md").read_text().replace("~/regatta", str(checkout))
     directories = "--raft.node-host-dir=raft --raft.state-machine-dir=data"
     start = f"{sys.executable} -m regatta --dev-mode --api.reflection-api {directories}"
+    etcd_address = "127.0.0.1:2379", f"127.0.0.1:{free_port()}"
     if heading.startswith("Watch and lock"):
-        page = page.replace("127.0.0.1:2379", f"127.0.0.1:{free_port()}")
-        start += " " + re.findall(r"`make run ARGS=(\S+)`", page)[0]
+        start += " " + re.findall(r"`make run ARGS=(\S+)`", page)[0].replace(*etcd_address)
     with node(checkout, start) as port:
-        page = page.replace("localhost:8443", f"localhost:{port}")
+        address = "localhost:8443", f"localhost:{port}"
+        page = page.replace(*address)
         for path in filter(Path.is_file, (checkout / "docs/examples").rglob("*")):
-            path.write_text(path.read_text().replace("localhost:8443", f"localhost:{port}"))
+            path.write_text(path.read_text().replace(*address).replace(*etcd_address))
         shell(tmp_path, next(text for _, kind, text in PIECE.findall(page) if kind == "sh"))
         section = page.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
         follow(tmp_path / "hello", section, tmp_path / "bin")

@@ -10,9 +10,13 @@ from regatta.cluster.members import member_changes
 
 ROOT = Path(__file__).parents[2]
 ROWS = re.compile(r"^\| ([^|]+) \| ([^|]*)", re.MULTILINE)
-PAGES = sorted((ROOT / "docs").glob("*.md"))
+PAGES = sorted((ROOT / "docs").rglob("*.md"))
 NAMED = re.compile(r"`((?:regatta|ext|tests|testing|tools|deploy|bench|clients|proto)/[\w./-]+)`")
-LIMITS = dict(ROWS.findall((ROOT / "docs/limits.md").read_text()))
+LIMITS = {
+    row: limit
+    for page in ("docs/limits.md", "docs/internals/scheduling.md")
+    for row, limit in ROWS.findall((ROOT / page).read_text())
+}
 
 
 def size(count: int) -> str:

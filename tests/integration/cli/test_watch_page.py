@@ -1,4 +1,4 @@
-"""The recipes in docs/changes.md work as written."""
+"""The examples and recipes of docs/changes.md and docs/expiry.md work as written."""
 
 import re
 import shlex
@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from regatta.cli.exits import SUCCESS
 from regatta_client import Table
 from testing.daemon import Daemon, free_port
 from testing.waiting import wait_until
@@ -20,10 +21,10 @@ from tests.integration.cli.user import ROOT, User
 from tests.integration.cli.watching import client_of
 
 pytestmark = pytest.mark.long
-PAGE = (ROOT / "docs/changes.md").read_text()
 PROGRAM = re.compile(r"^```python\n(.*?)^```\n(?:```text\n(.*?)^```$)?", re.MULTILINE | re.DOTALL)
-CACHE, COPY = PROGRAM.findall(PAGE)
-UNIT = dict(re.findall(r"^(\w+)=(.*)$", PAGE, re.MULTILINE))
+COMMANDS = re.compile(PROGRAM.pattern.replace("python", "sh"), PROGRAM.flags)
+UNIT_TEXT = (ROOT / "docs/examples/nginx-site.service").read_text()
+UNIT = dict(re.findall(r"^(\w+)=(.*)$", UNIT_TEXT, re.MULTILINE))
 NGINX = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
 SETTINGS = """
 pid nginx.pid; events {}
@@ -52,17 +53,20 @@ def program(user: User, node: Daemon, text: str) -> list[str]:
     return [sys.executable, "program.py"]
 
 
-def test_cache_example_prints_output_shown(user: User, node: Daemon) -> None:
-    text, shown = CACHE
-    command = program(user, node, text)
-    done = subprocess.run(
-        command, cwd=user.home, env=user.variables, capture_output=True, check=True
-    )
-    assert (done.stdout.decode(), done.stderr) == (shown, b"")
+@pytest.mark.parametrize("page", ["changes.md", "expiry.md"])
+def test_programs_print_output_shown(user: User, node: Daemon, page: str) -> None:
+    programs = PROGRAM.findall((ROOT / "docs" / page).read_text())
+    assert programs
+    for text, shown in programs:
+        command = program(user, node, text)
+        done = subprocess.run(
+            command, cwd=user.home, env=user.variables, capture_output=True, check=True
+        )
+        assert (done.stdout.decode(), done.stderr) == (shown, b"")
 
 
 def test_sqlite_mirror_example_misses_no_change(user: User, node: Daemon) -> None:
-    command = program(user, node, COPY[0])
+    command = program(user, node, (ROOT / "docs/examples/python/sqlite_copy.py").read_text())
 
     def copied() -> dict[bytes, bytes]:
         with sqlite3.connect(user.home / "copy.db") as copy, suppress(sqlite3.OperationalError):
@@ -86,10 +90,9 @@ def test_sqlite_mirror_example_misses_no_change(user: User, node: Daemon) -> Non
 
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="needs systemd-analyze")
 def test_systemd_accepts_unit(tmp_path: Path) -> None:
-    (unit,) = re.findall(r"^```ini\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
-    assert not set(unit) & set("$%\\")  # systemd would expand these, also within quotes
+    assert not set(UNIT_TEXT) & set("$%\\")  # systemd would expand these, also within quotes
     path = tmp_path / "nginx-site.service"
-    path.write_text(unit.replace("/opt/regatta/bin/regatta", sys.executable))
+    path.write_text(UNIT_TEXT.replace("/opt/regatta/bin/regatta", sys.executable))
     done = subprocess.run(["systemd-analyze", "verify", path], capture_output=True, check=False)
     assert (done.returncode, path.name.encode() in done.stderr) == (0, False)
     assert UNIT["WantedBy"] == "multi-user.target"
@@ -139,3 +142,14 @@ def test_nginx_example_reloads_on_configuration_change(user: User, users: Table)
             wait_until(lambda: site.read_text() == "" and answer() == "", answer)
     finally:
         user.shell("nginx -s quit")
+
+
+def test_expiry_commands_print_output_shown(user: User) -> None:
+    script = user.home / "backup.sh"
+    script.write_text("#!/bin/sh\n")
+    script.chmod(0o755)
+    examples = COMMANDS.findall((ROOT / "docs/expiry.md").read_text())
+    assert examples
+    for commands, shown in examples:
+        done = user.shell(f"set -e\n{commands}")
+        assert (done.out.decode(), done.code) == (shown, SUCCESS), done.err

@@ -1,6 +1,5 @@
 """The manual's recipe for an EventSource, in a browser behind nginx."""
 
-import re
 from pathlib import Path
 
 import pytest
@@ -25,8 +24,7 @@ watch({table_text: "users", state: true, text: 1}, (name, data) => {
 def test_documented_event_source_survives_502_without_losing_events(
     browser: Browser, certificate: Certificate, tmp_path: Path
 ) -> None:
-    manual = (DOCUMENTED.parents[1] / "docs/proxies.md").read_text()
-    (recipe,) = re.findall(r"^```js\n(.*?)^```$", manual, re.MULTILINE | re.DOTALL)
+    recipe = (DOCUMENTED.parents[1] / "docs/examples/event-source.js").read_text()
     with (
         Daemon(tmp_path, certificate) as node,
         Nginx(tmp_path, [node]) as proxy,

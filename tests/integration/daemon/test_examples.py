@@ -23,18 +23,18 @@ EXAMPLE = re.compile(r"```sh\n((?:curl|grpcurl) .*?)\n```\n```text\n(.*?)\n```",
 def node(tmp_path: Path, certificate: Certificate, document: str) -> Iterator[Daemon]:
     """A new node with the keys that the document writes before its examples."""
     with Daemon(tmp_path, certificate, "--api.reflection-api") as daemon:
-        address, ca = f"localhost:{daemon.port}", str(certificate.certificate_path)
         if document == "README.md":
             command = [sys.executable, "-m", "regatta", "put", "users", "ada", "first programmer"]
-            command += [f"--address={address}", f"--ca={ca}"]
-        else:
-            command = [sys.executable, str(ROOT / "docs/examples/client.py"), address, ca]
-        subprocess.run(command, check=True, capture_output=True, timeout=TIMEOUT_S)
+            command += [
+                f"--address=localhost:{daemon.port}",
+                f"--ca={certificate.certificate_path}",
+            ]
+            subprocess.run(command, check=True, capture_output=True, timeout=TIMEOUT_S)
         yield daemon
 
 
 @needs_curl
-@pytest.mark.parametrize("document", ["README.md", "docs/examples.md"])
+@pytest.mark.parametrize("document", ["README.md", "docs/api.md"])
 def test_examples_print_documented_output(node: Daemon, document: str) -> None:
     text = (ROOT / document).read_text()
     path = os.environ["PATH"]

@@ -1,6 +1,6 @@
 """The tools of etcd's operators: etcdctl's jobs, probes and metrics, and the way back to etcd."""
 
-import re
+import os
 import subprocess
 from pathlib import Path
 
@@ -200,12 +200,10 @@ def test_way_back_in_the_manual(site: EtcdSite) -> None:
     site.stack.callback(etcd.kill_9)
     etcd.start()
     tools = ":".join(str(etcd_tool(name).parent) for name in ("etcdctl", "etcdutl"))
-    variables = f"PATH={tools}:$PATH regatta={etcd_url(node)} etcd=http://{etcd.address}\n"
-    section = (ROOT / "docs/etcd-migration.md").read_text().partition("## Go back to etcd")[2]
-    script = section.split("```")[1].removeprefix("sh")
-    script = re.sub(r"^(regatta|etcd)=.*", "", script, flags=re.MULTILINE)
-    words = "bash", "-euo", "pipefail", "-c", variables + script
-    subprocess.run(words, cwd=site.directory, check=True, timeout=4 * TIMEOUT_S)
+    variables = os.environ | {"PATH": f"{tools}:{os.environ['PATH']}"}
+    script = str(ROOT / "docs/examples/back-to-etcd.sh")
+    words = "bash", script, etcd_url(node), f"http://{etcd.address}"
+    subprocess.run(words, cwd=site.directory, env=variables, check=True, timeout=4 * TIMEOUT_S)
     etcd.kill_9()
     (etcd.directory / "data").rename(site.directory / "temporary.etcd")
     (site.directory / "default.etcd").rename(etcd.directory / "data")
