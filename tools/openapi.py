@@ -18,12 +18,13 @@ from google.protobuf.struct_pb2 import Struct
 
 from regatta import __version__
 from regatta.base import limits
+from regatta.base.durations import NUMBER_AND_UNIT
 from regatta.base.errors import Outcome, Reason
-from regatta.config.durations import NUMBER_AND_UNIT
+from regatta.base.times import TIME_OF_DAY
 from regatta.server.api import rest_lists
 from regatta.server.api.json_codec import INTEGERS, PRINTED_NAMES, TEXT, json_fields
 from regatta.server.api.rest_routes import KEY_PATH, KEYS_PATH, ROUTES, WATCH, Route
-from regatta.server.api.rest_urls import REVISION, TIME
+from regatta.server.api.rest_urls import REVISION
 from regatta.tables.watch.resume_tokens import TOKEN
 
 Json = dict[str, Any]
@@ -39,8 +40,8 @@ URL, and values in the body. JSON carries bytes as base64, as in `key`, or as te
 that are 0, false or empty, unless `?defaults=1` is set.
 
 Length limits count bytes, not characters. Nodes also accept some forms that the schemas omit: names
-in camel case, null for an absent field, other spellings of numbers, and base64 that is URL-safe,
-unpadded or wrapped."""
+in camel case, null for an absent field, other spellings of numbers, durations and times, and base64
+that is URL-safe, unpadded or wrapped."""
 
 STRING: Json = {"type": "string"}
 BOOLEAN: Json = {"type": "boolean"}
@@ -57,9 +58,16 @@ TABLE: Json = STRING | {
 }
 KEY: Json = STRING | {"minLength": 1, "maxLength": limits.key_bytes_max, "examples": ["ada"]}
 BOUND = STRING | {"maxLength": limits.key_bytes_max}
-DURATION = STRING | {"pattern": f"^({NUMBER_AND_UNIT.pattern})+$", "examples": ["30s"]}
-WAIT = STRING | {"pattern": f"^(0|({NUMBER_AND_UNIT.pattern})+)$"}
-AT = STRING | {"pattern": f"^({REVISION.pattern.decode()}|{TIME.pattern})$"}
+SPAN = f"{NUMBER_AND_UNIT}( ?{NUMBER_AND_UNIT})*"
+DURATION = STRING | {"pattern": f"^{SPAN}$", "examples": ["30s"]}
+WAIT = STRING | {"pattern": f"^(0|{SPAN})$"}
+ZONE = "[Zz]|[-+ ]([01][0-9]|2[0-3])(:?[0-5][0-9])?| UTC"
+TIMES = (
+    f"[0-9]{{4}}-[0-9]{{2}}-[0-9]{{2}}([Tt ]{TIME_OF_DAY}({ZONE})| UTC)",
+    f"(yesterday )?{TIME_OF_DAY} UTC",
+    f"{SPAN} ago|yesterday",
+)
+AT = STRING | {"pattern": f"^({REVISION.pattern.decode()}|{'|'.join(TIMES)})$"}
 RESUME_TOKEN = STRING | {"pattern": f"^({TOKEN.pattern})?$"}
 VALUE = {"application/octet-stream": {"schema": STRING | {"format": "binary"}}}
 
@@ -166,8 +174,8 @@ PARAMETERS = [
     parameter(
         "regatta-max-age",
         "header",
-        STRING | {"pattern": "^[0-9]{1,9}([.][0-9]{1,9})?$"},
-        "a read includes every write acknowledged more than this many seconds ago",
+        STRING | {"pattern": f"^([0-9]{{1,9}}([.][0-9]{{1,9}})?|{SPAN})$"},
+        "a read includes every write acknowledged more than this long ago: a duration, or seconds",
     ),
     parameter("if-match", "header", STRING, "ETags, one of which the key must have; * for any"),
     parameter("if-none-match", "header", STRING, "ETags that the key must not have; * for any"),

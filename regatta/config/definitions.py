@@ -10,6 +10,7 @@ from regatta.config.flags import (
     ADDRESS,
     BOOL,
     DURATION,
+    DURATION_OR_OFF,
     MEMBERS,
     NAMES,
     PATH,
@@ -17,6 +18,7 @@ from regatta.config.flags import (
     REGISTRY_PROPERTIES,
     SECRET,
     SIZE,
+    SIZE_OR_OFF,
     STRING,
     STRINGS,
     TOPIC_SETTINGS,
@@ -121,14 +123,14 @@ FLAGS = Flags(
         ),
         Flag(
             "api.max-connection-age",
-            DURATION,
+            DURATION_OR_OFF,
             "0s",
             "close connections after this time (with up to 10% jitter), once their requests have "
-            "finished; 0s means never",
+            "finished; 0s or off means never",
         ),
         Flag(
             "api.drain",
-            DURATION,
+            DURATION_OR_OFF,
             "0s",
             "keep serving for this long after SIGTERM while /readyz fails, so that load balancers "
             "stop sending new clients; defaults to 5s in a Kubernetes pod",
@@ -175,10 +177,10 @@ FLAGS = Flags(
         ),
         Flag(
             "api.max-read-age",
-            DURATION,
+            DURATION_OR_OFF,
             "0s",
             "maximum staleness of reads from the local replica; if the data may be older, the node "
-            "contacts the leader first; 0s means no limit",
+            "contacts the leader first; 0s or off means no limit",
         ),
         Flag(
             "api.workers",
@@ -282,16 +284,16 @@ FLAGS = Flags(
         ),
         Flag(
             "scrub.max-bytes-per-second",
-            SIZE,
+            SIZE_OR_OFF,
             str(limits.scrub_bytes_per_second),
-            "rate at which a running node verifies its stored data; 0 disables scrubbing",
+            "rate at which a running node verifies its stored data; 0 or off disables scrubbing",
         ),
         Flag(
             "history.retention",
-            DURATION,
+            DURATION_OR_OFF,
             "24h",
             "how long replaced and deleted values stay readable, unless a table sets its own "
-            "retention; 0s keeps none",
+            "retention; 0s or off keeps none",
         ),
         Flag(
             "history.max-bytes",
@@ -424,9 +426,9 @@ FLAGS = Flags(
         ),
         Flag(
             "raft.compare-interval",
-            DURATION,
+            DURATION_OR_OFF,
             "1h",
-            "interval between comparisons of a table's replicas; 0s disables them",
+            "interval between comparisons of a table's replicas; 0s or off disables them",
         ),
         Flag("raft.tls.cert-filename", PATH, "", "certificate presented to other nodes (PEM)"),
         Flag("raft.tls.key-filename", PATH, "", "private key of the node certificate (PEM)"),
@@ -547,7 +549,7 @@ FLAGS = Flags(
         ),
         Flag(
             "replication.delay",
-            DURATION,
+            DURATION_OR_OFF,
             "0s",
             "apply each change only this long after it was written",
         ),
@@ -566,17 +568,17 @@ FLAGS = Flags(
         ),
         Flag(
             "replication.max-snapshot-recv-bytes-per-second",
-            SIZE,
+            SIZE_OR_OFF,
             "0",
             "combined receive rate limit for full table copies; writes since a copy began do not "
-            "count; 0 means no limit",
+            "count; 0 or off means no limit",
         ),
         Flag(
             "replication.max-send-bytes-per-second",
-            SIZE,
+            SIZE_OR_OFF,
             "0",
             "combined send rate limit from this node to all follower clusters; changes have "
-            "priority over full copies; 0 means no limit",
+            "priority over full copies; 0 or off means no limit",
         ),
         Flag(
             "replication.address",

@@ -12,10 +12,11 @@ from dataclasses import dataclass, replace
 from ipaddress import ip_address
 from typing import Any, NamedTuple
 
+from regatta.base import durations
+from regatta.base.durations import parse_duration
 from regatta.base.errors import StartError
+from regatta.base.numbers import OFF, parse_size, parse_uint
 from regatta.base.suggestions import closest
-from regatta.config.durations import parse_duration
-from regatta.config.numbers import parse_size, parse_uint
 from regatta.config.paths import parse_path
 from regatta.config.stray_characters import DASH, quotes_around, reason_for, slip_in
 
@@ -84,7 +85,7 @@ class Kind:
     def split(self, text: str) -> list[str]:
         """Split a string from the environment or a file into the values of a repeated flag."""
         if not self.one_by_one:
-            return split_list(text)
+            return split_pairs(text) if self.is_map else split_list(text)
         lines = text.split("\n") if "\n" in text else text.split()
         return [line.strip() for line in lines if line.strip()]
 
@@ -196,7 +197,7 @@ def parse_members(text: str) -> tuple[tuple[int, Address], ...]:
 
 def parse_ttls(text: str) -> tuple[tuple[str, float], ...]:
     """Return the names and seconds of a list such as orders=24h,carts=30m."""
-    pairs = (part.partition("=") for part in split_list(text))
+    pairs = (part.partition("=") for part in split_pairs(text))
     return tuple((name, parse_duration(duration)) for name, _, duration in pairs)
 
 
@@ -209,6 +210,15 @@ def parse_property(text: str) -> tuple[str, str]:
     return key.strip(), value
 
 
+def or_off(kind: Kind) -> Kind:
+    """Return a kind that also accepts off, which means 0."""
+    return replace(
+        kind,
+        parse=lambda text: kind.parse("0" if text in OFF else text),
+        example=f"{kind.example}, or off",
+    )
+
+
 starred = "*" * 10  # shown instead of a secret
 
 STRING = Kind("string", "a string", str)
@@ -217,8 +227,9 @@ PATH = Kind("path", "a path", parse_path, "/var/lib/regatta")
 BOOL = Kind("bool", "true or false", parse_bool, "true or false")
 UINT = Kind("uint", "an unsigned 64-bit integer", parse_uint, "1")
 UINT_OR_AUTO = Kind("count", "an unsigned integer or auto", parse_uint_or_auto, "1")
-SIZE = Kind("uint", "a size in bytes", parse_size, "512MiB")
-DURATION = Kind("duration", "a duration", parse_duration, "300ms, 10s or 1m30s")
+SIZE = Kind("size", "a size in bytes", parse_size, "512MiB")
+DURATION = Kind("duration", "a duration with a unit", parse_duration, durations.EXAMPLES)
+SIZE_OR_OFF, DURATION_OR_OFF = or_off(SIZE), or_off(DURATION)
 ADDRESS = Kind("host:port", "host:port", parse_address, "10.0.0.1:5012", has_empty=True, empty=None)
 STRINGS = Kind(
     "strings", "a list", parse_strings, "one,two", has_empty=True, empty=(), repeatable=True
@@ -239,7 +250,7 @@ TTLS = Kind(
     "topic=time,…",
     "a list of topic=time",
     parse_ttls,
-    "orders=24h,carts=30m",
+    "orders=7d,carts=30m",
     has_empty=True,
     empty=(),
     repeatable=True,
@@ -400,6 +411,12 @@ def oddity(kind: Kind, text: str, value: Any) -> str:
 def split_list(text: str) -> list[str]:
     """Split a list at commas and whitespace."""
     return text.replace(",", " ").split()
+
+
+def split_pairs(text: str) -> list[str]:
+    """Split a list of key=value at commas, and at whitespace before a key: "a=7 days b=1h"."""
+    parts = re.split(r",| (?=[^ ,=]*=)", " ".join(text.split()))
+    return [part.strip() for part in parts if part.strip()]
 
 
 def nearest(name: str, known: Iterable[str], *, cutoff: float = 0.6) -> str | None:

@@ -18,8 +18,12 @@ from schemathesis.openapi.checks import RejectedPositiveData
 # Valid values of these parameters are replaced. A node would rightly wait for up to 600 s, return
 # 503 for a revision that the table has not reached, and 504 for a timeout of a few nanoseconds.
 RESUME_TOKEN = r"[0-9]{1,20}-[0-9a-f]{32}(-[1-9][0-9]{0,17}|-state)?"
+DURATION_PART = (
+    r"([0-9]+(\.[0-9]*)?|\.[0-9]+) ?"
+    r"([nu\u00b5\u03bcm]?s|[mhdw]|(sec|second|min|minute|hour|day|week)s?)"
+)
 REPLACED = {
-    "wait": (r"\+?(([0-9]+\.?[0-9]*|\.[0-9]+)([nu\u00b5\u03bcm]?s|m|h))+", "5ms"),
+    "wait": (rf"\+?{DURATION_PART}( ?{DURATION_PART})*", "5ms"),
     "grpc-timeout": (r"[0-9]{1,8}[HMSmun]", "60S"),
     "regatta-min-revision": (r"[0-9]{1,19}", "1"),
     "since_revision": (r"[1-9][0-9]{0,19}(\.0)?", "1"),

@@ -1,47 +1,57 @@
-"""Parses the durations in command-line flags."""
+"""Parses the durations in command-line flags, and checks their ranges."""
 
-import re
+import math
+from argparse import ArgumentTypeError
+from contextlib import suppress
 
-DAYS_AND_REST = r"(?:([0-9]+(?:\.[0-9]+)?)d)?([0-9.].*)?"
+from regatta.base import limits
+from regatta.base.durations import parse_duration
+
 day_s = 86400.0
-ttl_s_max = 100 * 365 * day_s
+timeout_s_max = 1e6
+ttl_s_max = limits.ttl_ms_max / 1000
+
+
+class DurationError(ArgumentTypeError, ValueError):
+    """An invalid duration. argparse prints its text, which it does not for a plain ValueError."""
 
 
 def seconds(text: str) -> float:
-    """Parse a number of seconds or a duration, and return seconds. Raises ValueError."""
-    return bounded(text, 1e6)
-
-
-def waiting_time(text: str) -> float:
-    """Parse a duration like seconds(), but also accept 0. Raises ValueError."""
-    return 0.0 if text == "0" else seconds(text)
-
-
-def ttl(text: str) -> float:
-    """Parse a TTL like seconds(), but also accept days and up to 100 years. Raises ValueError."""
-    if text[-1:] == "d":
-        return bounded(str(float(text[:-1]) * day_s), ttl_s_max)
-    return bounded(text, ttl_s_max)
-
-
-def bounded(text: str, seconds_max: float) -> float:
-    """Parse a positive duration of at most *seconds_max* seconds. Raises ValueError."""
-    try:
-        found = float(text)
-    except ValueError:
-        from regatta.config.durations import parse_duration  # slow to import
-
-        found = parse_duration(text)
-    if not 0 < found <= seconds_max:
-        raise ValueError(text)
+    """Parse a positive timeout, interval or age, and return seconds. Raises DurationError."""
+    if not 0 < (found := lenient_s(text)) <= timeout_s_max:
+        raise DurationError(
+            f"{text!r} is not a duration above 0 and up to 11d, such as 300ms or 5s"
+        )
     return found
 
 
-def span_s(text: str) -> float:
-    """Parse a duration with units, such as 10m or 1d12h, and return seconds. Raises ValueError."""
-    from regatta.config.durations import parse_duration  # slow to import
+def waiting_time(text: str) -> float:
+    """Parse a duration like seconds(), but also accept 0. Raises DurationError."""
+    if not 0 <= (found := lenient_s(text)) <= timeout_s_max:
+        raise DurationError(f"{text!r} is not a duration from 0 to 11d, such as 30s or 1h30m")
+    return found
 
-    match = re.fullmatch(DAYS_AND_REST, text)
-    if not text or match is None:
-        raise ValueError(text)
-    return float(match[1] or 0) * day_s + parse_duration(match[2] or "0")
+
+def ttl(text: str) -> float:
+    """Parse a TTL, and return seconds. Raises DurationError."""
+    if not 0 < (found := lenient_s(text)) <= ttl_s_max:
+        problem = f"{text!r} is not a duration above 0 and up to 100 years, such as 15s or 7d"
+        raise DurationError(problem)
+    return found
+
+
+def lenient_s(text: str) -> float:
+    """Parse a duration, or a number in any notation as seconds. Return NaN if it is neither."""
+    with suppress(ValueError):
+        return parse_duration(text)
+    with suppress(ValueError):
+        return float(text[:-1]) * day_s if text.endswith("d") else float(text)
+    return math.nan
+
+
+def span_s(text: str) -> float:
+    """Parse a duration that must have a unit, and return seconds. Raises ValueError.
+
+    Use it where a mistake loses data: a retention of 7 is hardly meant as 7 seconds.
+    """
+    return parse_duration(text, math.inf)

@@ -6,22 +6,19 @@ from contextlib import suppress
 from typing import NamedTuple
 from urllib.parse import unquote_to_bytes
 
-from google.protobuf.timestamp_pb2 import Timestamp
-
 from regatta.base import limits
+from regatta.base.durations import EXAMPLES, parse_duration
 from regatta.base.errors import InvalidArgument
 from regatta.base.printable import printable
 from regatta.base.suggestions import closest
-from regatta.config.durations import parse_duration
+from regatta.base.times import current_time, parse_time
+from regatta_client.times import unix_ms
 
 BAD_ESCAPE = re.compile(r"%(?![0-9a-fA-F]{2})")
 INTEGER = re.compile(rb"[0-9]{1,18}")
 REVISION = re.compile(rb"[1-9][0-9]{0,18}")
-# RFC 3339, 5.6. A space before the offset is a plus sign that was not percent-encoded.
-TIME = re.compile(
-    r"([0-9]{4}-[0-9]{2}-[0-9]{2})[Tt ]([0-9]{2}:[0-9]{2}:[0-9]{2}(?:\.[0-9]{1,9})?)"
-    r"([Zz]|[-+ ](?:[01][0-9]|2[0-3]):[0-5][0-9])"
-)
+# A space between a time and its offset is a plus sign that was not percent-encoded.
+LOST_PLUS = re.compile(r"(:[0-9]{2}(?:\.[0-9]+)?) ([0-9]{2}(?::?[0-9]{2})?)$")
 ONLY_READS = (
     "only reads can be at an earlier revision; to return a key to an earlier value, use "
     "POST /v1/history/rollback"
@@ -51,17 +48,6 @@ class ReadPoint(NamedTuple):
 
     revision: int = 0
     time_ms: int = 0
-
-
-def unix_ms(text: str) -> int:
-    """Return an RFC 3339 time in Unix milliseconds, rounded down, or 0 if it is invalid."""
-    if match := TIME.fullmatch(text):
-        day, time, offset = match.groups()
-        with suppress(ValueError):
-            moment = Timestamp()
-            moment.FromJsonString(f"{day}T{time}{offset.upper().replace(' ', '+')}")
-            return moment.ToMilliseconds()
-    return 0
 
 
 class Parameters:
@@ -121,9 +107,7 @@ class Parameters:
         except ValueError:
             seconds = -1.0
         if seconds < 0:
-            raise self.invalid(
-                name, "a duration with a unit, such as 30s, 5m or 24h, up to 100 years"
-            )
+            raise self.invalid(name, f"a duration with a unit, such as {EXAMPLES}, up to 100 years")
         return seconds
 
     def read_point(self, name: str) -> ReadPoint:
@@ -132,12 +116,13 @@ class Parameters:
             return ReadPoint()
         if REVISION.fullmatch(self.get(name)):
             return ReadPoint(revision=int(self.get(name)))
-        time_ms = unix_ms(self.get(name).decode(errors="replace"))
-        if time_ms <= 0:
-            raise self.invalid(
-                name, "a revision above 0, or a time with its zone, such as 2026-03-01T14:02:00Z"
-            )
-        return ReadPoint(time_ms=time_ms)
+        with suppress(ValueError):
+            text = LOST_PLUS.sub(r"\1+\2", self.get(name).decode())
+            time = parse_time(text, current_time(), allows_local=False)
+            if (time_ms := unix_ms(time)) > 0:
+                return ReadPoint(time_ms=time_ms)
+        examples = "2026-03-01T14:02:00Z or 10m%20ago"
+        raise self.invalid(name, f"a revision above 0, or a time with its zone, such as {examples}")
 
     def invalid(self, name: str, wanted: str) -> InvalidArgument:
         """Return the error for a value that is not what *wanted* describes."""

@@ -166,6 +166,7 @@ def test_unavailable_revision_is_an_error(http: Connection, table: str, keys: st
             old: f"has been compacted: the oldest available revision is {oldest}",
             "2001-01-01T00:00:00Z": "has been compacted",
             newest + 100: "is in the future",
+            "9999-12-31T23:59:59-01:00": "is in the future",
         }.items():
             response = http.get(f"{keys}{url}at={at}")
             assert (response.status, response.json["code"]) == (400, 11)
@@ -175,9 +176,9 @@ def test_unavailable_revision_is_an_error(http: Connection, table: str, keys: st
 def test_invalid_at_is_rejected(http: Connection, keys: str) -> None:
     at = put(http, f"{keys}/a", "1")
     for text in (
-        *("", "0", "-1", "01", "1.5", "9" * 20, "yesterday", "%FF", "2026-03-01"),
+        *("", "0", "-1", "01", "1.5", "9" * 20, "14:02", "10+ago", "-5m+ago", "%FF", "2026-03-01"),
         *("2026-03-01T14:02:00", "2026-02-30T14:02:00Z", "1970-01-01T00:00:00Z"),
-        *("0001-01-01T00:00:00+01:00", "9999-12-31T23:59:59-01:00", "2026-03-01T14:02:00+24:00"),
+        *("0001-01-01T00:00:00+01:00", "2026-03-01T14:02:00+24:00"),
     ):
         for url in ("/a?", "?", "?key=a&"):
             status, problem = http.get(f"{keys}{url}at={text}").error

@@ -145,6 +145,7 @@ SAMPLES = {
     "string": ["one", "two", "three"],
     "path": ["/one", "/two", "/three"],
     "uint": ["1", "2", "3"],
+    "size": ["1", "2KiB", "3 MB"],
     "count": ["1", "auto", "3"],
     "duration": ["1s", "2m", "3h"],
     "host:port": ["a:1", "b:2", "c:3"],

@@ -46,8 +46,8 @@ def test_flag_types_and_defaults_are_stable() -> None:
         "replication.delay": ("duration", "0s"),
         "replication.undelayed-tables": ("strings", ""),
         "replication.max-recovery-in-flight": ("uint", "2"),
-        "replication.max-snapshot-recv-bytes-per-second": ("uint", "0"),
-        "replication.max-send-bytes-per-second": ("uint", "0"),
+        "replication.max-snapshot-recv-bytes-per-second": ("size", "0"),
+        "replication.max-send-bytes-per-second": ("size", "0"),
         "replication.address": ("string", ""),
         "replication.enabled": ("bool", "true"),
         "replication.client-cert-auth": ("bool", "false"),
@@ -91,17 +91,17 @@ def test_flag_types_and_defaults_are_stable() -> None:
         "maintenance.token-filename": ("path", ""),
         "txn.max-operations": ("uint", "10000"),
         "history.retention": ("duration", "24h"),
-        "history.max-bytes": ("uint", "1073741824"),
+        "history.max-bytes": ("size", "1073741824"),
         "etcd.address": ("address", ""),
         "etcd.advertise-address": ("address", ""),
         "etcd.table": ("string", "etcd"),
         "etcd.local-reads": ("bool", "false"),
         "etcd.max-txn-ops": ("uint", "128"),
-        "etcd.max-request-bytes": ("uint", "1536KiB"),
+        "etcd.max-request-bytes": ("size", "1536KiB"),
         "etcd.progress-interval": ("duration", "5s"),
-        "memory.max-bytes": ("uint", "0"),
+        "memory.max-bytes": ("size", "0"),
         "storage.compression": ("bool", "true"),
-        "scrub.max-bytes-per-second": ("uint", "16777216"),
+        "scrub.max-bytes-per-second": ("size", "16777216"),
         "kafka.brokers": ("strings", "localhost:9092"),
         "kafka.timeout": ("duration", "10s"),
         "kafka.group-id": ("string", "regatta-local"),
@@ -131,17 +131,17 @@ def test_flag_types_and_defaults_are_stable() -> None:
         "raft.tls.cert-filename": ("path", ""),
         "raft.tls.key-filename": ("path", ""),
         "raft.tls.ca-filename": ("path", ""),
-        "raft.max-send-queue-size": ("uint", "0"),
-        "raft.max-recv-queue-size": ("uint", "0"),
-        "raft.max-in-mem-log-size": ("uint", "6291456"),
+        "raft.max-send-queue-size": ("size", "0"),
+        "raft.max-recv-queue-size": ("size", "0"),
+        "raft.max-in-mem-log-size": ("size", "6291456"),
         "raft.logdb": ("string", "tan"),
         "raft.snapshot-recovery-type": ("string", ""),
         "raft.node-host-dir": ("path", "/tmp/regatta/raft"),
         "raft.wal-dir": ("path", ""),
         "raft.state-machine-dir": ("path", "/tmp/regatta/state-machine"),
         "raft.state-machine-wal-dir": ("path", ""),
-        "raft.log-kept-bytes": ("uint", "268435456"),
-        "raft.log-max-bytes": ("uint", "1073741824"),
+        "raft.log-kept-bytes": ("size", "268435456"),
+        "raft.log-max-bytes": ("size", "1073741824"),
         "raft.snapshot-entries": ("uint", "10000"),
         "raft.compaction-overhead": ("uint", "5000"),
         **{flag.name: (flag.kind.name, flag.default) for flag in ACCEPTED},
@@ -204,6 +204,8 @@ def test_topics_may_have_ttls() -> None:
     node = settings("--kafka.topics=a,b,c", "--kafka.ttl=a=24h,b=1ms", "--kafka.ttl=c=30m")
     assert node.kafka.ttls == (("a", 86_400.0), ("b", 0.001), ("c", 1800.0))
     assert settings("--kafka.topics=a").kafka.ttls == ()
+    node = settings("--kafka.topics=a,b,c", "--kafka.ttl=a=7 days b=1 h 30 min, c=1d,")
+    assert node.kafka.ttls == (("a", 604_800.0), ("b", 5400.0), ("c", 86_400.0))
 
 
 @pytest.mark.parametrize(
@@ -211,6 +213,7 @@ def test_topics_may_have_ttls() -> None:
     [
         ("a", '"a" is not a list of topic=time'),
         ("a=", '"a=" is not a list of topic=time'),
+        ("a=1h,30m", '"a=1h,30m" is not a list of topic=time'),
         ("a=soon", '"a=soon" is not a list of topic=time'),
         ("a=1h,b=1h", '"b" is not listed in --kafka.topics'),
         ("=1h", '"" is not listed in --kafka.topics'),

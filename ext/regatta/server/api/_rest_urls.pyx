@@ -107,7 +107,7 @@ cdef bint read_flag(Slice text, bint *flag) noexcept nogil:
 
 
 cdef bint read_ttl(Slice text, uint64_t *ttl_ms) noexcept nogil:
-    """Read a whole number with one unit."""
+    """Read a whole number with one usual unit; regatta.base.durations parses all other forms."""
     if not text_take_decimal(&text, ttl_ms) or not 0 < ttl_ms[0] <= TTL_COUNT_MAX:
         return False
     if text_equals(text, "s"):
@@ -116,6 +116,8 @@ cdef bint read_ttl(Slice text, uint64_t *ttl_ms) noexcept nogil:
         ttl_ms[0] *= 60_000
     elif text_equals(text, "h"):
         ttl_ms[0] *= 3_600_000
+    elif text_equals(text, "d"):
+        ttl_ms[0] *= 86_400_000
     else:
         return text_equals(text, "ms")
     return True

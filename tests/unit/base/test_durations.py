@@ -1,10 +1,10 @@
-"""Durations are parsed as in Go."""
+"""Durations have Go's syntax, and also days, weeks, words and spaces."""
 
 import re
 
 import pytest
 
-from regatta.config.durations import parse_duration
+from regatta.base.durations import parse_duration
 
 
 @pytest.mark.parametrize(
@@ -30,8 +30,13 @@ def test_durations_are_parsed_as_in_go(text: str, seconds: float) -> None:
 
 @pytest.mark.parametrize(
     "text",
-    ["", "1", "s", "1 s", "1h 2m", "1d", ".s", "+", "--1s", "\u0663s", "2562048h", "9" * 5000],
+    [
+        *("", "1", "10", "00", "s", ".s", "+", "--1s", "1h30", "1h-1m", "1,5h", "1 000s", "1y"),
+        *("1M", "1H", " 1s", "1s ", "1  s", "1s\n", "nan", "infs", "1e3s", "\u0663s", "\uff11s"),
+        *("2562048h", "-2562048h", "106752d", "9" * 99 + "w", "9" * 5000, "1s" * 51),
+    ],
+    ids=lambda text: text[:20],
 )
-def test_durations_that_go_rejects_are_rejected(text: str) -> None:
+def test_invalid_duration_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match=f"^{re.escape(text)}$"):
         parse_duration(text)
