@@ -49,6 +49,11 @@ def calls(by: str, more: str = "") -> str:
     return rate("grpc_server_handled_total", by, more) + " > 0"
 
 
+def disk(figure: str) -> str:
+    """Return the query for a figure of the disk of each directory."""
+    return value(f"regatta_disk_{figure}_bytes", "environment, instance")
+
+
 ROWS = {
     "Requests": [
         Panel("gRPC requests", "reqps", {"{{grpc_method}}": calls("grpc_method")}),
@@ -194,6 +199,17 @@ ROWS = {
         ),
     ],
     "Storage": [
+        Panel(
+            "Disk space left for writes",
+            "bytes",
+            {"{{environment}} {{instance}}": disk("available")},
+        ),
+        Panel(
+            "Share of the disk left for writes",
+            "percentunit",
+            {"{{environment}} {{instance}}": f"{disk('available')} / {disk('size')}"},
+        ),
+        Panel("Free disk space", "bytes", {"{{environment}} {{instance}}": disk("free")}),
         Panel("Pending writes", "none", {"{{instance}}": value("regatta_pending_writes")}),
         Panel(
             "Log entries per sync",

@@ -214,6 +214,26 @@ groups:
           summary: "Writes are stalled on the disk of {{ $labels.instance }}"
           description: The disk or memory is full. Writes resume as soon as space is available.
 
+      # The available space is 0 when writes are rejected, although the reserve is still free.
+      - alert: RegattaDiskSpaceLow
+        expr: regatta_disk_available_bytes{job=~".*"} / regatta_disk_size_bytes{job=~".*"} < 0.15
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Only {{ $value | humanizePercentage }} of the {{ $labels.environment }} disk of {{ $labels.instance }} is left for writes"
+          description: Enlarge the disk, free space on it, or delete keys. Once the space is used up, only deletes are accepted.
+
+      # A large value needs free space in the file system, even if the file has many free pages.
+      - alert: RegattaDiskNearlyFull
+        expr: >-
+          regatta_disk_available_bytes{job=~".*"} / regatta_disk_size_bytes{job=~".*"} < 0.05
+          or regatta_disk_free_bytes{job=~".*"} < regatta_disk_reserve_bytes{job=~".*"} / 2
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.environment }} disk of {{ $labels.instance }} is nearly full"
+          description: Writes are rejected, or soon will be. Enlarge the disk, free space on it, or delete keys.
+
       - alert: RegattaQuotaNearlyUsed
         expr: max by (namespace, job, table, resource) (regatta_table_quota_used_ratio{job=~".*"}) > 0.8
         for: 5m

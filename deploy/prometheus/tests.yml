@@ -450,6 +450,37 @@ tests:
       - expr: *firing
         eval_time: 18m
         exp_samples: [{labels: '{alertname="RegattaQuotaNearlyUsed"}', value: 1}]
+  - name: the data disk of one node fills up, and the log disk of another is low for only five minutes
+    interval: 1m
+    input_series:
+      - {series: 'regatta_disk_size_bytes{job="regatta", instance="a", environment="data"}', values: 1000x40}
+      - {series: 'regatta_disk_available_bytes{job="regatta", instance="a", environment="data"}', values: 200x9 140x19 40x10}
+      - {series: 'regatta_disk_size_bytes{job="regatta", instance="b", environment="log"}', values: 1000x40}
+      - {series: 'regatta_disk_available_bytes{job="regatta", instance="b", environment="log"}', values: 200x2 100x4 200x32}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 18m
+      - expr: *firing
+        eval_time: 22m
+        exp_samples: [{labels: '{alertname="RegattaDiskSpaceLow"}', value: 1}]
+      - expr: *firing
+        eval_time: 33m
+        exp_samples:
+          - {labels: '{alertname="RegattaDiskSpaceLow"}', value: 1}
+          - {labels: '{alertname="RegattaDiskNearlyFull"}', value: 1}
+  - name: deletes have freed pages in a file that fills its disk, and then another program takes the reserve
+    interval: 1m
+    input_series:
+      - {series: 'regatta_disk_size_bytes{job="regatta", instance="a", environment="data"}', values: 1000x30}
+      - {series: 'regatta_disk_available_bytes{job="regatta", instance="a", environment="data"}', values: 500x19 460x10}
+      - {series: 'regatta_disk_free_bytes{job="regatta", instance="a", environment="data"}', values: 50x19 10x10}
+      - {series: 'regatta_disk_reserve_bytes{job="regatta", instance="a", environment="data"}', values: 50x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 19m
+      - expr: *firing
+        eval_time: 23m
+        exp_samples: [{labels: '{alertname="RegattaDiskNearlyFull"}', value: 1}]
   - name: a tenth of the REST requests fail on one node, and another gets requests for missing keys
     interval: 1m
     input_series:

@@ -4,6 +4,7 @@ Nothing here runs between scrapes.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from prometheus_client import CollectorRegistry, GCCollector, PlatformCollector, ProcessCollector
@@ -23,6 +24,7 @@ from regatta.base.errors import Code
 from regatta.base.http2 import memory_state
 from regatta.base.measure import Histogram, Lateness, NativeCalls, late_bounds_s
 from regatta.base.printable import table_name
+from regatta.server.admin.disk_metrics import DiskGauges
 from regatta.server.admin.disk_waits import uncached_reads
 from regatta.server.admin.node_parts import NodeParts
 from regatta.server.admin.quota_metrics import QuotaGauges
@@ -252,7 +254,7 @@ def memory_metrics() -> Iterator[Metric]:
 
 
 def store_metrics(engine: Engine) -> Iterator[Metric]:
-    """Return the metrics of the two LMDB environments and their writer threads."""
+    """Return the metrics of the two LMDB environments, their disks and their writer threads."""
     pending_count, pending_bytes = engine.status.pending
     yield GaugeMetricFamily(
         "regatta_pending_writes", "Writes awaiting a response.", value=pending_count
@@ -260,7 +262,7 @@ def store_metrics(engine: Engine) -> Iterator[Metric]:
     yield GaugeMetricFamily(
         "regatta_pending_write_bytes", "Size of writes awaiting a response.", value=pending_bytes
     )
-    store = StoreFamilies()
+    store, disks = StoreFamilies(), DiskGauges()
     for name, writer in engine.status.writers.items():
         state = writer.environment.state()
         queued, done = writer.queued, writer.committed
@@ -296,7 +298,11 @@ def store_metrics(engine: Engine) -> Iterator[Metric]:
         }
         for suffix, (text, value) in gauges.items():
             store.gauge(suffix, text, name, value)
+        with suppress(OSError):  # the other metrics are needed most when a disk has failed
+            reusable_bytes = state.free_page_count * state.page_bytes
+            disks.add(name, *writer.environment.disk_bytes(), reusable_bytes, state.map_bytes)
     yield from store.families.values()
+    yield from disks.families.values()
 
 
 def uncached_metrics(node: NodeParts) -> Iterator[Metric]:

@@ -175,11 +175,13 @@ def use(site: EtcdSite, node: Daemon) -> None:
 
 
 def samples(node: Daemon) -> dict[str, float]:
-    """Return a node's samples by series, without the histograms, which depend on the machine."""
+    """Return a node's samples by series, without those that depend on the machine."""
     job = "regatta-follower" if node.directory.name == "follower" else "regatta-hub"
     found = {}
     for family in text_string_to_metric_families(fetch(node, "/metrics").text):
-        for name, labels, value, *_ in family.samples if family.type != "histogram" else ():
+        if family.type == "histogram" or family.name.startswith("regatta_disk_"):
+            continue
+        for name, labels, value, *_ in family.samples:
             labels = {"job": job, "instance": node.directory.name, **labels}
             pairs = ", ".join(f"{label}={json.dumps(text)}" for label, text in labels.items())
             found[f"{name}{{{pairs}}}"] = value
