@@ -339,7 +339,12 @@ FLAGS = Flags(
             "interval of the progress notifications that an idle etcd watch may ask for",
         ),
         Flag("kafka.brokers", STRINGS, "localhost:9092", "broker addresses"),
-        Flag("kafka.timeout", DURATION, "10s", "timeout for connecting to a broker"),
+        Flag(
+            "kafka.timeout",
+            DURATION,
+            "10s",
+            "timeout for each attempt to connect to a broker; at least 1s is used",
+        ),
         Flag("kafka.group-id", STRING, "regatta-local", "consumer group"),
         Flag("kafka.topics", STRINGS, "", "topics to consume, each into its own table"),
         Flag(
