@@ -25,7 +25,7 @@ from tests.integration.rest.connections import Connection
 OPENAPI = json.loads((Path(__file__).parents[3] / "docs/openapi/regatta.json").read_text())
 DURATIONS = {
     **{"100000ms": 100, "90s": 90, "5m": 300, "2h": 7200, "7d": 604_800, "1w": 604_800},
-    **{"1m30s": 90, "1.5h": 5400, ".5d": 43_200, "1d12h": 129_600, "100000000\u00b5s": 100},
+    **{"1m30s": 90, "1.5h": 5400, ".5d": 43_200, "1d12h": 129_600, "100000000us": 100},
     **{"90 s": 90, "1.5 min": 90, "1h 30m": 5400, "1 hour 30 minutes": 5400, "2 days": 172_800},
 }
 INVALID_DURATIONS = ("soon", "1h30", "1,5h", "1M", "1y", "nan", "\u0663s", "9" * 200 + "s")
