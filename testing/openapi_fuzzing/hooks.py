@@ -54,6 +54,7 @@ REJECTIONS = (
     r"table must not contain '/'|table: a new table's name must be UTF-8",
     r"key length exceeded|table must be at most",
     r"ttl must be (a duration|from 1ms)|(ttl|retention)_ms must be at most|above must be between",
+    r"regatta-max-age must be a number of seconds or a duration",
     r"\S+: out of range|at must be a revision above 0, or a time",
     # Unknown fields are ignored, unless they look like a mistake.
     r"(\S+: )?unknown field ",
