@@ -21,7 +21,7 @@ from regatta.base import limits
 from regatta.base.durations import NUMBER_AND_UNIT
 from regatta.base.errors import Outcome, Reason
 from regatta.base.times import TIME_OF_DAY
-from regatta.server.api import rest_lists
+from regatta.server.api import field_hints, rest_lists
 from regatta.server.api.json_codec import INTEGERS, PRINTED_NAMES, TEXT, json_fields
 from regatta.server.api.rest_routes import KEY_PATH, KEYS_PATH, ROUTES, WATCH, Route
 from regatta.server.api.rest_urls import REVISION
@@ -74,7 +74,13 @@ VALUE = {"application/octet-stream": {"schema": STRING | {"format": "binary"}}}
 # Request fields, by name. All others allow any value of their type.
 REQUIRED = ("table", "key", "name", "above")
 OPTIONAL_TABLE = ("HashRequest", "ResetRequest", "HistoryStatusRequest", "QuotasRequest")
-OPTIONAL_KEY = ("WatchRequest", "ChangesRequest", "DiffRequest", "RollbackRequest")
+OPTIONAL_KEY = (
+    "ProtectRequest",
+    "WatchRequest",
+    "ChangesRequest",
+    "DiffRequest",
+    "RollbackRequest",
+)
 BYTES_MAX = {
     "table": limits.table_name_bytes_max,
     "key": limits.key_bytes_max,
@@ -99,7 +105,7 @@ CONFLICTS = (
 ALTERNATIVES = {
     "TouchRequest": ("ttl_ms", "add_ttl_ms"),
     "DiffRequest": ("from_revision", "from_time_ms"),
-    "RollbackRequest": ("to_revision", "to_time_ms"),
+    "RollbackRequest": ("to_revision", "to_time_ms", "last_change"),
     "SetRetentionRequest": ("retention_ms", "off", "use_default"),
 }
 READS = ("/v1/kv/range", "/v1/kv/txn")
@@ -307,7 +313,7 @@ def bytes_schemas(field: FieldDescriptor, *, is_response: bool) -> tuple[Json, J
         return BASE64, STRING
     size_max = BYTES_MAX[field.name]
     encoded = BASE64 | {"maxLength": (size_max + 2) // 3 * 4}
-    if is_required(field) or field.name == "table":
+    if is_required(field) or field.name == "table" or field.full_name in field_hints.NEVER_EMPTY:
         text = TABLE if field.name == "table" else KEY
         examples = [b64encode(example.encode()).decode() for example in text["examples"]]
         return encoded | {"minLength": 4, "examples": examples}, text
@@ -426,11 +432,13 @@ def messages_in(message: Descriptor) -> Iterator[Descriptor]:
             yield from messages_in(field.message_type)
 
 
-def event_schema(page: Page) -> Json:
+def event_schema() -> Json:
     """Return the schema of one server-sent event."""
+    text = (DOCS / "api.md").read_text()  # other sections have tables of events, too
+    changes = Page(text.partition("\n## Changes\n")[2].partition("\n## ")[0])
     data = {"anyOf": [reference("schemas", name) for name in ("WatchResponse", "Error")]}
     properties = {
-        "event": STRING | {"enum": page.names("event")},
+        "event": STRING | {"enum": changes.names("event")},
         "id": RESUME_TOKEN,
         "retry": {"type": "integer"},
         "data": STRING | {"contentMediaType": "application/json", "contentSchema": data},
@@ -446,7 +454,7 @@ def schemas(page: Page) -> Json:
         "count": DIGITS | {"description": "with count_only: the number of keys"},
     }
     found: Json = {"Error": ERROR, "KeyList": {"type": "object", "properties": listed}}
-    found["Event"] = event_schema(page)
+    found["Event"] = event_schema()
     for message in messages_in(WATCH_METHOD.output_type):
         found[name_of(message)] = message_schema(page, message, is_response=True)
     for route in ROUTES.values():

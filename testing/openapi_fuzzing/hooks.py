@@ -49,10 +49,10 @@ REJECTIONS = (
     r"the value is not a 64-bit integer|the sum does not fit into 64 bits",
     r"page_token must be the next_page_token|since_revision: the changes after",
     r"(revision|time) \S+ (has been compacted|is in the future)",
-    r"the table exists( again)?: ",
+    r"the table exists( again)?: |this node does not fill the table from Kafka",
     # A schema cannot look into base64, count bytes, or compare numbers that are in strings.
     r"table must not contain '/'|table: a new table's name must be UTF-8",
-    r"key length exceeded|table must be at most",
+    r"key length exceeded|table must be at most|keys must be in the range from key",
     r"ttl must be (a duration|from 1ms)|(ttl|retention)_ms must be at most|above must be between",
     r"regatta-max-age must be a number of seconds or a duration",
     r"\S+: out of range|at must be a revision above 0, or a time",

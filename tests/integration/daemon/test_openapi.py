@@ -168,6 +168,12 @@ def test_resource_responses_match_description(daemon: Daemon, closed: dict[str, 
         check(closed, name_of(DESCRIPTION["paths"][path][method]["responses"]["200"]), answer.json)
 
 
+def test_description_names_events_of_watch() -> None:
+    names = DESCRIPTION["components"]["schemas"]["Event"]["properties"]["event"]["enum"]
+    assert "progress" in names
+    assert all(name.isidentifier() for name in names)
+
+
 def test_validation_detects_undeclared_field(closed: dict[str, Any]) -> None:
     with pytest.raises(ValidationError, match="deletd"):
         check(closed, "DeleteRangeResponse", {"deletd": "1"})
