@@ -1,15 +1,11 @@
 """Decides at which node a watch resumes after a failure, and when."""
 
 import math
-import random
 from collections.abc import Sequence
 
 from regatta_client import clock
 from regatta_client.errors import Compacted, RegattaError, ResourceExhausted, Unimplemented
-from regatta_client.tries import PASSING, Node, avoid_s, first_wait_s
-
-longest_wait_s = 5.0  # between two attempts
-doublings_max = 16  # limits the exponent; the wait reaches its maximum much earlier
+from regatta_client.tries import PASSING, Node, avoid_s, backoff_s, longest_wait_s
 
 
 class Reconnects:
@@ -66,6 +62,5 @@ class Reconnects:
         return is_transient and (self._has_begun or has_attempts_left or now_s < self._deadline_s)
 
     def wait_s(self) -> float:
-        """Return a random backoff, so that clients do not all reconnect at once."""
-        rounds = min(self._failed // len(self._nodes), doublings_max)
-        return random.uniform(0.0, min(first_wait_s * 2.0**rounds, longest_wait_s))
+        """Return the wait before the next attempt."""
+        return backoff_s(self._failed // len(self._nodes))

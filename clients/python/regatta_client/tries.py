@@ -31,6 +31,8 @@ proxy_rounds_max = 5  # additional quick rounds: a proxy may pick a dead node se
 resend_wait_s = 0.01  # added to the wait after each quick round
 resend_wait_s_max = 0.1
 first_wait_s = 0.1  # the maximum backoff after the first round; it doubles with each round
+longest_wait_s = 5.0
+doublings_max = 16  # limits the exponent; the backoff reaches its maximum much earlier
 
 # Errors after which a watch resumes at another node.
 PASSING = (Unavailable, DeadlineExceeded, Cancelled)
@@ -171,7 +173,7 @@ class Tries:
             self._is_resent, self._resends = False, self._resends + 1
             return min(resend_wait_s * (self._resends - 1), resend_wait_s_max)
         self._rounds += 1
-        return jitter(first_wait_s * 2 ** (self._rounds - 1))
+        return backoff_s(self._rounds - 1)
 
 
 def longer_history(known: Compacted | None, error: Compacted) -> Compacted:
@@ -186,8 +188,9 @@ def error_at(node: Node, failure: Any) -> RegattaError:
     return error_of(failure, node.address.url, proxy_variable(node.address))
 
 
-def jitter(most_s: float) -> float:
-    """Return a random delay, so that clients do not all retry at once."""
+def backoff_s(doublings: int) -> float:
+    """Return the wait before a retry. It is random, so that clients do not all retry at once."""
     import random  # rarely needed, and slow to load
 
-    return random.uniform(0.0, most_s)
+    most_s = first_wait_s * 2.0 ** min(doublings, doublings_max)
+    return random.uniform(0.0, min(most_s, longest_wait_s))
