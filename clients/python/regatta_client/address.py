@@ -1,5 +1,6 @@
 """Parses node addresses."""
 
+import os
 import re
 from typing import NamedTuple
 
@@ -32,7 +33,7 @@ def parse_address(text: str) -> Address:
     Raises ValueError with an example of a valid address.
     """
     text = text.strip()
-    url = URL.fullmatch(text if "://" in text or text.startswith("unix") else f"https://{text}")
+    url = URL.fullmatch(text if ":/" in text else f"https://{text}")
     if url is not None and url[3]:
         scheme, path = url[3].lower(), url[4]
         return Address(f"{scheme}://{path}", f"unix:{path}", scheme == "unixs", is_socket=True)
@@ -42,3 +43,36 @@ def parse_address(text: str) -> Address:
         )
     scheme, place = url[1].lower(), url[2]
     return Address(f"{scheme}://{place}", place, scheme == "https", is_socket=False)
+
+
+def split(text: str) -> list[str]:
+    """Split a comma-separated list of addresses without normalising them.
+
+    The path of a Unix socket may contain commas. It ends at a comma only if an address follows,
+    and the whole text is not the path of an existing socket.
+    """
+    if "," not in text or os.path.exists(socket_path(text)):
+        return [text.strip()]
+    items: list[str] = []
+    for part in text.split(","):
+        if items and socket_path(items[-1]) and not is_address(part):
+            items[-1] += f",{part}"
+        else:
+            items.append(part.lstrip())
+    addresses = [item.rstrip(", \t\r\n") for item in items]
+    return [address for address in addresses if address] or [text]
+
+
+def is_address(text: str) -> bool:
+    """Return whether *text* is one valid address."""
+    try:
+        parse_address(text)
+    except ValueError:
+        return False
+    return True
+
+
+def socket_path(text: str) -> str:
+    """Return the path in the address of a Unix socket, or "" for any other text."""
+    url = URL.fullmatch(text.strip())
+    return url[4] if url is not None and url[3] else ""

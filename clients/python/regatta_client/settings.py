@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from regatta_client.address import Address, parse_address
+from regatta_client.address import Address, parse_address, split
 from regatta_client.arguments import wrong_type
 from regatta_client.proxies import proxy_variable
 
@@ -61,13 +61,15 @@ def parse_addresses(
     address: str | Sequence[str], *, has_token: bool, has_certificate: bool
 ) -> tuple[Address, ...]:
     """Return the addresses of one or several nodes. Raises ValueError."""
-    texts = [address] if isinstance(address, str) else address
+    texts = split(address) if isinstance(address, str) else address
     if not texts:
         raise ValueError("missing address")
     for text in texts if isinstance(texts, Sequence) else [texts]:
         if not isinstance(text, str):
             raise wrong_type("address", "a URL or a list of URLs", text)
     found = tuple(map(parse_address, texts))
+    if isinstance(address, str):  # as in commands, a repeated address counts once
+        found = tuple(dict.fromkeys(found))
     for one in found:
         if has_token and not (one.encrypted or one.is_socket):
             raise ValueError(f"cannot send a token to {one.url} unencrypted: use TLS")

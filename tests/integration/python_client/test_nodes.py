@@ -158,8 +158,44 @@ def test_zero_timeout_expires_immediately() -> None:
 
 
 @pytest.mark.parametrize(
-    "address", ["", [], "localhost", "https://localhost", "ftp://localhost:1", "http://a:1/path"]
+    "address",
+    [
+        "",
+        ",",
+        [],
+        "a:1,b",
+        "localhost",
+        "https://localhost",
+        "ftp://localhost:1",
+        "http://a:1/path",
+    ],
 )
 def test_invalid_address_is_rejected_by_constructor(address: str | list[str]) -> None:
     with pytest.raises(ValueError, match="address"):
         Client(address)
+
+
+@pytest.mark.parametrize(
+    ("address", "expected"),
+    [
+        ("a:1,http://b:2", ["https://a:1", "http://b:2"]),
+        (" a:1 , [::1]:2,, https://a:1,", ["https://a:1", "https://[::1]:2"]),
+        ("unix:///run/a,b.sock", ["unix:///run/a,b.sock"]),
+        ("unix:/a,b,unixs:///c,unix-1:2", ["unix:///a,b", "unixs:///c", "https://unix-1:2"]),
+        (["unix:///a,b:1"], ["unix:///a,b:1"]),
+    ],
+)
+def test_addresses_are_split_as_in_commands(address: str | list[str], expected: list[str]) -> None:
+    assert [found.url for found in Client(address)._settings.addresses] == expected
+
+
+def test_path_of_existing_socket_is_not_split(tmp_path: Path) -> None:
+    address = f"unix://{tmp_path}/a,b:1"
+    assert len(Client(address)._settings.addresses) == 2
+    (tmp_path / "a,b:1").touch()
+    assert [found.url for found in Client(address)._settings.addresses] == [address]
+
+
+def test_client_fails_over_between_addresses_in_one_string(node: Daemon) -> None:
+    address = f"localhost:{free_port()},localhost:{node.port}"
+    assert reaches(address, ca=node.certificate.certificate_path)

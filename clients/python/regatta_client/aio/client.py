@@ -65,11 +65,13 @@ class AsyncClient:
     ) -> None:
         """Store the settings. The first request opens a connection.
 
-        Addresses are URLs with https, http, unix or unixs; host:port implies https. *ca* is a PEM
-        file with the CA certificate used to verify the nodes; by default the system's CAs are
-        trusted. *cert* and *key* are the client's certificate and private key. Reads that are not
-        *linearizable* may be a few milliseconds stale; with *read_your_writes* they include this
-        client's own writes.
+        Addresses are URLs with https, http, unix or unixs; host:port implies https. Several are a
+        list, or one string with commas.
+
+        *ca* is a PEM file with the CA certificate used to verify the nodes; by default the system's
+        CAs are trusted. *cert* and *key* are the client's certificate and private key. Reads that
+        are not *linearizable* may be a few milliseconds stale; with *read_your_writes* they include
+        this client's own writes.
 
         With *insecure*, any certificate that has not expired is accepted. Use it only for testing.
 
