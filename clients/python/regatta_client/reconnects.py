@@ -18,7 +18,7 @@ class Reconnects:
         self._answered_s = math.inf  # when the first response of the current attempt arrived
         self._tried = 0
         self._failed = 0  # failures since the last long-lived attempt
-        self._has_begun = False
+        self.has_begun = False  # some node has responded
         self._lacking_count = 0  # consecutive attempts at nodes without the method or the revision
 
     @property
@@ -39,7 +39,7 @@ class Reconnects:
     def note_response(self) -> None:
         """Record that the current node has responded."""
         if self._answered_s == math.inf:
-            self._has_begun, self._answered_s = True, clock.monotonic()
+            self.has_begun, self._answered_s = True, clock.monotonic()
 
     def note_failure(self, error: RegattaError) -> bool:
         """Move to the next node. Return whether a retry is likely to help."""
@@ -48,7 +48,7 @@ class Reconnects:
         self._lacking_count = self._lacking_count + 1 if is_lacking else 0
         is_transient = (
             isinstance(error, PASSING)
-            or (self._has_begun and isinstance(error, ResourceExhausted))
+            or (self.has_begun and isinstance(error, ResourceExhausted))
             or 0 < self._lacking_count < len(self._nodes)
         )
         if is_transient:
@@ -59,7 +59,7 @@ class Reconnects:
         self._answered_s = math.inf
         # Nodes that hang may use up the time limit. A proxy may pick another node next time.
         has_attempts_left = self._tried < max(len(self._nodes), 2)
-        return is_transient and (self._has_begun or has_attempts_left or now_s < self._deadline_s)
+        return is_transient and (self.has_begun or has_attempts_left or now_s < self._deadline_s)
 
     def wait_s(self) -> float:
         """Return the wait before the next attempt."""

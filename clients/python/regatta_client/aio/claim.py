@@ -28,6 +28,7 @@ from regatta_client.errors import (
     PermissionDenied,
     RegattaError,
 )
+from regatta_client.failure_log import FailureLog, describe
 from regatta_client.operations import Condition, Delete, Get, Key, Operation, Put, Scan
 from regatta_client.settings import endless_s
 from regatta_client.tries import PASSING
@@ -93,6 +94,7 @@ class AsyncClaim:
         self._is_withdrawn = False
         self._foreign = 0  # the newest token that is known to belong to another claim
         self._lease: AsyncLease | None = None
+        self._log = FailureLog(describe("wait for a lock", table.name, name))
         self._background = AsyncBackground()
         self._watch: AsyncKeyWatch | None = None
         self._watched = b"", 0  # the watched key, and its current create_revision
@@ -155,6 +157,7 @@ class AsyncClaim:
             self._table = patient._with_timeout(attempt_s)
             try:
                 if self._lease is not None and await self._confirm(self._lease):
+                    self._log.note_success()
                     return self._lease
                 if clock.monotonic() < until_s:
                     await self._advance(until_s)
@@ -166,6 +169,7 @@ class AsyncClaim:
                 if timeouts == short_attempts:
                     attempt_s, timeouts = min(2 * attempt_s, endless_s), 0
                 self._holders.check()
+                self._log.note_failure(error)
                 await asyncio.sleep(PAUSE_S)
             finally:
                 self._table = patient
@@ -246,7 +250,7 @@ class AsyncClaim:
             keys_only=True,
             linearizable=True,
             progress_s=PAUSE_S,
-        )
+        )._without_log()
         try:
             while update := await watch.next_update(max(until_s - clock.monotonic(), 0.0)):
                 if any(c.revision == revision and c.key.endswith(self._id) for c in update.changes):
@@ -276,6 +280,7 @@ class AsyncClaim:
         Return when the waiter's key is due for renewal, so a silent watch cannot stall the queue.
         """
         blocker = await self._find_blocker()
+        self._log.note_success()
         if self._lease is not None or (self._queues and self._due_s is None):
             return
         until_s = min(until_s, self._due_s or clock.monotonic() + self._waiter_ttl_s / renewals)

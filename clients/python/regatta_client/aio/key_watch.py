@@ -45,7 +45,7 @@ class AsyncKeyWatch:
         if self._watch is None:
             if self._is_known:  # the table was missing
                 await asyncio.sleep(min(PAUSE_S, left_s))
-            self._watch = self._table.watch(self._key, state=True, linearizable=True)
+            self._watch = self._table.watch(self._key, state=True, linearizable=True)._without_log()
         watch = self._watch
         try:
             if self._is_closed:

@@ -13,6 +13,7 @@ from regatta_client.aio.leases import AsyncLease, AsyncLeases
 from regatta_client.aio.table import AsyncTable
 from regatta_client.arguments import Text, check_seconds, to_bytes, to_ttl_ms
 from regatta_client.errors import FailedPrecondition, RegattaError
+from regatta_client.failure_log import FailureLog, describe
 from regatta_client.operations import Delete, Key, Put, TxnResult
 from regatta_client.per_process import PerProcess
 from regatta_client.tries import PASSING
@@ -102,6 +103,7 @@ class AsyncSession:
         self, table: AsyncTable, key: bytes, value: Text, until_s: float
     ) -> bool:
         leases = self._states.get().leases
+        log = FailureLog(describe("wait for a key", table.name, key))
         while (left_s := until_s - clock.monotonic()) > 0:
             leases.holders.check()
             watch = AsyncKeyWatch(table, key)
@@ -109,9 +111,13 @@ class AsyncSession:
                 self._check_usable(leases)
                 await watch.wait_for(lambda revision: revision == 0, min(left_s, look_s))
                 leases.holders.check()
-                if await self._write(table, key, value) == 0:
+                is_written = await self._write(table, key, value) == 0
+                log.note_success()
+                if is_written:
                     return True
-            except PASSING:
+            except PASSING as error:
+                if leases.holders.is_active:
+                    log.note_failure(error)
                 await asyncio.sleep(PAUSE_S)
             finally:
                 watch.close()
@@ -149,7 +155,7 @@ class AsyncSession:
             done = await table._without_mirrors().txn(when=is_expected, then=put)
         if not done.succeeded:
             if own is not None:
-                leases.give_up()
+                leases.give_up(own)
             elif name in state.own:  # another thread or task has just created it
                 return await self._store(state, table, key, value, replaces)
         elif own is None:

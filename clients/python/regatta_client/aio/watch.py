@@ -11,6 +11,7 @@ from regatta_client.aio.watch_call import AsyncWatchCall
 from regatta_client.arguments import check_seconds
 from regatta_client.changes import Change, Position, Reader, Update
 from regatta_client.errors import Cancelled, RegattaError
+from regatta_client.failure_log import FailureLog, describe
 from regatta_client.interrupts import take_first
 from regatta_client.pb.regatta_pb2 import WatchRequest
 
@@ -24,13 +25,19 @@ class AsyncWatch:
     """
 
     def __init__(self, nodes: AsyncNodes, request: WatchRequest, timeout_s: float) -> None:
-        self._call = AsyncWatchCall(nodes, request, timeout_s)
+        log = FailureLog(describe("watch", request.table, request.key, request.range_end))
+        self._call = AsyncWatchCall(nodes, request, timeout_s, log)
         self._reader = Reader(request)
         self._updates: deque[Update] = deque()
         self._changes: deque[Change] = deque()
         self._range = request.key, request.range_end
         self._has_pairs = request.since_revision > 0  # the caller may already know some keys
         self._queued = self._call.result_count, self._reader.position  # of the queued updates
+
+    def _without_log(self) -> Self:
+        """Return this watch for a lock or a session, which logs an outage in its own name."""
+        self._call.log = None
+        return self
 
     def updates(self) -> "AsyncUpdates":
         """Yield changes grouped by revision, and also state markers, progress and failures."""

@@ -9,6 +9,7 @@ from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.async_streams import AsyncStream
 from regatta_client.delays import Delays
 from regatta_client.errors import Cancelled, DeadlineExceeded, RegattaError, Unavailable
+from regatta_client.failure_log import FailureLog
 from regatta_client.features import WATCH_HISTORY
 from regatta_client.messages import decode
 from regatta_client.pb.regatta_pb2 import WatchRequest, WatchResponse
@@ -25,10 +26,13 @@ class AsyncWatchCall:
     All of its state is in this object, so a read that is cancelled or times out loses nothing.
     """
 
-    def __init__(self, nodes: AsyncNodes, request: WatchRequest, timeout_s: float) -> None:
+    def __init__(
+        self, nodes: AsyncNodes, request: WatchRequest, timeout_s: float, log: FailureLog
+    ) -> None:
         """The caller keeps *request* at the position from which the call is to resume."""
         self._stream: AsyncStream | None = None
         self.request = request
+        self.log: FailureLog | None = log  # None if the caller logs its own failures
         self.is_closed = False
         self.result_count = 0  # responses and failures, so that a caller notices if it misses one
         self.is_persistent = False  # retry after every error, also NOT_FOUND
@@ -41,6 +45,8 @@ class AsyncWatchCall:
         self._retry_s = -math.inf  # when the next attempt may begin
         self._due_s = math.inf  # when the node counts as silent
         self._failure: RegattaError | None = None  # for the next read
+        self._is_forked = False  # that failure is only the fork
+        self._is_behind = False  # the last lag that a node has reported was too high
         self._is_reading = False
         self._is_first = True  # the stream has had no response yet
         self._needs_history = request.prev_kv or request.every_key
@@ -99,7 +105,7 @@ class AsyncWatchCall:
         if stream is not None:
             stream.abandon()
         self._reconnects, self._due_s = None, math.inf
-        self._failure = Cancelled("the process was forked")
+        self._failure, self._is_forked = Cancelled("the process was forked"), True
         if self.on_fork is not None and not self.is_closed:
             self.on_fork()
 
@@ -165,21 +171,27 @@ class AsyncWatchCall:
         delay_s = self._delays.measure(response, asked_s, clock.monotonic())
         if response.HasField("lag_ms"):
             # Not `origin_lag_ms`, which all nodes of a follower cluster have in common.
-            if response.lag_ms > self._silent_s_max * 1000:
+            self._is_behind = response.lag_ms > self._silent_s_max * 1000
+            if self._is_behind:
                 text = f"the node is cut off or behind by {response.lag_ms / 1000:.0f} s"
                 self._failure = Unavailable(text, reconnects.node.address.url)
             response.lag_ms += int(delay_s * 1000)
             if response.HasField("origin_lag_ms"):
                 response.origin_lag_ms += int(delay_s * 1000)
+        if self.log is not None and not self._is_behind:
+            self.log.note_success()
         return response
 
     def _fail(self, reconnects: Reconnects, error: RegattaError) -> RegattaError:
         """Schedule the next attempt and return *error*, or raise it."""
         # A proxy may pass a new connection to another node.
         self.suspend(is_lost=error is self._failure or isinstance(error, DeadlineExceeded))
-        self._failure = None
+        is_forked, self._failure, self._is_forked = self._is_forked, None, False
         if not reconnects.note_failure(error) and not self.is_persistent:
             self.is_closed = True
             raise error from None
         self._retry_s = clock.monotonic() + reconnects.wait_s()
+        # Any other call raises its error within the timeout, unless another node responds.
+        if self.log is not None and (reconnects.has_begun or self.is_persistent) and not is_forked:
+            self.log.note_failure(error)
         return error.with_traceback(None)  # its frames would keep the watch alive

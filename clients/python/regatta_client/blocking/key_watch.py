@@ -45,7 +45,7 @@ class KeyWatch:
         if self._watch is None:
             if self._is_known:  # the table was missing
                 clock.sleep(min(PAUSE_S, left_s))
-            self._watch = self._table.watch(self._key, state=True, linearizable=True)
+            self._watch = self._table.watch(self._key, state=True, linearizable=True)._without_log()
         watch = self._watch
         try:
             if self._is_closed:

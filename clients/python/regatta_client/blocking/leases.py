@@ -13,6 +13,7 @@ from regatta_client.blocking.key_watch import KeyWatch
 from regatta_client.blocking.retrying import retry_s_max, succeeds_by
 from regatta_client.blocking.table import Table
 from regatta_client.errors import NotFound, RegattaError, ResourceExhausted
+from regatta_client.failure_log import FailureLog, describe, describe_keys
 from regatta_client.interrupts import Mutex
 from regatta_client.operations import Delete, Key
 from regatta_client.tries import PASSING
@@ -105,6 +106,9 @@ class Leases:
         self._watcher: Background | None = None
         self._watch: KeyWatch | None = None
         self._is_given_up = False
+        self._gone: Lease | None = None  # the key because of which they were given up
+        self._failing: set[Lease] = set()  # their last renewal has failed
+        self._log = FailureLog("")  # named after the first key
         holders.add(self)
 
     @property
@@ -142,17 +146,32 @@ class Leases:
         with self._mutex:
             if self.is_closed:
                 return False
+            if not self._leases:
+                kind = "lock" if self._is_lock else "session"
+                self._log.subject = describe(kind, lease.table.name, lease.key)
             self._leases.append(lease)
             if (first := len(self._jobs) * self._job_keys) < len(self._leases):
                 self._jobs.append(job := Background())
-                job.start(partial(self._renew, first, lease.due_s))
+                job.start(partial(self._run_job, first, lease.due_s))
         self._background.notify()  # the time of a possible loss has changed
         return True
 
-    def give_up(self) -> None:
+    def give_up(self, gone: Lease) -> None:
         """End all renewals, because a key is gone."""
+        self._gone = gone
         self._is_given_up |= not self.is_closed
         self.interrupt()
+        self._log_loss()
+
+    def _log_loss(self) -> None:
+        """Log why the renewals were given up, if they were and the client is still open."""
+        if not (self._is_given_up and self.holders.is_active):
+            return
+        if (gone := self._gone) is None:
+            self._log.note_end(f"is lost: it was not renewed within its TTL of {self._ttl_s:g} s")
+        else:
+            named = "" if self._is_lock else f" ({describe_keys(gone.table.name, gone.key)})"
+            self._log.note_end(f"is lost: its key{named} has expired, or was deleted or replaced")
 
     def interrupt(self) -> None:
         """Wake all threads or tasks that wait for the renewals to end."""
@@ -175,6 +194,16 @@ class Leases:
             # There is no notification when a key's TTL runs out.
             next_s = min([end_s, *(one.until_s for one in self._leases if one.until_s > now_s)])
             self._background.wait_for(has_changed, next_s - now_s)
+
+    def _run_job(self, first: int, due_s: float) -> None:
+        """Run _renew(), and log why it has ended."""
+        try:
+            self._renew(first, due_s)
+        except BaseException as error:
+            if not self._has_ended():
+                self._log.note_stopped(error)
+            raise
+        self._log_loss()
 
     def _renew(self, first: int, due_s: float) -> None:
         """Renew one job's share of the keys, starting at index *first*."""
@@ -208,12 +237,18 @@ class Leases:
             return True
         try:
             until_s = lease.renew()
-        except RegattaError:
+        except RegattaError as error:
+            self._failing.add(lease)
+            if not self._has_ended():
+                self._log.note_failure(error)
             return False
+        self._failing.discard(lease)
         if lease.is_gone:
-            self.give_up()
+            self.give_up(lease)
         elif not self._has_ended():  # a lost lock stays lost, even if the loss went unobserved
             lease.until_s = max(lease.until_s, until_s)
+            if not self._failing:
+                self._log.note_success()
         return True
 
     def _watch_lock(self) -> None:
@@ -237,7 +272,7 @@ class Leases:
         finally:
             watch.close()
         if watch.revision > lease.revision:
-            self.give_up()
+            self.give_up(lease)
         else:  # the table is an older incarnation, or the node is in a lagging follower cluster
             self._renew_one(lease)
         return True
@@ -253,6 +288,7 @@ class Leases:
             leases, self._leases = self._leases, []
         self.interrupt()
         try:
+            self._log_loss()  # the program may exit before a job does so
             self._delete(leases, 0.0 if is_void else min(self._ttl_s, retry_s_max))
         except PASSING:  # keep trying, or other clients would have to wait until the keys expire
             self.holders.clean_up(partial(self._delete, leases), self._ttl_s, 0.0)

@@ -14,6 +14,7 @@ from regatta_client.blocking.nodes import Nodes
 from regatta_client.blocking.watch_call import WatchCall
 from regatta_client.draft import steps_at_once
 from regatta_client.errors import Cancelled, DeadlineExceeded, NotFound, RegattaError
+from regatta_client.failure_log import FailureLog, describe, logger
 from regatta_client.mirrored import Listener, Mirrored
 from regatta_client.pb.regatta_pb2 import WatchRequest
 from regatta_client.settings import Settings
@@ -51,6 +52,7 @@ class Mirror(Mirrored):
         # Before uWSGI forks, no thread may run: then the mirror only advances in waits.
         self._is_paused = forks.is_preloading and self._background.restarts_after_fork
         self._close_count = nodes.closes.count
+        self._log = FailureLog(describe("mirror", request.table, request.key, request.range_end))
         self._call = self._new_call(request)
 
     def start(self, timeout_s: float, *, required: bool = True) -> None:
@@ -134,7 +136,7 @@ class Mirror(Mirrored):
     # `call.is_closed`, because the child uses a new call.
 
     def _new_call(self, request: WatchRequest) -> WatchCall:
-        call = WatchCall(self._nodes, request, self._settings.timeout_s)
+        call = WatchCall(self._nodes, request, self._settings.timeout_s, self._log)
         call.on_fork = self._after_fork
         self._nodes.add_watch(call)
         return call
@@ -149,6 +151,7 @@ class Mirror(Mirrored):
         except BaseException as error:
             if not call.is_closed:
                 self.error = Cancelled(f"the mirror was stopped by {type(error).__name__}")
+                self._log.note_stopped(error)
             raise
         finally:
             call.close()
@@ -183,10 +186,7 @@ class Mirror(Mirrored):
             try:
                 self._background.call(self._on_change, key, value)
             except Exception:
-                import logging  # rarely needed, and slow to load
-
-                log = logging.getLogger("regatta_client")
-                log.exception("a mirror's on_change failed for %r", key)
+                logger().exception("a mirror's on_change failed for %r", key)
             changes.popleft()
             if (count := count + 1) % steps_at_once == 0:
                 clock.sleep(0)

@@ -13,6 +13,7 @@ from regatta_client.blocking.key_watch import PAUSE_S, KeyWatch
 from regatta_client.blocking.leases import Lease, Leases
 from regatta_client.blocking.table import Table
 from regatta_client.errors import FailedPrecondition, RegattaError
+from regatta_client.failure_log import FailureLog, describe
 from regatta_client.operations import Delete, Key, Put, TxnResult
 from regatta_client.per_process import PerProcess
 from regatta_client.tries import PASSING
@@ -100,6 +101,7 @@ class Session:
 
     def _put_when_free(self, table: Table, key: bytes, value: Text, until_s: float) -> bool:
         leases = self._states.get().leases
+        log = FailureLog(describe("wait for a key", table.name, key))
         while (left_s := until_s - clock.monotonic()) > 0:
             leases.holders.check()
             watch = KeyWatch(table, key)
@@ -107,9 +109,13 @@ class Session:
                 self._check_usable(leases)
                 watch.wait_for(lambda revision: revision == 0, min(left_s, look_s))
                 leases.holders.check()
-                if self._write(table, key, value) == 0:
+                is_written = self._write(table, key, value) == 0
+                log.note_success()
+                if is_written:
                     return True
-            except PASSING:
+            except PASSING as error:
+                if leases.holders.is_active:
+                    log.note_failure(error)
                 clock.sleep(PAUSE_S)
             finally:
                 watch.close()
@@ -145,7 +151,7 @@ class Session:
             done = table._without_mirrors().txn(when=is_expected, then=put)
         if not done.succeeded:
             if own is not None:
-                leases.give_up()
+                leases.give_up(own)
             elif name in state.own:  # another thread or task has just created it
                 return self._store(state, table, key, value, replaces)
         elif own is None:

@@ -12,6 +12,7 @@ from regatta_client.blocking.nodes import Nodes
 from regatta_client.blocking.watch_call import WatchCall
 from regatta_client.changes import Change, Position, Reader, Update
 from regatta_client.errors import Cancelled, RegattaError
+from regatta_client.failure_log import FailureLog, describe
 from regatta_client.interrupts import take_first
 from regatta_client.pb.regatta_pb2 import WatchRequest
 
@@ -25,13 +26,19 @@ class Watch:
     """
 
     def __init__(self, nodes: Nodes, request: WatchRequest, timeout_s: float) -> None:
-        self._call = WatchCall(nodes, request, timeout_s)
+        log = FailureLog(describe("watch", request.table, request.key, request.range_end))
+        self._call = WatchCall(nodes, request, timeout_s, log)
         self._reader = Reader(request)
         self._updates: deque[Update] = deque()
         self._changes: deque[Change] = deque()
         self._range = request.key, request.range_end
         self._has_pairs = request.since_revision > 0  # the caller may already know some keys
         self._queued = self._call.result_count, self._reader.position  # of the queued updates
+
+    def _without_log(self) -> Self:
+        """Return this watch for a lock or a session, which logs an outage in its own name."""
+        self._call.log = None
+        return self
 
     def updates(self) -> "Updates":
         """Yield changes grouped by revision, and also state markers, progress and failures."""
