@@ -32,7 +32,7 @@ from regatta_client.backup_manifest import (
 )
 from regatta_client.backup_storage import StoredFile, Warn, read_backup
 
-Rewrite = Callable[[Path], None]  # called with each new file, and may modify it
+Rewrite = Callable[[Path], object]  # called with each new file, and may modify it
 LOCK = "backup.lock"
 STREAM_HEAD = b"\xff\x06\x00\x00"
 name_bytes_max = 200  # in a file name; a longer table name is replaced by its hash

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from itertools import groupby
 from typing import Any, Literal, NamedTuple
 
-from regatta_client.arguments import wrong_type
+from regatta_client.arguments import Text, to_bytes, wrong_type
 from regatta_client.cluster import to_lag_s
 from regatta_client.errors import RegattaError
 from regatta_client.pb.regatta_pb2 import WatchRequest, WatchResponse
@@ -78,9 +78,9 @@ class Change(ChangeFields):
     # If the watch asked for it: the key before this revision. None if it did not exist.
     previous: Pair | None = None
 
-    def concerns(self, key: bytes) -> bool:
+    def concerns(self, key: Text) -> bool:
         """Return whether this change affects *key*."""
-        return includes((self.key, self.range_end or b""), key)
+        return includes((self.key, self.range_end or b""), to_bytes(key, "key"))
 
 
 class UpdateFields(NamedTuple):

@@ -3,10 +3,19 @@
 import math
 import sys
 from collections import deque
-from collections.abc import Callable, ItemsView, Iterable, Iterator, KeysView, Mapping, ValuesView
+from collections.abc import (
+    Callable,
+    Container,
+    ItemsView,
+    Iterable,
+    Iterator,
+    KeysView,
+    Mapping,
+    ValuesView,
+)
 from itertools import chain
 from operator import attrgetter
-from typing import TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
 from regatta_client import clock
 from regatta_client.arguments import Text, to_bytes
@@ -26,7 +35,15 @@ POSITION, BY_KEY = attrgetter("_position"), attrgetter("_by_key")
 deleted_in_place_max = 20_000  # more keys are deleted in a copy, if they are a tenth of all
 
 
-class Mirrored(Mapping[bytes, bytes]):
+class TextContainer(Container[Any]):
+    """Lets mypy accept text before `in`. It takes the type of the keys from the first base."""
+
+    if TYPE_CHECKING:  # mypy also doubts that the __eq__() of Mapping can be true for a dict
+
+        def __eq__(self, other: object) -> bool: ...
+
+
+class Mirrored(TextContainer, Mapping[bytes, bytes]):
     """A copy of a table or of a range, which one thread or task keeps up to date.
 
     Reads take no lock. Contents and position change together in _publish(), which runs no
@@ -74,8 +91,8 @@ class Mirrored(Mapping[bytes, bytes]):
         """Return the value of a key, or *default* if the key does not exist."""
         return self._by_key.get(key if type(key) is bytes else to_bytes(key, "key"), default)
 
-    def __contains__(self, key: object) -> bool:
-        return to_bytes(key, "key") in self._by_key  # type: ignore[arg-type]
+    def __contains__(self, key: Text) -> bool:  # type: ignore[override]
+        return to_bytes(key, "key") in self._by_key
 
     def __len__(self) -> int:
         return len(self._by_key)

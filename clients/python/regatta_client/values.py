@@ -1,12 +1,21 @@
 """Key-value pairs, and the key ranges of requests."""
 
-from collections.abc import Iterable, Mapping
-from typing import Any, NamedTuple
+from collections.abc import ItemsView, Iterable, Mapping
+from typing import Any, NamedTuple, Protocol
 
 from regatta_client.arguments import Text, to_bytes
 from regatta_client.errors import EmptyArgument
 
-Pairs = Mapping[str, Text] | Mapping[bytes, Text] | Iterable[tuple[Text, Text]]
+
+class TextMapping(Protocol):
+    """A mapping with any kind of text as keys. Mapping itself needs the exact type of its keys."""
+
+    def items(self) -> ItemsView[Text, Text]:
+        """Return the keys and values."""
+        ...
+
+
+Pairs = TextMapping | Iterable[tuple[Text, Text]]
 Write = tuple[bytes, bytes | None]  # a key with its new value, or with None to delete it
 Range = tuple[bytes, bytes]  # `key` and `range_end` of a request
 key_bytes_max = 1024

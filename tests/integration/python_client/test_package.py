@@ -15,49 +15,13 @@ import regatta_client
 from regatta.pb import regatta_pb2 as messages_of_the_node
 from regatta_client.pb import regatta_pb2 as messages
 from testing.daemon import Daemon
+from tests.integration.python_client.readme import CLIENT, EXAMPLES, FILES, README, ROOT
 
 ONE_WAY = True
-ROOT = Path(__file__).parents[3]
-CLIENT = ROOT / "clients/python"
 PACKAGE = CLIENT / "regatta_client"
-EXAMPLE = re.compile(r"^```python\n(.*?)^```\n```text\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-EXAMPLES = EXAMPLE.findall((CLIENT / "README.md").read_text())
 
 FOR_THE_CLIENT_ITSELF = {"Mirror.wait_for_write: wait_for_write"}
 OLD_NAMES = {"Watcher": "BackupListener"}
-PROGRAM_WITH_OLD_NAMES = """
-from regatta_client import Client, CopiedTable, Watcher
-
-
-class Notes(Watcher):
-    def finished(self, table: CopiedTable) -> None:
-        print(table.name)
-
-
-def back_up(db: Client, notes: Watcher) -> None:
-    db.backup("backup", watcher=notes)
-    db.restore("backup", watcher=Notes())
-"""
-PROGRAM_WITH_HABITS = """
-from regatta_client import AsyncTable, Key, Table
-
-
-def use(table: Table) -> tuple[list[bytes], int, bytes]:
-    table["a"] = "1"
-    table[bytearray(b"b")] = memoryview(b"2")
-    table.update({"c": "3"})
-    table.update([(b"d", b"4")])
-    found = table.get("a", b"")
-    value: bytes = found if isinstance(found, bytes) else found.value
-    if "a" in table and table.txn(when=Key("a").exists()).succeeded:
-        del table["a"]
-    pairs: dict[bytes, bytes] = dict(table.items())
-    return [*table, *pairs], len(table), table.setdefault("e", value)
-
-
-async def use_later(table: AsyncTable) -> list[bytes]:
-    return [key async for key in table if await table[key]]
-"""
 
 
 def run(*command: str | Path, where: Path = ROOT) -> str:
@@ -85,23 +49,10 @@ def test_generated_modules_are_up_to_date(tmp_path: Path) -> None:
 def test_readme_examples_print_documented_output(node: Daemon, tmp_path: Path) -> None:
     (tmp_path / "hack").mkdir()
     shutil.copy(node.certificate.certificate_path, tmp_path / "hack/server.crt")
-    assert len(EXAMPLES) == (CLIENT / "README.md").read_text().count("```python")
+    assert len(EXAMPLES) + len(FILES) == README.count("```python")
     for code, output in EXAMPLES:
         (tmp_path / "example.py").write_text(code.replace(":8443", f":{node.port}"))
         assert run(sys.executable, "example.py", where=tmp_path) == output
-
-
-@pytest.mark.long
-def test_examples_pass_type_checkers(tmp_path: Path) -> None:
-    paths = [ROOT / "docs/examples/client.py"]
-    programs = [*(code for code, _ in EXAMPLES), PROGRAM_WITH_OLD_NAMES, PROGRAM_WITH_HABITS]
-    for number, code in enumerate(programs):
-        paths.append(tmp_path / f"example_{number}.py")
-        paths[-1].write_text(code)
-    run(sys.executable, "-m", "mypy", "--strict", *paths)
-    if shutil.which("node") is None:
-        pytest.skip("pyright needs node: apt-get install nodejs")
-    run(sys.executable, "-m", "pyright", "--pythonpath", sys.executable, PACKAGE, *paths)
 
 
 def test_every_public_name_is_visible_to_type_checkers() -> None:
@@ -119,8 +70,7 @@ def test_every_public_name_is_visible_to_type_checkers() -> None:
 
 
 def test_readme_documents_every_public_method_and_option() -> None:
-    text = (CLIENT / "README.md").read_text()
-    named = set(re.findall(r"\w+", " ".join(re.findall(r"```.*?```|`[^`]+`", text, re.DOTALL))))
+    named = set(re.findall(r"\w+", " ".join(re.findall(r"```.*?```|`[^`]+`", README, re.DOTALL))))
     db = regatta_client.Client()
     names = "Client", "Table", "Batch", "Watch", "Mirror", "Lock", "Election", "Session"
     kinds = [getattr(regatta_client, name) for name in names]

@@ -293,7 +293,7 @@ class AsyncClient:
         *,
         tables: Iterable[str] | None = None,
         incremental: bool = False,
-        rewrite: Callable[[Path], None] | None = None,
+        rewrite: Callable[[Path], object] | None = None,
         listener: BackupListener | None = None,
         watcher: BackupListener | None = None,
     ) -> list[CopiedTable]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar, overload
@@ -236,7 +236,7 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
         max_age_s: float | None = None,
         end_to_end: bool = False,
         timeout_s: float = math.inf,
-    ) -> AsyncIterator[Pair]:
+    ) -> AsyncGenerator[Pair, None]:
         """Yield key-value pairs in key order, all from one snapshot.
 
         Select keys by *prefix*, or from *start* up to but not including *end*; the default is all

@@ -16,56 +16,60 @@ class AsyncTables:
     def __init__(self, nodes: AsyncNodes) -> None:
         self._nodes = nodes
 
-    async def create(self, name: str) -> str:
+    async def create(self, name: str | bytes) -> str:
         """Create an empty table, and return its ID. Raises InvalidArgument if it exists."""
         answer = await self._nodes.call(
-            "/regatta.v1.Tables/Create", pb.CreateTableRequest(name=name), pb.CreateTableResponse
+            "/regatta.v1.Tables/Create",
+            pb.CreateTableRequest(name=to_text(name)),
+            pb.CreateTableResponse,
         )
         return answer.id
 
-    async def delete(self, name: str) -> bool:
+    async def delete(self, name: str | bytes) -> bool:
         """Delete a table with all its keys. Raises InvalidArgument if it does not exist.
 
         Return whether it was only a follower cluster's copy.
         """
         response = await self._nodes.call(
-            "/regatta.v1.Tables/Delete", pb.DeleteTableRequest(name=name), pb.DeleteTableResponse
+            "/regatta.v1.Tables/Delete",
+            pb.DeleteTableRequest(name=to_text(name)),
+            pb.DeleteTableResponse,
         )
         return response.was_copy
 
-    async def raise_revision(self, name: str, above: int) -> int:
+    async def raise_revision(self, name: str | bytes, above: int) -> int:
         """Make a table's revisions continue above a number, and return its revision."""
         answer = await self._nodes.call(
             "/regatta.v1.Tables/RaiseRevision",
-            pb.RaiseRevisionRequest(name=name, above=above),
+            pb.RaiseRevisionRequest(name=to_text(name), above=above),
             pb.RaiseRevisionResponse,
         )
         return answer.revision
 
     async def set_quota(
-        self, name: str, *, max_bytes: int | None = None, max_keys: int | None = None
+        self, name: str | bytes, *, max_bytes: int | None = None, max_keys: int | None = None
     ) -> Quota:
         """Limit a table's size or its number of keys. 0 removes a limit, and None keeps it."""
         for argument, limit in ("max_bytes", max_bytes), ("max_keys", max_keys):
             if limit is not None and limit < 0:
                 raise ValueError(f"{argument}: must not be negative")
-        request = pb.SetQuotaRequest(name=name, max_bytes=max_bytes, max_keys=max_keys)
+        request = pb.SetQuotaRequest(name=to_text(name), max_bytes=max_bytes, max_keys=max_keys)
         answer = await self._nodes.call(
             "/regatta.v1.Tables/SetQuota", request, pb.SetQuotaResponse, feature=features.QUOTAS
         )
         return to_quota(answer.quota)
 
-    async def quotas(self, name: str = "") -> builtins.list[Quota]:
+    async def quotas(self, name: str | bytes = "") -> builtins.list[Quota]:
         """Return the quota of one table, or those of all tables that have one."""
         answer = await self._nodes.call(
-            *("/regatta.v1.Tables/Quotas", pb.QuotasRequest(name=name), pb.QuotasResponse),
+            *("/regatta.v1.Tables/Quotas", pb.QuotasRequest(name=to_text(name)), pb.QuotasResponse),
             is_read=True,
             feature=features.QUOTAS,
         )
         return [to_quota(one) for one in answer.quotas]
 
     async def refill(
-        self, name: str, *, force: bool = False, timeout_s: float = math.inf
+        self, name: str | bytes, *, force: bool = False, timeout_s: float = math.inf
     ) -> Refilled:
         """Read a table's Kafka topic again with the node's settings, and then replace the table.
 
@@ -74,7 +78,7 @@ class AsyncTables:
         """
         answer = await self._nodes.call(
             "/regatta.v1.Tables/Refill",
-            pb.RefillTableRequest(name=name, force=force),
+            pb.RefillTableRequest(name=to_text(name), force=force),
             pb.RefillTableResponse,
             feature=features.REFILLS,
             timeout_s=timeout_s,
@@ -107,3 +111,8 @@ class AsyncTables:
         )
         tables = answer.hidden if hidden else answer.tables
         return [TableInfo(table.name, table.id) for table in tables]
+
+
+def to_text(name: str | bytes) -> str:
+    """Return a name as text. The `name` of a table's handle is bytes."""
+    return name.decode() if isinstance(name, bytes) else name

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar, overload
@@ -234,7 +234,7 @@ class Table(Past, Replaceable):
         max_age_s: float | None = None,
         end_to_end: bool = False,
         timeout_s: float = math.inf,
-    ) -> Iterator[Pair]:
+    ) -> Generator[Pair, None]:
         """Yield key-value pairs in key order, all from one snapshot.
 
         Select keys by *prefix*, or from *start* up to but not including *end*; the default is all
