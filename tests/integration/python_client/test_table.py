@@ -200,3 +200,15 @@ def test_asyncio_client_iterates_table_in_pages(
             assert await same.count(start="key 2") == 3
 
     asyncio.run(read())
+
+
+def test_missing_table_fails_reads_but_not_deletes(db: Client) -> None:
+    table = db.table("never written")
+    reads = table.get, table.__getitem__, table.__contains__, lambda key: table.get(key, b"")
+    for read in reads:
+        with pytest.raises(NotFound) as caught:
+            read("key")
+        assert caught.value.reason == "TABLE_NOT_FOUND"
+    assert table.pop("key", None) is None
+    assert not table.delete("key")
+    assert not table.touch("key", 60)
