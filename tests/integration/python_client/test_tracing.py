@@ -256,7 +256,12 @@ def test_close_fails_restore(node: Daemon, db: Client, large: Table, spans, tmp_
 
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")  # in finalizers
 @pytest.mark.filterwarnings("ignore:unclosed:ResourceWarning")
-def test_interrupt_at_any_point_of_a_reconnect_leaks_nothing(node: Daemon, table: Table) -> None:
+def test_interrupt_at_any_point_of_a_reconnect_leaks_nothing(
+    node: Daemon, table: Table, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # An interrupt may break the connection, which the watch would log.
+    monkeypatch.setattr("regatta_client.failure_log.is_enabled", False)
+
     def interrupt(_frame: object, event: str, _: object) -> None:
         """Act like a signal handler, at one of the points at which Python runs them."""
         nonlocal points_left
