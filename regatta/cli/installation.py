@@ -32,13 +32,21 @@ def explained(error: ModuleNotFoundError) -> StartError:
     )
 
 
+def version_facts() -> dict[str, str]:
+    """Return the versions of Regatta and Python, and the platform."""
+    return {
+        "version": __version__,
+        "python_version": platform.python_version(),
+        "platform": f"{platform.system().lower()}/{platform.machine()}",
+    }
+
+
 def version() -> str:
     """Return the output of `regatta version`."""
-    system, machine = platform.system().lower(), platform.machine()
     return (
         "Copyright the Regatta authors, Apache License 2.0\n"
         "\n"
         "Regatta\n"
-        f"Version: {__version__}\n"
-        f"Python: {platform.python_version()} ({system}/{machine})"
-    )
+        "Version: {version}\n"
+        "Python: {python_version} ({platform})"
+    ).format_map(version_facts())

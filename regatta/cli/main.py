@@ -70,8 +70,8 @@ def run_and_report(arguments: Sequence[str]) -> int:
 
 def run(arguments: Sequence[str]) -> int:
     """Run the subcommand in *arguments* and return its exit code. Raises StartError."""
-    if len(arguments) == 2 and arguments[0] == "help" and arguments[1] in COMMANDS:
-        arguments = [arguments[1], "--help"]
+    if len(arguments) > 1 and arguments[0] == "help" and arguments[1] in COMMANDS:
+        arguments = [*arguments[1:3], "--help"]
     if arguments and arguments[0] in COMMANDS:
         return command(arguments[0], arguments[1:])
     from regatta.cli.subcommands import start  # takes longer to import than most commands to run

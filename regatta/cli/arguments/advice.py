@@ -17,13 +17,13 @@ PUT = (
 )
 SEVERAL_DELETES = "del deletes keys of a table one at a time; txn deletes them atomically."
 PREFIX = (
-    "scan, del and watch select keys by --prefix, or by --from and --to; scan --keys omits the "
-    "values."
+    "scan, del and watch select keys by --prefix, or by --start and --end; scan --keys omits "
+    "the values."
 )
-LOCK = "lock runs the command after -- while it holds a lock; --wait limits the wait for the lock."
+LOCK = "lock runs the command after -- while it holds a lock; --max-wait limits the wait."
 WATCH = (
     "watch prints the changes of a table, a key or a --prefix; --state begins with the current "
-    "keys, --since after a revision, and --exec runs a command once for each batch of changes."
+    "keys, --since after a revision or time, and --exec runs a command for each batch of changes."
 )
 LEASES = "There are no leases: put --ttl gives a key its own TTL, and touch renews it."
 OUTPUT = "-o chooses the output format; --help lists the formats of a command."
@@ -113,7 +113,7 @@ FLAG_NOTES = by_word(
         "order sort-by reverse": "scan always prints keys in ascending order.",
         "type": WATCH,
         "prev-kv": (
-            "put --show-previous and watch --previous print the previous value; history shows "
+            "put --previous and watch --previous print the previous value; history shows "
             "deleted values."
         ),
         "base64 hex": "--in sets the input encoding of keys and values, and -o the output format.",
@@ -133,7 +133,7 @@ FLAG_NOTES = by_word(
 )
 # Single-dash flags of other stores whose double-dash form means something else in Regatta.
 FALSE_FRIENDS = {
-    ("regatta lock", "timeout"): "--wait limits the wait for a lock, and --timeout each response.",
+    ("regatta lock", "timeout"): "--max-wait limits the wait for a lock, --timeout each response.",
     ("regatta watch", "key"): WATCH,
 }
 

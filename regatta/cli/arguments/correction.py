@@ -23,7 +23,7 @@ SYNONYMS = by_word(
 ACTION_SYNONYMS = {
     "tables": by_word({"ls": "list", "add new": "create", "rm del remove drop": "delete"}),
     "members": by_word({"ls": "list", "rm del delete": "remove"}),
-    "context": by_word({"ls list": "", "rm del delete": "remove", "select switch": "use"}),
+    "context": by_word({"ls": "list", "rm del delete": "remove", "select switch": "use"}),
 }
 OPERANDS = {
     "put": ("TABLE", "KEY", "VALUE"),
@@ -32,7 +32,7 @@ OPERANDS = {
     **dict.fromkeys(("scan", "watch", "txn", "load", "dump"), ("TABLE",)),
     **dict.fromkeys(("history", "diff", "rollback", "compact"), ("TABLE",)),
 }
-INSTEAD_OF_KEYS = {"--prefix", "--from", "--to", "--all", "--keys-from"}
+INSTEAD_OF_KEYS = {"--prefix", "--start", "--end", "--all", "--keys-from"}
 GLUED = re.compile(r"([^=0-9]*[a-z]):?([0-9].*)")  # as in --limit5
 
 
@@ -79,11 +79,10 @@ def is_special(word: str) -> bool:
 
 def with_action(command: str, root: Parser, words: Sequence[str]) -> Sequence[str]:
     """Return *words* with the first one corrected, if the command has actions."""
-    actions = [one.choices for one in root._actions if one.choices and not one.option_strings]
-    if not actions or not words:
+    if not root.actions or not words:
         return words
-    meant = ACTION_SYNONYMS.get(command, {}).get(words[0], word_meant(words[0], list(actions[0])))
-    return words if meant is None else [*meant.split(), *words[1:]]
+    meant = ACTION_SYNONYMS.get(command, {}).get(words[0]) or word_meant(words[0], root.actions)
+    return words if meant is None else [meant, *words[1:]]
 
 
 def sorted_out(typed: Sequence[str], parser: Parser) -> tuple[list[str], list[str]]:
@@ -116,7 +115,7 @@ def corrected_flag(word: str, waiting: deque[str], parser: Parser) -> str:
         if not waiting or waiting[0] == "--" or parser.is_flag(waiting[0]):
             raise Unclear
         equals, value = "=", waiting.popleft()
-    return TOKEN if name == "--token" else f"{name}{equals}{value}"
+    return TOKEN if name == "--token" else f"{parser.aliases.get(name, name)}{equals}{value}"
 
 
 def filled(command: str, operands: list[str], flags: Sequence[str]) -> list[list[str]]:

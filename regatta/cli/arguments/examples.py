@@ -56,7 +56,7 @@ EXAMPLES = {
     ),
     "lock": (
         ("run a command on one machine at a time", "regatta lock backup -- echo ada"),
-        ("fail at once if the lock is held", "regatta lock backup --wait=0 -- echo ada"),
+        ("fail at once if the lock is held", "regatta lock backup --max-wait=0 -- echo ada"),
         (
             "release the lock quickly if this machine fails",
             "regatta lock backup --ttl=5s -- echo ada",
@@ -69,7 +69,7 @@ EXAMPLES = {
     ),
     "dump": (
         ("write a table to a file", "regatta dump users >users.jsonl"),
-        ("write a compressed dump", "regatta dump users | gzip >users.jsonl.gz"),
+        ("write the keys that begin with eu/ as CSV", "regatta dump users --prefix eu/ -o csv"),
         ("compare two tables", "diff <(regatta dump users) <(regatta dump people)"),
     ),
     "sync": (
@@ -83,12 +83,12 @@ EXAMPLES = {
     "history": (
         ("show who changed a key, and when", "regatta history users ada"),
         ("find the revision that undoes a mistake", "regatta history users --prefix eu/"),
-        ("export the changes of the last hour", "regatta history users --from '1h ago' -o jsonl"),
+        ("export the changes of the last hour", "regatta history users --since '1h ago' -o jsonl"),
     ),
     "diff": (
-        ("show what has changed in ten minutes", "regatta diff users --from '10m ago'"),
-        ("compare two revisions of a key", "regatta diff users ada --from 120 --to 135"),
-        ("list the keys changed since 14:02", "regatta diff users --from 14:02 --keys"),
+        ("show what has changed in ten minutes", "regatta diff users --since '10m ago'"),
+        ("compare two revisions of a key", "regatta diff users ada --since 120 --until 135"),
+        ("list the keys changed since 14:02", "regatta diff users --since 14:02 --keys"),
     ),
     "rollback": (
         ("bring back deleted keys", "regatta rollback users --prefix eu/ --to 1234"),
@@ -102,7 +102,7 @@ EXAMPLES = {
     ),
     "tables": (
         ("create an empty table", "regatta tables create users"),
-        ("keep a table's history for a week", "regatta tables set-retention users --to=7d"),
+        ("keep a table's history for a week", "regatta tables set-retention users --retention=7d"),
         ("delete a table and all its keys", "regatta tables delete users"),
     ),
     "status": (
@@ -206,6 +206,11 @@ EXAMPLES = {
             "regatta report --cert=client.crt --key=client.key",
         ),
     ),
+    "version": (
+        ("print the version", "regatta version"),
+        ("print it as JSON", "regatta version -o json"),
+        ("print only its number", "regatta version -o json | jq -r .version"),
+    ),
     "demo": (
         ("run a node with a sample table", "regatta demo"),
         ("listen on a specific port", "regatta demo --port=9000"),
@@ -222,3 +227,10 @@ EXAMPLES = {
         ("install for fish", "regatta completion fish >~/.config/fish/completions/regatta.fish"),
     ),
 }
+
+
+def examples_of(prog: str) -> list[tuple[str, str]]:
+    """Return the examples for the help of a command or an action, such as "regatta tables list"."""
+    command, _, action = prog.removeprefix("regatta ").partition(" ")
+    found = EXAMPLES.get(command, ())
+    return [(text, line) for text, line in found if not action or f"{prog} " in f"{line} "]

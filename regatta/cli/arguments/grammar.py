@@ -30,6 +30,12 @@ def whole() -> Parser:
     found = node()
     commands = found.add_subparsers(metavar="COMMAND")
     for name, text in COMMANDS.items():
-        parents = [module_of(name).parser()]
-        commands.add_parser(name, parents=parents, add_help=False, help=text, description=text)
+        own = module_of(name).parser()
+        added = commands.add_parser(
+            name, parents=[own], add_help=False, help=text, description=text
+        )
+        if own.default_action:  # its flags are valid without it, as in `regatta tables --deleted`
+            for flag in own.actions[own.default_action]._actions:
+                if flag.option_strings and flag.dest != "help":
+                    added._add_action(flag)
     return found

@@ -1,7 +1,6 @@
 """Formats a suggested command line so that it is safe to paste into a shell."""
 
 import re
-from argparse import _SubParsersAction
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -29,7 +28,7 @@ class HintLine(NamedTuple):
         """Return the shell command line; empty if it is invalid or cannot be quoted safely."""
         root = module_of(self.command).parser()
         parser = parser_for(root, self.operands)
-        start = 0 if parser is root else 1
+        start = int(any(word in root.actions for word in self.operands[:1]))
         action, operands = self.operands[:start], self.operands[start:]
         flags = [word for flag in self.flags for word in words_of(flag)]
         words = [*action, *operands, *flags]
@@ -47,12 +46,10 @@ class HintLine(NamedTuple):
 
 
 def parser_for(root: Parser, words: Sequence[str]) -> Parser:
-    """Return the parser of the action that *words* begin with, or else *root*."""
-    for action in root._actions:
-        if isinstance(action, _SubParsersAction) and words and words[0] in action.choices:
-            found: Parser = action.choices[words[0]]
-            return found
-    return root
+    """Return the parser of the action that *words* begin with, of the default one, or *root*."""
+    return root.actions.get(words[0] if words else "") or root.actions.get(
+        root.default_action, root
+    )
 
 
 def is_valid(parser: Parser, words: Sequence[str]) -> bool:

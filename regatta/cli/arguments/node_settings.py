@@ -1,13 +1,22 @@
 """Loads a node's settings from its flags, environment variables and configuration file."""
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from regatta.base.errors import StartError
 from regatta.config import FLAGS, RaftSettings, Settings, load
 from regatta.config.flags import Source, Values
 from regatta.config.raft import raft_settings
 from regatta.config.sources import find_sources
+
+
+def node_flags_in(arguments: Sequence[str]) -> Source:
+    """Parse arguments that must all be node flags. Raises StartError."""
+    given, words = FLAGS.read(arguments)
+    if words:  # the value of key=value is not shown: it may be a password
+        raise StartError(f'unexpected argument: "{words[0].partition("=")[0]}"', usage=True)
+    return given
 
 
 def secrets_in(given: Source) -> list[str]:

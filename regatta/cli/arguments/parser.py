@@ -13,7 +13,7 @@ from contextlib import suppress
 from typing import Any, NoReturn
 
 from regatta.base.errors import StartError
-from regatta.cli.arguments.examples import EXAMPLES
+from regatta.cli.arguments.examples import examples_of
 from regatta.cli.arguments.flag_names import DASHES, name_of
 from regatta.cli.exits import Misread
 from regatta.cli.formats.grouped_digits import ungrouped
@@ -50,7 +50,8 @@ class Formatter(argparse.RawDescriptionHelpFormatter):
 class Parser(argparse.ArgumentParser):
     """Parses the arguments after `regatta`. Its help ends with examples.
 
-    Flags may appear before, between or after operands. Everything after -- is an operand.
+    Flags may appear before, between or after operands. Everything after -- is an operand. A command
+    may have actions, each with its own parser; the first operand then names the action.
     """
 
     def __init__(
@@ -66,10 +67,9 @@ class Parser(argparse.ArgumentParser):
 
         *others* names flags that are left, together with all operands, for another parser.
         """
-        examples = EXAMPLES.get(prog.removeprefix("regatta "), ())
-        lines = [f"  {command}\n      {text}" for text, command in examples]
+        lines = [f"  {command}\n      {text}" for text, command in examples_of(prog)]
         if lines:
-            epilog = "\n".join(["examples:", *lines]).replace("%", "%%")
+            epilog = "\n".join(["examples:", *lines])
         if sys.version_info >= (3, 14):
             # argparse would suggest `members remove` for `members demote`.
             settings |= {"color": False, "suggest_on_error": False}
@@ -82,12 +82,48 @@ class Parser(argparse.ArgumentParser):
             **settings,
         )
         self._others = others
+        self.aliases: dict[str, str] = {}  # the documented flag, by its other spelling
+        self.actions: dict[str, Parser] = {}
+        self.default_action = ""
+        self._chooser: argparse._SubParsersAction[Parser] | None = None
         self.register("type", int, int64)
+
+    def add_alias(self, alias: str, flag: str) -> None:
+        """Accept a released spelling of *flag*, which help and completion do not show."""
+        self.aliases[alias] = flag
+
+    def add_action(
+        self,
+        name: str,
+        summary: str,
+        usage: str = "[flags]",
+        description: str = "",
+        *,
+        is_default: bool = False,
+    ) -> "Parser":
+        """Add an action, and return its parser. Parsing stores its name as `action`."""
+        if self._chooser is None:
+            self._chooser = self.add_subparsers(
+                title="actions", dest="action", metavar="ACTION", prog=self.prog
+            )
+            lead = f"`regatta help {self.prog.removeprefix('regatta ')} ACTION`"
+            self.description = f"{self.description}\n\n{lead} shows the flags of an action."
+        self.actions[name] = self._chooser.add_parser(
+            name,
+            help=summary + " (default)" * is_default,
+            usage=usage,
+            description=description or f"{summary[0].upper()}{summary[1:]}.",
+            others=self._others,
+        )
+        if is_default:
+            self.default_action = name
+        return self.actions[name]
 
     @property
     def flags(self) -> dict[str, argparse.Action]:
-        """All flags, by option string."""
-        return self._option_string_actions
+        """All flags, by each of their spellings."""
+        found = self._option_string_actions
+        return found | {alias: found[flag] for alias, flag in self.aliases.items()}
 
     @property
     def names(self) -> list[str]:
@@ -97,8 +133,43 @@ class Parser(argparse.ArgumentParser):
     def parse_known_args(  # type: ignore[override]
         self, args: Sequence[str] | None = None, namespace: Any = None
     ) -> tuple[Any, list[str]]:
-        """Reorder and parse the arguments. argparse also calls this for those after an action."""
-        return super().parse_known_args(self._arranged(deque(args or ())), namespace)
+        """Reorder and parse the arguments, with the parser of their action if there is one."""
+        words = list(args or ())
+        if not self.actions:
+            return super().parse_known_args(self._arranged(deque(words)), namespace)
+        place = self.place_of_action(words)
+        if any(word == "-h" or name_of(word) == "help" for word in words[:place]):
+            self.print_help()
+            self.exit()
+        name = words.pop(place) if place < len(words) else self.default_action
+        if name not in self.actions:
+            problem = f'unknown action: "{name.partition("=")[0]}"' if name else "missing action"
+            raise Misread(problem, f"The actions of `{self.prog}` are {', '.join(self.actions)}.")
+        options, rest = self.actions[name].parse_known_args(words, namespace)
+        options.action = name
+        return options, rest
+
+    def place_of_action(self, words: Sequence[str]) -> int:
+        """Return the index of the first operand, or the number of words if there is none.
+
+        Raises Misread for a flag before it that no action has, since it may take a value.
+        """
+        flags = {name: flag for one in self.actions.values() for name, flag in one.flags.items()}
+        usual = self.actions.get(self.default_action, self)
+        for place, word in enumerate(words):
+            before = flags.get(words[place - 1]) if place else None
+            if word == "--":
+                return place + 1
+            if not usual.is_flag(word):
+                if before is None or before.nargs == 0:
+                    return place
+            elif not (
+                word.partition("=")[0] in flags
+                or word[:2] in flags
+                or name_of(word) in ("help", *self._others)
+            ):
+                raise Misread(f"unknown flag: {word.partition('=')[0]}", usual._remedy_for(word))
+        return len(words)
 
     def _arranged(self, waiting: deque[str]) -> list[str]:
         """Move flags and their values before the operands, so that argparse cannot mix them up."""
@@ -113,8 +184,6 @@ class Parser(argparse.ArgumentParser):
                 plain.append(word)
             elif self.is_flag(word):
                 flags += self._read_flag(word, waiting)
-            elif self._subparsers is not None:
-                return [*flags, word, *waiting]
             else:
                 plain.append(f"{PLAIN}{word}")
         return [*flags, *plain]
@@ -142,20 +211,21 @@ class Parser(argparse.ArgumentParser):
         flag = self.flags.get(name)
         if flag is None:
             raise Misread(f"unknown flag: {name}", self._remedy_for(word))
-        if name == "-h" and waiting and not (self._subparsers or self.is_flag(waiting[0])):
+        if name == "-h" and waiting and not self.is_flag(waiting[0]):
             raise Misread("-h means --help and takes no value", f"Run `{self.prog} --help`.")
+        meant = self.aliases.get(name, name)
         if flag.nargs == 0 and not equals:
-            return [name]
+            return [meant]
         if flag.nargs == 0:
             if value.lower() not in SWITCHED:
                 raise Misread(f"{name} takes no value", f"Use {name} without a value.")
-            return [name] if SWITCHED[value.lower()] else []
+            return [meant] if SWITCHED[value.lower()] else []
         if not equals and waiting and waiting[0] != "--" and not self.is_flag(waiting[0]):
             equals, value = "=", waiting.popleft()
         if equals:
-            return [name, f"{PLAIN}{value}"]
+            return [meant, f"{PLAIN}{value}"]
         if flag.nargs == argparse.OPTIONAL:
-            return [name]
+            return [meant]
         if waiting and waiting[0] not in self.flags and name != "--token":
             from regatta.cli.output.commands import quoted
 
@@ -171,7 +241,7 @@ class Parser(argparse.ArgumentParser):
         if note := flag_note(word, self):
             return note
         if near := flag_meant(word, self):
-            return f"Did you mean {near}?"
+            return f"Did you mean {self.aliases.get(near, near)}?"
         remedy = "Put a key or value that starts with a dash after --."
         return f"`{self.prog} --help` lists the flags. {remedy}"
 

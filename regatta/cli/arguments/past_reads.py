@@ -19,7 +19,7 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--revision-file",
         metavar="FILE",
-        help="write the revision that was read to FILE, for `regatta watch --since` or --at",
+        help="write the revision that was read to FILE, for --at, or for --since of watch",
     )
 
 

@@ -24,6 +24,8 @@ def suggested(typed: Sequence[str]) -> str:
     if not typed:
         return ""
     if typed[0] == "help" and len(typed) > 1:
+        if typed[1] in COMMANDS:
+            return ""  # the parser's remedy lists the actions
         return help_for(typed[1])
     for name, stores in NAMED.items():
         if tuple(typed[: len(name)]) == name:

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import pairwise
 from pathlib import Path
+from typing import Self
 
 from regatta.base import clock
 from regatta.base.errors import StartError
@@ -15,6 +16,7 @@ from regatta.base.printable import printable
 from regatta.cli.client import target
 from regatta.cli.exits import NOT_FOUND, CommandError
 from regatta.cli.formats.encoding import as_utf8
+from regatta.cli.output import results
 from regatta.cli.output.commands import with_connection
 from regatta.cli.output.text import counted, print_notice, print_text, replace_notice
 from regatta_client import BackupListener, CopiedTable
@@ -25,6 +27,13 @@ from regatta_client.snapshot_file import SnapshotStorage, is_snapshot
 
 MIB = 1 << 20
 BOOLEANS = {"true", "t", "1", "yes", "on", "false", "f", "0", "no", "off"}
+# The fields of --json that have other names in -o json.
+FIELD_NAMES = {
+    "table": "name",
+    "pairs": "key_count",
+    "index": "revision",
+    "compared": "is_compared",
+}
 line_s, redraw_s = 10.0, 0.2  # intervals between progress lines, and between terminal redraws
 
 
@@ -36,7 +45,7 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
         metavar="DIRECTORY|s3://BUCKET/PATH",
         help="where the backup is, or a file of etcdctl snapshot save (default: current directory)",
     )
-    parser.add_argument("--dir", help="the same location, as a flag")
+    parser.add_argument("--dir", metavar="DIRECTORY", help="the same location, as a flag")
     parser.add_argument(
         "--list", action="store_true", help="only list the backups, and the times that they cover"
     )
@@ -44,17 +53,18 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
         "--table",
         type=as_utf8,
         action="append",
-        metavar="NAME",
+        metavar="TABLE",
         help="process only this table; may be repeated",
     )
-    parser.add_argument(
+    results.add_flag(parser)
+    parser.add_argument(  # prints events as JSON lines, like Go Regatta's flag
         "--json",
         nargs="?",
         type=lambda text: text.lower() in ("true", "1", "t"),
         const=True,
         default=False,
         metavar="BOOL",
-        help="print all output as JSON lines",
+        help=argparse.SUPPRESS,
     )
     target.add_flags(parser)
 
@@ -65,7 +75,10 @@ def parse(parser: argparse.ArgumentParser, arguments: Sequence[str]) -> argparse
         "--json=true" if word == "--json" and following.lower() not in BOOLEANS else word
         for word, following in pairwise([*arguments, ""])
     ]
-    return parser.parse_args(words)
+    options = parser.parse_args(words)
+    if options.json and results.is_json(options):
+        raise StartError("--json and -o cannot be combined", "Give only -o json.", usage=True)
+    return options
 
 
 def storage_of(
@@ -97,7 +110,7 @@ def storage_of(
     raise StartError(f"{flag}no such directory: {text}", remedy, usage=True)
 
 
-def print_list(storage: Storage, listener: BackupListener, *, as_json: bool) -> None:
+def print_list(storage: Storage, listener: BackupListener, options: argparse.Namespace) -> None:
     """Print the backups at a location. Raises StartError."""
     from regatta.cli.backup_files.listing import list_backups
 
@@ -105,7 +118,7 @@ def print_list(storage: Storage, listener: BackupListener, *, as_json: bool) -> 
         reader = BackupReader(storage, listener)
         if isinstance(storage, DirectoryStorage | SnapshotStorage) and len(storage.folders()) < 2:
             reader.newest()  # scripts rely on a failure if the directory has no valid backup
-        list_backups(reader, as_json=as_json)
+        list_backups(reader, options)
 
 
 @contextmanager
@@ -126,12 +139,17 @@ def files_explained(action: str, storage: Storage) -> Iterator[None]:
 
 
 class ResultPrinter(BackupListener):
-    """Prints the result of each table on standard output, and progress on standard error."""
+    """Prints the result of each table on standard output, and progress on standard error.
 
-    def __init__(self, action: str, *, as_json: bool) -> None:
-        self._action = action
-        self._as_json = as_json
-        self._rewrites = sys.stderr.isatty() and not as_json
+    With -o json, the results are collected, and printed when the block exits.
+    """
+
+    def __init__(self, action: str, options: argparse.Namespace) -> None:
+        self._action, self._options = action, options
+        self._as_json = options.json
+        self._tables: list[results.Fields] = []
+        self.summary: dict[str, object] = {}  # the fields of -o json, besides the tables
+        self._rewrites = sys.stderr.isatty() and not options.json
         self._printed_s = clock.monotonic()
 
     def progress(self, table: str, done_bytes: int, all_bytes: int) -> None:
@@ -167,8 +185,17 @@ class ResultPrinter(BackupListener):
     def result(self, event: str, text: str, **facts: object) -> None:
         """Print the result for one table, or the final summary."""
         self._clear()
-        line = json.dumps({"event": event, **facts}) if self._as_json else printable(text)
-        print_text(line)
+        if not results.is_json(self._options):
+            print_text(json.dumps({"event": event, **facts}) if self._as_json else printable(text))
+        elif "table" in facts:
+            self._tables.append({FIELD_NAMES.get(name, name): facts[name] for name in facts})
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is None or self._tables:  # a failure does not undo the earlier tables
+            results.print_result(self._options, self.summary | {"tables": self._tables})
 
     def _clear(self) -> None:
         if self._rewrites:

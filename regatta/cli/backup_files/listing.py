@@ -1,10 +1,12 @@
 """Prints the backups at a location, for --list."""
 
+import argparse
 import json
 from collections.abc import Iterable
 from typing import NamedTuple
 
 from regatta.base.printable import printable
+from regatta.cli.output import results
 from regatta.cli.output.columns import aligned
 from regatta.cli.output.text import print_text, time_text
 from regatta_client.backup_files import md5
@@ -26,17 +28,27 @@ class ListedBackup(NamedTuple):
     clusters: list[str]  # short forms of the ids of the clusters that it was taken at
 
 
-def list_backups(reader: BackupReader, *, as_json: bool) -> None:
+def list_backups(reader: BackupReader, options: argparse.Namespace) -> None:
     """Print one line for each backup, oldest first. Raises OSError."""
     backups = [describe(reader.storage, one) for one in reader.backups(skips_invalid=True)][::-1]
+    if results.is_json(options):
+        results.print_result(options, list(map(json_fields, backups)))
+        return
     lines: Iterable[str]
-    if as_json:
+    if options.json:
         lines = (json.dumps({"event": "backup", **one._asdict()}) for one in backups)
     else:
         header = "BACKUP", "FROM", "TO", "TABLES", "BYTES", "CLUSTER"
         lines = aligned([header, *map(row_of, backups)])
     for line in lines:
         print_text(line)
+
+
+def json_fields(backup: ListedBackup) -> dict[str, object]:
+    """Return the fields of -o json, in which `tables` is never a number."""
+    fields = backup._asdict()
+    fields["table_count"] = fields.pop("tables")
+    return fields
 
 
 def describe(storage: Storage, backup: StoredBackup) -> ListedBackup:

@@ -29,27 +29,25 @@ def table_writer(table: Table) -> "BulkWriter":
     table, accepts_large = as_one_change(table), True
     beginning, has_begun = Lock(), False
 
-    def send(batch: Batch) -> None:
+    def send(batch: Batch) -> int:
         nonlocal accepts_large
         if accepts_large or len(batch) <= pairs_max:
             try:
-                put_encoded(table, batch.encoded(), has_ttl=batch.has_ttl)
-                return
+                return put_encoded(table, batch.encoded(), has_ttl=batch.has_ttl)
             except (InvalidArgument, ResourceExhausted):  # as with a low --txn.max-operations
                 if len(batch) <= pairs_max:
                     raise
                 accepts_large = False
-        for part in batch.sorted_parts(pairs_max, bytes_max):
-            send(part)
+        return max(map(send, batch.sorted_parts(pairs_max, bytes_max)))
 
-    def send_first_alone(batch: Batch) -> None:
+    def send_first_alone(batch: Batch) -> int:
         nonlocal has_begun
         with beginning:  # the other requests need the revision of the first
             if not has_begun:
-                send(batch)
+                revision = send(batch)
                 has_begun = True
-                return
-        send(batch)
+                return revision
+        return send(batch)
 
     return BulkWriter(send_first_alone, is_concurrent=True)
 
@@ -62,16 +60,20 @@ def staging_writer(staging: Staging) -> "BulkWriter":
 class BulkWriter:
     """Buffers writes. Errors are raised by a later write(), or when the block exits."""
 
-    def __init__(self, send: Callable[[Batch], None], *, is_concurrent: bool) -> None:
-        """*send* stores a batch. Other threads call it, in order or concurrently."""
+    def __init__(self, send: Callable[[Batch], int | None], *, is_concurrent: bool) -> None:
+        """*send* stores a batch, and returns its revision if it has one.
+
+        Other threads call it, in order or concurrently.
+        """
         self._store, self._is_concurrent = send, is_concurrent
         self._threads = ThreadPoolExecutor(in_flight_max if is_concurrent else 1)
-        self._in_flight: deque[tuple[Batch, Future[None], int]] = deque()
+        self._in_flight: deque[tuple[Batch, Future[int | None], int]] = deque()
         self._batch, self._is_window = Batch(pairs_max, bytes_max), False  # being filled
         self._put_count = self._sent_count = 0
         self._sent_s = 0.0
         self.stored = 0  # number of leading puts that are all known to be stored
         self.stored_later = 0  # other puts that are known to be stored
+        self.revision = 0  # the highest of the stored batches
 
     def write(self, puts: Puts) -> None:
         """Queue puts."""
@@ -120,7 +122,7 @@ class BulkWriter:
             self._batch = Batch(operations_max if is_large else pairs_max, bytes_max)
 
     def _wait(self) -> None:
-        self._in_flight[0][1].result()
+        self.revision = max(self.revision, self._in_flight[0][1].result() or 0)
         batch, _, count = self._in_flight.popleft()
         self.stored_later = self.stored_later + len(batch) if count == self.stored else 0
         self.stored = count
@@ -148,6 +150,6 @@ class BulkWriter:
             )
 
 
-def has_succeeded(future: "Future[None]") -> bool:
+def has_succeeded(future: "Future[int | None]") -> bool:
     """Return whether a future has completed without an error or cancellation."""
     return future.done() and not future.cancelled() and future.exception() is None

@@ -62,13 +62,18 @@ def query_node(client: "Client") -> Answer:
 
 def query_member(member: "MemberStatus", found: Target) -> Answer:
     """Query a member at its client URL, with the connection settings in *found*."""
-    from regatta_client import RegattaError
-
     if not member.client_url:
         return Answer(None, {}, "it has not advertised a client URL yet")
+    return query_url(member.client_url, found)
+
+
+def query_url(url: str, found: Target) -> Answer:
+    """Query the node at a URL, with the connection settings in *found*."""
+    from regatta_client import RegattaError
+
     timeout_s = min(found.timeout_s, response_s_max)
     try:
-        with client_of(found.at(member.client_url)._replace(timeout_s=timeout_s)) as client:
+        with client_of(found.at(url)._replace(timeout_s=timeout_s)) as client:
             return query_node(client)
     except (OSError, ValueError, RegattaError) as error:
         return Answer(None, {}, str(error))

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 from regatta.base import limits
 from regatta.base.errors import StartError
 from regatta.cli.arguments.parser import number
+from regatta.cli.arguments.sizes import byte_count
 from regatta.cli.output.facts import print_facts
 from regatta.cli.output.status import size
-from regatta.config.numbers import parse_size
 from regatta_client.errors import about
 
 if TYPE_CHECKING:
@@ -26,16 +26,14 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
         "--max-bytes",
         type=byte_limit,
         metavar="SIZE",
-        help="for set-quota: a size such as 500MB or 2GiB, or none",
+        help="a size such as 500MB or 2GiB, or none",
     )
-    parser.add_argument(
-        "--max-keys", type=key_limit, metavar="N", help="for set-quota: a number of keys, or none"
-    )
+    parser.add_argument("--max-keys", type=key_limit, metavar="N", help="a number of keys, or none")
 
 
 def check(options: argparse.Namespace) -> None:
-    """Raise StartError unless the flags fit the action."""
-    if (options.action == SET) is (options.max_bytes is None and options.max_keys is None):
+    """Raise StartError unless set-quota is given a limit."""
+    if options.max_bytes is None and options.max_keys is None:
         raise StartError(
             "set-quota must be used together with --max-bytes or --max-keys",
             "For example: `regatta tables set-quota users --max-bytes=2GiB`",
@@ -77,9 +75,8 @@ def byte_limit(text: str) -> int:
     """Parse a limit on bytes; 0 stands for none. Raises ArgumentTypeError."""
     if text == NONE:
         return 0
-    with suppress(ValueError):
-        if 0 < (found := parse_size(text)) <= limits.quota_bytes_max:
-            return found
+    with suppress(argparse.ArgumentTypeError):
+        return byte_count(text, limits.quota_bytes_max)
     raise argparse.ArgumentTypeError(f"{text!r} is not none, or a size such as 500MB or 2GiB")
 
 

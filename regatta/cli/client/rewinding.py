@@ -15,11 +15,13 @@ from regatta.base import clock
 from regatta.base.errors import StartError
 from regatta.base.files import sync_directory
 from regatta.base.printable import printable
+from regatta.cli.arguments.parser import Parser
 from regatta.cli.client.lost_writes import LostWrites, read_lost_writes, table_events
 from regatta.cli.exits import FAILED, SUCCESS
+from regatta.cli.output import results
 from regatta.cli.output.columns import clipped, print_rows
 from regatta.cli.output.commands import with_connection
-from regatta.cli.output.confirmation import check_can_confirm, is_confirmed
+from regatta.cli.output.confirmation import add_yes_flag, check_can_confirm, is_confirmed
 from regatta.cli.output.text import counted, print_notice, print_text
 
 if TYPE_CHECKING:
@@ -38,57 +40,82 @@ request_tables_max = 200  # a request may have 64 KiB
 poll_s, recheck_s, stuck_s_max = 0.05, 2.0, 60.0
 
 
-def add_arguments(parser: argparse.ArgumentParser) -> None:
+def add_arguments(parser: Parser) -> None:
     """Add the flags of both commands."""
     text = "new file for the writes (default: lost-writes-TIME.jsonl)"
     parser.add_argument("--save", type=Path, metavar="FILE", help=text)
     text = "only show the writes, and save them if --save is given"
     parser.add_argument("--dry-run", action="store_true", help=text)
-    parser.add_argument("--yes", "-y", action="store_true", help="do not ask for confirmation")
+    add_yes_flag(parser)
+    parser.add_alias("-y", "--yes")
 
 
 def rewind(client: "Client", options: argparse.Namespace) -> int:
     """Run `rewind` and return its exit code."""
-    tables = client.divergence(*map(os.fsencode, options.tables))
-    if not tables:
-        print_text("no table has writes that the leader cluster lacks")
-    elif not save_and_confirm(client, tables, options, f"Rewind {counted(len(tables), 'table')}?"):
-        return SUCCESS if options.dry_run else FAILED
-    else:
-        check_still_saved(tables, client.divergence(*map(os.fsencode, options.tables)))
-        names = [os.fsencode(table.name) for table in tables]
-        for first in range(0, len(names), request_tables_max):
-            client.rewind(*names[first : first + request_tables_max])
-    if not options.dry_run:
+    tables, path = client.divergence(*map(os.fsencode, options.tables)), path_to_save(options)
+    question, is_done = f"Rewind {counted(len(tables), 'table')}?", not options.dry_run
+    with results.text_aside(options):
+        if not tables:
+            print_text("no table has writes that the leader cluster lacks")
+        elif is_done := save_and_confirm(client, tables, path, options, question):
+            check_still_saved(tables, client.divergence(*map(os.fsencode, options.tables)))
+            names = [os.fsencode(table.name) for table in tables]
+            for first in range(0, len(names), request_tables_max):
+                client.rewind(*names[first : first + request_tables_max])
+    if is_done:
         wait_until_rewound(client, options.tables)
-    if tables:
-        print_text(f"{counted(len(tables), 'table')} rewound")
-    return SUCCESS
+    text = f"{counted(len(tables), 'table')} rewound" if tables and is_done else ""
+    results.print_result(options, json_fields(tables, path) | {"is_done": is_done}, text)
+    return SUCCESS if is_done or options.dry_run else FAILED
 
 
 def adopt(client: "Client", options: argparse.Namespace) -> int:
     """Run `adopt` and return its exit code."""
     leader_id, address, tables = client.adopt(dry_run=True)
     question = printable(f"Replace {counted(len(tables), 'table')} with those of {address}?")
-    if not tables:
-        print_text("no table has to be saved")
-    elif not save_and_confirm(client, tables, options, question):
-        return SUCCESS if options.dry_run else FAILED
-    if not options.dry_run:
+    path, is_done = path_to_save(options), not options.dry_run
+    with results.text_aside(options):
+        if tables:
+            is_done = save_and_confirm(client, tables, path, options, question)
+        else:
+            print_text("no table has to be saved")
+    if is_done:
         client.adopt(leader_id)
         wait_until_rewound(client, ())
-        print_text(printable(f"this cluster now follows {address}"))
-    return SUCCESS
+    text = printable(f"this cluster now follows {address}") if is_done else ""
+    fields = json_fields(tables, path) | {"leader": address, "is_done": is_done}
+    results.print_result(options, fields, text)
+    return SUCCESS if is_done or options.dry_run else FAILED
+
+
+def json_fields(tables: Sequence["DivergedTable"], path: Path | None) -> dict[str, object]:
+    """Return the JSON fields for the tables, and for the file that has their writes."""
+    objects = [
+        one._asdict() | {"was_deleted": one.was_deleted, "lost_options": dict(one.lost_options)}
+        for one in tables
+    ]
+    return {"tables": objects, "file": str(path) if tables and path else None}
+
+
+def path_to_save(options: argparse.Namespace) -> Path | None:
+    """Return the file for the writes; None if they are only shown."""
+    given: Path | None = options.save
+    if given or options.dry_run:
+        return given
+    return Path(time.strftime("lost-writes-%Y%m%dT%H%M%SZ.jsonl", time.gmtime()))
 
 
 def save_and_confirm(
-    client: "Client", tables: Sequence["DivergedTable"], options: argparse.Namespace, question: str
+    client: "Client",
+    tables: Sequence["DivergedTable"],
+    path: Path | None,
+    options: argparse.Namespace,
+    question: str,
 ) -> bool:
     """Show and save what the leader lacks; return whether it is to be discarded."""
     if not (options.yes or options.dry_run):
         check_can_confirm()
-    path = options.save or Path(time.strftime("lost-writes-%Y%m%dT%H%M%SZ.jsonl", time.gmtime()))
-    if options.dry_run and not options.save:
+    if path is None:
         for table in tables:
             show_and_save(client, table, None, tempfile.gettempdir())
         return False

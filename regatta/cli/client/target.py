@@ -91,8 +91,8 @@ def add_connection_flags(
     group.add_argument(
         "--timeout",
         type=seconds,
-        metavar="SECONDS",
-        help=f"timeout for each request, such as 5 or 300ms (default {default_timeout_s:.0f})",
+        metavar="DURATION",
+        help=f"timeout for each request, such as 5s or 300ms (default {default_timeout_s:.0f}s)",
     )
     if reads:
         group.add_argument(
@@ -109,20 +109,20 @@ def add_max_age(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--max-age",
         type=seconds,
-        metavar="SECONDS",
-        help="read from the node's local replica if it is at most this stale, such as 5 or 300ms",
+        metavar="DURATION",
+        help="read from the node's local replica if it is at most this stale, such as 5s",
     )
     parser.add_argument(
         "--end-to-end",
         action="store_true",
-        help="at a follower cluster, count --max-age from the cluster that accepts the writes",
+        help="at a follower cluster, count --max-age from the leader cluster",
     )
 
 
 def max_age_of(options: argparse.Namespace) -> dict[str, Any]:
     """Return the arguments of a read for --max-age and --end-to-end. Raises StartError."""
     if options.end_to_end and options.max_age is None:
-        remedy = "For example: --max-age=5 --end-to-end"
+        remedy = "For example: --max-age=5s --end-to-end"
         raise StartError("--end-to-end needs --max-age", remedy, usage=True)
     return {"max_age_s": options.max_age, "end_to_end": options.end_to_end}
 

@@ -17,8 +17,16 @@ from regatta.cli.registry import COMMANDS, OFFLINE_COMMANDS
 
 WORD = r"""(?:[^\s`'"\\]|'[^']*'|"(?:[^"\\]|\\.)*")+"""  # with its quotes
 IN_MESSAGE = rf"`(?P<pipe>[^`|]*\| )?regatta(?P<words>(?: {WORD})+)`(?P<elsewhere> (?:at|there)\b)?"
-# Commands that a message suggests without naming the table that it is about.
-NEED_TABLE = ("history", "rollback", "tables undelete", "tables set-quota", "tables set-retention")
+# Commands that a message suggests without naming the table that it is about, and the flags that
+# they need in addition.
+NEED_TABLE = {
+    "history": (),
+    "rollback": (),
+    "tables create": (),
+    "tables undelete": (),
+    "tables set-quota": ("--max-bytes=SIZE", "--max-keys=N"),
+    "tables set-retention": ("--retention=DURATION",),
+}
 
 
 class Invocation(NamedTuple):
@@ -87,8 +95,8 @@ def completed(match: re.Match[str], table: str) -> str:
     command = " ".join(word for word in words if word not in given)
     if match["elsewhere"]:
         flags = ["--address=URL"]
-    elif table and command in NEED_TABLE:
-        return f"`{command_line(command, table, flags=given)}`"
+    elif command in NEED_TABLE:
+        return f"`{command_line(command, table or 'TABLE', flags=[*given, *NEED_TABLE[command]])}`"
     end = words.index("--") if "--" in words else len(words)
     words[end:end] = map(quoted, missing_in([word.lstrip("'") for word in words[:end]], flags))
     return f"`{match['pipe'] or ''}regatta {' '.join(words)}`{match['elsewhere'] or ''}"

@@ -1,10 +1,16 @@
 """Asks for confirmation before a destructive action."""
 
+import argparse
 import sys
 
 from regatta.base.errors import StartError
 from regatta.base.printable import printable
 from regatta.cli.output.text import print_notice
+
+
+def add_yes_flag(parser: argparse.ArgumentParser) -> None:
+    """Add --yes."""
+    parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
 
 
 def can_confirm() -> bool:

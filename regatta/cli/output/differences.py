@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from regatta.cli.formats.encoding import escape, readable
 from regatta.cli.formats.json_lines import field, to_json, version_fields
+from regatta.cli.output import results
 from regatta.cli.output.pairs import as_list
 from regatta.cli.output.text import is_terminal, time_text, write
 
@@ -21,18 +22,7 @@ shown_length_max = 1000  # characters of a value on a terminal
 def add_flags(parser: argparse.ArgumentParser) -> None:
     """Add --keys and -o."""
     parser.add_argument("--keys", action="store_true", help="omit the values")
-    add_format_flag(parser)
-
-
-def add_format_flag(parser: argparse.ArgumentParser) -> None:
-    """Add -o, which selects the output format."""
-    parser.add_argument(
-        "-o",
-        dest="format",
-        choices=("text", "json", "jsonl"),
-        default="text",
-        help="output format; json includes all fields",
-    )
+    results.add_flag(parser, text="json includes all fields")
 
 
 def event_of(changed: "Difference | HistoryChange") -> str:

@@ -8,13 +8,14 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from regatta.cli.formats.encoding import readable
+from regatta.cli.output import results
 from regatta.cli.output.text import is_terminal, write
 
 if TYPE_CHECKING:
     from regatta_client import Pair
 
 ENDS = {"text": b"\n", "raw": b"", "raw0": b"\0"}
-FORMATS = ("text", "json", "jsonl", "table", "raw", "raw0")
+FORMATS = (*results.FORMATS, "table", "raw", "raw0")
 VALUE, KEYS, PAIRS = "value", "keys", "pairs"  # which parts to print
 
 
@@ -27,12 +28,8 @@ PARTS: "dict[str, Callable[[Pair], tuple[bytes, ...]]]" = {
 
 def add_format_flag(parser: argparse.ArgumentParser) -> None:
     """Add -o, which selects the output format."""
-    parser.add_argument(
-        "-o",
-        dest="format",
-        choices=FORMATS,
-        help="output format; raw prints only the value bytes, raw0 adds a zero byte after each",
-    )
+    text = "raw prints only the value bytes, raw0 adds a zero byte after each"
+    results.add_flag(parser, FORMATS, default=None, text=text)
 
 
 def print_pairs(pairs: "Iterable[Pair]", form: str | None, what: str) -> None:

@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from regatta.base.printable import printable
-from regatta.cli.formats.json_lines import to_json
 from regatta.cli.output.columns import print_rows
 from regatta.cli.output.commands import with_connection
 from regatta.cli.output.text import counted, duration_text, print_notice, print_text
@@ -34,13 +33,13 @@ def print_status(status: "ReplicationStatus") -> None:
         print_notice(f"regatta: node {node} did not respond, so its followers may be missing")
 
 
-def print_json(status: "ReplicationStatus") -> None:
-    """Print the status as one line of JSON."""
+def as_object(status: "ReplicationStatus") -> dict[str, object]:
+    """Return the JSON fields of the status."""
     lists = {
         "tables": list(map(json_fields, status.tables)),
         "followers": list(map(json_fields, status.followers)),
     }
-    print_text(to_json(json_fields(status) | lists))
+    return json_fields(status) | lists
 
 
 def json_fields(part: "ReplicationStatus | FollowedTable | Follower") -> dict[str, object]:

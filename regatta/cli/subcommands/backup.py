@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from regatta.cli.backup_files.verifying import Verifier
     from regatta_client import Client
 
+USAGE = "[DIRECTORY | s3://BUCKET/PATH] [--incremental] [--keep N] [--verify] [flags]"
 DESCRIPTION = """\
 Back up the tables of a running node to a directory, or to S3-compatible storage. Each table is
 saved as a consistent snapshot, and stays writable meanwhile. If the backup fails, the earlier ones
@@ -47,7 +48,7 @@ standard AWS variables and files, such as AWS_ENDPOINT_URL and AWS_ACCESS_KEY_ID
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parse(parser(), arguments)
-    report = ResultPrinter("backing up", as_json=options.json)
+    report = ResultPrinter("backing up", options)
     is_incremental = options.incremental or options.full_every is not None
     only_verifies = options.verify and not is_incremental
     storage = storage_of(
@@ -57,12 +58,14 @@ def run(arguments: Sequence[str]) -> int:
     )
     check_flags(options, storage, only_verifies=only_verifies)
     if options.list:
-        print_list(storage, report, as_json=options.json)
+        print_list(storage, report, options)
     elif only_verifies:
-        verify_all(storage, options, report)
+        with report:
+            verify_all(storage, options, report)
     else:
         policy = BackupPolicy(is_incremental, options.full_every, options.keep)
-        back_up(storage, policy, options, report)
+        with report:
+            back_up(storage, policy, options, report)
     return SUCCESS
 
 
@@ -100,6 +103,7 @@ def back_up(
     writer = BackupWriter(storage, policy, report, verify if options.verify else None)
     with files_explained("write", storage), connected(options) as client:
         count = len(client.backup(writer, tables=options.table, listener=report))
+    report.summary = {"location": writer.location, "deleted": list(writer.deleted)}
     for location in writer.deleted:
         report.result("deleted", f"deleted {location}", location=location)
     place = "" if writer.location == str(storage) else f" to {writer.location}"
@@ -188,7 +192,7 @@ def period_s(text: str) -> float:
 
 def parser() -> Parser:
     """Build the argument parser."""
-    found = Parser("regatta backup", description=DESCRIPTION)
+    found = Parser("regatta backup", USAGE, description=DESCRIPTION)
     ways = found.add_mutually_exclusive_group()
     ways.add_argument(
         "--incremental",

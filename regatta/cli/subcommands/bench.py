@@ -10,11 +10,12 @@ from typing import TYPE_CHECKING
 from regatta.base import limits
 from regatta.base.printable import printable
 from regatta.cli.arguments.parser import Parser, number
+from regatta.cli.arguments.sizes import byte_count
 from regatta.cli.arguments.times import seconds
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected, serving
 from regatta.cli.exits import FAILED, SUCCESS
-from regatta.cli.formats.json_lines import to_json
+from regatta.cli.output import results
 from regatta.cli.output.text import print_notice, print_text
 
 if TYPE_CHECKING:
@@ -69,7 +70,7 @@ def fill(client: "Client", options: argparse.Namespace) -> None:
     """Fill the benchmark table with keys."""
     value = os.urandom(options.value_bytes)
     with client.table(TABLE).batch(max_pending=loaded_count) as batch:
-        for index in range(options.keys):
+        for index in range(options.key_count):
             batch.put(key_of(index), value)
 
 
@@ -89,7 +90,7 @@ def load_for(options: argparse.Namespace, *, linearizable: bool) -> "Load":
             (written, Workload("/regatta.v1.KV/Put", put.SerializeToString())),
             (1 - written, Workload("/regatta.v1.KV/Range", asked.SerializeToString())),
         ],
-        key_count=options.keys,
+        key_count=options.key_count,
         connections=options.connections,
         streams=options.streams,
         duration_s=options.duration,
@@ -107,10 +108,10 @@ def print_result(tally: "Tally", took_s: float, options: argparse.Namespace) -> 
     shown = {
         f"p{share}": tally.latency_s(share / 100) * 1000 for share in PERCENTILES if tally.answered
     }
-    if options.format == "json":
+    if results.is_json(options):
         facts = {"load": options.load, "calls": tally.answered, "calls_per_s": round(rate, 1)}
         latencies = {f"{name}_ms": round(value, 3) for name, value in shown.items()}
-        print_text(to_json(facts | latencies | {"failures": tally.failures}))
+        results.print_result(options, facts | latencies | {"failures": tally.failures})
         return
     print_text(f"{options.load}: {rate:,.0f} requests per second")
     if shown:
@@ -126,8 +127,7 @@ def parser() -> Parser:
     for name, default, most, text in (
         ("connections", 8, connections_max, "number of connections"),
         ("streams", 32, limits.streams_max, "concurrent requests per connection"),
-        ("keys", 100_000, keys_max, "number of keys in the table"),
-        ("value-bytes", 100, limits.value_bytes_max, "size of each value in bytes"),
+        ("key-count", 100_000, keys_max, "number of keys in the table"),
     ):
         found.add_argument(
             f"--{name}",
@@ -136,11 +136,17 @@ def parser() -> Parser:
             metavar="N",
             help=f"{text} (default {default:,})",
         )
+    found.add_alias("--keys", "--key-count")
     found.add_argument(
-        "--duration", type=seconds, default=10.0, metavar="TIME", help="run time (default 10s)"
+        "--value-bytes",
+        type=partial(byte_count, most=limits.value_bytes_max),
+        default=100,
+        metavar="SIZE",
+        help="size of each value, such as 4KiB (default 100)",
     )
     found.add_argument(
-        "-o", dest="format", choices=("text", "json"), default="text", help="output format"
+        "--duration", type=seconds, default=10.0, metavar="DURATION", help="run time (default 10s)"
     )
+    results.add_flag(found)
     target.add_flags(found, reads=True)
     return found

@@ -4,10 +4,11 @@ import argparse
 import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 from regatta.base.errors import StartError
 from regatta.cli.arguments.parser import Parser
-from regatta.cli.output.text import print_text
+from regatta.cli.output import results
 from regatta.node.certificate_authority import (
     FOR_CLIENTS,
     FOR_SERVERS,
@@ -56,44 +57,59 @@ Copy these files to the client. To test them:
   curl --cacert ca.crt --cert client.crt --key client.key https://HOST:8443/v1/tables/list -d ''"""
 
 
+class Created(NamedTuple):
+    """The files that an action has written, and its main certificate."""
+
+    directory: Path
+    files: list[str]
+    issued: Issued
+
+
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
-    directory = Path(options.directory)
+    directory = Path(options.dir)
     try:
-        if options.kind == "ca":
-            make_ca(directory, options.days)
-        elif options.kind == "node":
-            make_node(directory, options.hosts, options.days)
+        if options.action == "ca":
+            text, created = CA_CREATED, make_ca(directory, options.days)
+        elif options.action == "node":
+            text, created = NODE_CREATED, make_node(directory, options.hosts, options.days)
         else:
-            make_client(directory, options.name, options.hosts, options.days)
+            text = CLIENT_CREATED
+            created = make_client(directory, options.name, options.hosts, options.days)
     except ValueError as error:
         raise StartError(f"invalid name for a certificate: {error}", usage=True) from None
+    print_created(text, created, options)
     return 0
 
 
 def parser() -> Parser:
     """Build the argument parser."""
     root = Parser("regatta cert", description=DESCRIPTION)
-    kinds = root.add_subparsers(dest="kind", required=True, metavar="KIND")
 
-    def kind(name: str, text: str, valid_days: int) -> argparse.ArgumentParser:
-        added = kinds.add_parser(name, help=text, description=text)
+    def kind(name: str, usage: str, text: str, valid_days: int) -> Parser:
+        added = root.add_action(name, text, usage)
         added.add_argument(
-            "--directory", default=".", help="directory of the CA (default: current directory)"
+            "--dir",
+            default=".",
+            metavar="DIRECTORY",
+            help="directory of the CA (default: current directory)",
         )
+        added.add_alias("--directory", "--dir")
         added.add_argument(
             "--days",
             type=day_count,
             default=valid_days,
-            help="validity in days (default %(default)s)",
+            metavar="N",
+            help=f"validity in days (default {valid_days})",
         )
+        results.add_flag(added)
         return added
 
-    kind("ca", "create the CA that signs the other certificates", ca_days)
-    node = kind("node", "create the certificates of a node", days)
+    kind("ca", "[flags]", "create the CA that signs the other certificates", ca_days)
+    node = kind("node", "HOST... [flags]", "create the certificates of a node", days)
     node.add_argument("hosts", nargs="+", metavar="HOST", help="host name or address of the node")
-    client = kind("client", "create a client certificate", days)
+    client = kind("client", "NAME [HOST...] [flags]", "create a client certificate", days)
     client.add_argument("name", metavar="NAME", help="common name, checked by --api.allowed-cn")
     client.add_argument(
         "hosts", nargs="*", metavar="HOST", help="client host, checked by --api.allowed-hostname"
@@ -108,15 +124,16 @@ def day_count(text: str) -> int:
     return int(text)
 
 
-def make_ca(directory: Path, valid_days: int) -> None:
+def make_ca(directory: Path, valid_days: int) -> Created:
     """Create separate CAs for clients and nodes, so that a client cannot impersonate a node."""
     clients = make_authority("Regatta CA", valid_days)
     nodes = make_authority("Regatta CA of nodes", valid_days)
-    write_new(directory, {**pair("ca", clients), **pair("nodes-ca", nodes)})
-    print_created(CA_CREATED, directory, clients)
+    files = {**pair("ca", clients), **pair("nodes-ca", nodes)}
+    write_new(directory, files)
+    return Created(directory, list(files), clients)
 
 
-def make_node(directory: Path, hosts: Sequence[str], valid_days: int) -> None:
+def make_node(directory: Path, hosts: Sequence[str], valid_days: int) -> Created:
     """Create a node's certificates: one for the API port and one for its peers."""
     clients_ca, nodes_ca = load_ca(directory, "ca"), load_ca(directory, "nodes-ca")
     name = hosts[0][:common_name_length_max]  # no client checks it
@@ -124,17 +141,19 @@ def make_node(directory: Path, hosts: Sequence[str], valid_days: int) -> None:
     node = issue(name, hosts, [FOR_SERVERS, FOR_CLIENTS], valid_days, nodes_ca)
     trusted = {"ca.crt": clients_ca.certificate_pem, "nodes-ca.crt": nodes_ca.certificate_pem}
     place = output_directory(directory, hosts[0])
-    write_new(place, {**pair("server", server), **pair("node", node), **trusted})
-    print_created(NODE_CREATED, place, server)
+    files = {**pair("server", server), **pair("node", node), **trusted}
+    write_new(place, files)
+    return Created(place, list(files), server)
 
 
-def make_client(directory: Path, name: str, hosts: Sequence[str], valid_days: int) -> None:
+def make_client(directory: Path, name: str, hosts: Sequence[str], valid_days: int) -> Created:
     """Create a client certificate."""
     signer = load_ca(directory, "ca")
     client = issue(name, hosts, [FOR_CLIENTS], valid_days, signer)
     place = output_directory(directory, name)
-    write_new(place, {**pair("client", client), "ca.crt": signer.certificate_pem})
-    print_created(CLIENT_CREATED, place, client)
+    files = {**pair("client", client), "ca.crt": signer.certificate_pem}
+    write_new(place, files)
+    return Created(place, list(files), client)
 
 
 def load_ca(directory: Path, name: str) -> Issued:
@@ -166,7 +185,7 @@ def write_new(directory: Path, files: Mapping[str, bytes]) -> None:
     except FileExistsError as error:
         raise StartError(
             f"{error.filename} already exists and will not be overwritten",
-            "Move it away, or choose another directory with --directory.",
+            "Move it away, or choose another directory with --dir.",
         ) from None
     except OSError as error:
         raise StartError(f"cannot write to {directory}: {error.strerror}") from None
@@ -178,7 +197,12 @@ def write_one(path: Path, data: bytes, mode: int) -> None:
         file.write(data)
 
 
-def print_created(text: str, place: Path, issued: Issued) -> None:
+def print_created(text: str, created: Created, options: argparse.Namespace) -> None:
     """Print the created files and the next steps."""
-    end = issued.certificate.not_valid_after_utc
-    print_text(text.format(place=place.absolute(), end=f"{end:%Y-%m-%d}"))
+    end, place = created.issued.certificate.not_valid_after_utc, created.directory.absolute()
+    fields = {"directory": str(place), "files": created.files}
+    results.print_result(
+        options,
+        fields | {"deadline_ms": int(end.timestamp()) * 1000},
+        text.format(place=place, end=f"{end:%Y-%m-%d}"),
+    )

@@ -1,5 +1,6 @@
 """`regatta check`: verifies the directories of a stopped node without modifying them."""
 
+import argparse
 import sys
 import threading
 from collections.abc import Sequence
@@ -14,6 +15,7 @@ from regatta.base.files import exists
 from regatta.base.printable import printable, table_name
 from regatta.cli.arguments.node_settings import raft_settings_of
 from regatta.cli.arguments.parser import Parser
+from regatta.cli.output import results
 from regatta.cli.output.text import counted, print_notice, print_text, replace_notice
 from regatta.cluster.peer import known, state_file
 from regatta.cluster.replica.opening import log_before
@@ -26,7 +28,7 @@ from regatta.storage.opening import check_format, key_format
 
 SOUND, DAMAGED = 0, 1  # exit codes; usage errors exit with 2
 
-USAGE = "[DIRECTORY... | node flags]"
+USAGE = "[DIRECTORY... | node flags] [flags]"
 DESCRIPTION = """\
 Check the directories of a stopped node for damage, without modifying them: every page, record and
 log entry, the history, the journal and the checkpoints. The exit code is 0 if no damage is found,
@@ -50,10 +52,9 @@ class Verdict(NamedTuple):
 
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
-    given, words = FLAGS.read(arguments)
-    if "help" in given:
-        parser().print_help()
-        return SOUND
+    end = [*arguments, "--"].index("--")
+    options, others = flag_parser().parse_known_args(arguments[:end])
+    given, words = FLAGS.read([*others, *arguments[end:]])
     if words and given:
         raise StartError("give either directories or node flags, not both", usage=True)
     directories = [Path(word) for word in words]
@@ -63,12 +64,19 @@ def run(arguments: Sequence[str]) -> int:
     with ExitStack() as stack:
         for directory in directories:
             lock_directory(directory, stack)
-        return print_results([read_pages(directory) for directory in directories])
+        return print_results([read_pages(directory) for directory in directories], options)
+
+
+def flag_parser() -> Parser:
+    """Build the parser for the command's own flags. FLAGS finds the directories."""
+    found = Parser("regatta check", USAGE, description=DESCRIPTION, others=FLAGS.by_name)
+    results.add_flag(found)
+    return found
 
 
 def parser() -> Parser:
-    """Build the parser, which only prints the help; node flags are parsed by FLAGS."""
-    found = Parser("regatta check", USAGE, description=DESCRIPTION, others=FLAGS.by_name)
+    """Build the parser for completion and the manual page."""
+    found = flag_parser()
     found.add_argument(
         "directory", nargs="*", metavar="DIRECTORY", help="log or data directory of a stopped node"
     )
@@ -136,26 +144,29 @@ class LogDirectory:
     journal: Verdict
 
 
-def print_results(found: list[Contents]) -> int:
+def print_results(found: list[Contents], options: argparse.Namespace) -> int:
     """Print the result for each part, and return the exit code."""
     logs = {one.node: open_log(one) for one in found if one.is_log}
     verdicts: list[Verdict] = []
+    directories = []
     for one in found:
         # A damaged directory may have lost its node ID.
         log = logs.get(one.node) if one.node else None
-        results = log_verdicts(logs[one.node]) if one.is_log else data_verdicts(one, log)
-        print_text(f"{printable(str(one.directory))}:")
-        print_verdicts(results)
-        verdicts += results
+        own = log_verdicts(logs[one.node]) if one.is_log else data_verdicts(one, log)
+        if not results.is_json(options):
+            print_text(f"{printable(str(one.directory))}:")
+            print_verdicts(own)
+        parts = [verdict._asdict() for verdict in own]
+        directories.append({"directory": str(one.directory), "parts": parts})
+        verdicts += own
+    problem = ""
     if len({one.node for one in found if one.node}) > 1:
-        print_text("these directories belong to different nodes")
-        return DAMAGED
-    damaged_count = sum(bool(verdict.faults) for verdict in verdicts)
-    if damaged_count:
-        print_text(f"DAMAGED: {damaged_count} of {len(verdicts)} parts")
-        return DAMAGED
-    print_text("all sound")
-    return SOUND
+        problem = "these directories belong to different nodes"
+    elif damaged_count := sum(bool(verdict.faults) for verdict in verdicts):
+        problem = f"DAMAGED: {damaged_count} of {len(verdicts)} parts"
+    fields = {"is_sound": not problem, "problem": problem, "directories": directories}
+    results.print_result(options, fields, problem or "all sound")
+    return DAMAGED if problem else SOUND
 
 
 def open_log(contents: Contents) -> LogDirectory:

@@ -9,8 +9,9 @@ from regatta.cli.client import target
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats.encoding import as_utf8
-from regatta.cli.output.confirmation import is_confirmed
-from regatta.cli.output.text import print_notice, print_text
+from regatta.cli.output import results
+from regatta.cli.output.confirmation import add_yes_flag, is_confirmed
+from regatta.cli.output.text import print_notice
 
 NOT_ERASURE = """\
 Compaction is not secure erasure: old values may remain in the Raft log, in free pages of the
@@ -37,7 +38,8 @@ def run(arguments: Sequence[str]) -> int:
         if not (options.yes or is_confirmed(f"Drop {what}? This cannot be undone.")):
             return SUCCESS
         oldest = client.table(options.table.encode()).compact(before)
-    print_text(f"dropped {what}" + (f"; it now begins at revision {oldest}" if oldest else ""))
+    text = f"dropped {what}" + (f"; it now begins at revision {oldest}" if oldest else "")
+    results.print_result(options, {"oldest_revision": oldest}, text)
     print_notice(NOT_ERASURE)
     return SUCCESS
 
@@ -47,6 +49,7 @@ def parser() -> Parser:
     found = Parser("regatta compact", USAGE, description=DESCRIPTION)
     found.add_argument("table", type=as_utf8, metavar="TABLE", help="table name")
     moments.add_flag(found, "--before", "keep this revision or time, and later ones, readable")
-    found.add_argument("--yes", action="store_true", help="do not ask for confirmation")
+    add_yes_flag(found)
+    results.add_flag(found)
     target.add_flags(found)
     return found

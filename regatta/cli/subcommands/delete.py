@@ -14,13 +14,14 @@ from regatta.cli.client.connection import connected, may_count_keys, table_exist
 from regatta.cli.client.undo_guard import UNDO_HELP, UndoGuard
 from regatta.cli.exits import SUCCESS, Misread
 from regatta.cli.formats import encoding
-from regatta.cli.output.confirmation import is_confirmed
-from regatta.cli.output.text import counted, print_notice, print_text
+from regatta.cli.output import results
+from regatta.cli.output.confirmation import add_yes_flag, is_confirmed
+from regatta.cli.output.text import counted, print_notice
 
 if TYPE_CHECKING:
     from regatta_client import Table
 
-USAGE = "TABLE KEY... | --prefix P | --from A [--to B] | --all  [--yes] [flags]"
+USAGE = "TABLE KEY... | --prefix P | --start KEY [--end KEY] | --all  [--yes] [flags]"
 DESCRIPTION = f"""\
 Delete keys, and print how many existed. Deleting a range or all keys asks for confirmation; without
 a terminal, it requires --yes.
@@ -45,38 +46,38 @@ def run(arguments: Sequence[str]) -> int:
             from regatta_client.blocking.bulk import as_one_change
 
             count = sum(map(as_one_change(table).delete, keys))
-        elif options.yes or is_confirmed(prompt(table, options, guard)):
+        elif options.yes or is_confirmed(prompt(table, options.table, chosen, guard)):
             guard.protect(**chosen)
             count = table.delete_range(**chosen, everything=options.all)
             if not count and not may_count_keys(table, chosen):
+                results.print_result(options, {"deleted": None, "revision": table.revision})
                 return SUCCESS
         else:
             count = 0
         if not count and not table_exists(table):  # the API treats a missing table as empty
             print_notice(f"regatta: table {printable(options.table)} does not exist")
-    print_text(str(count))
+    results.print_result(options, {"deleted": count, "revision": table.revision}, str(count))
     return SUCCESS
 
 
 def check(options: argparse.Namespace, *, has_range: bool) -> None:
     """Raise StartError unless the keys are selected in exactly one way."""
     if not has_range and "" in (options.prefix, options.start):
-        problem = f"{'--prefix' if options.prefix == '' else '--from'} is empty"
+        problem = f"{'--prefix' if options.prefix == '' else '--start'} is empty"
         remedy = "Is a shell variable empty? To delete all keys, use --all."
         raise StartError(problem, remedy, usage=True)
     if not (options.keys or has_range or options.all):
-        raise Misread("missing keys to delete: give keys, --prefix, --from, --to or --all")
+        raise Misread("missing keys to delete: give keys, --prefix, --start, --end or --all")
     if bool(options.keys) + has_range + options.all != 1:
-        remedy = "Give only one of: keys, --prefix, --from and --to, --all."
+        remedy = "Give only one of: keys, --prefix, --start and --end, --all."
         raise StartError("conflicting arguments select the keys to delete", remedy, usage=True)
 
 
-def prompt(table: "Table", options: argparse.Namespace, guard: UndoGuard) -> str:
+def prompt(table: "Table", name: str, chosen: ranges.Range, guard: UndoGuard) -> str:
     """Return the confirmation prompt for a range delete."""
-    decode = encoding.decoder(options)
-    count = table.count(**ranges.chosen(options, decode))
-    guard.protect(**ranges.chosen(options, decode), dry_run=True)
-    return f"Delete {counted(count, 'key')} from {options.table}?"
+    count = table.count(**chosen)
+    guard.protect(**chosen, dry_run=True)
+    return f"Delete {counted(count, 'key')} from {name}?"
 
 
 def parser() -> Parser:
@@ -86,7 +87,8 @@ def parser() -> Parser:
     found.add_argument("keys", nargs="*", metavar="KEY", help="keys to delete")
     ranges.add_flags(found)
     found.add_argument("--all", action="store_true", help="delete all keys, but keep the table")
-    found.add_argument("--yes", action="store_true", help="do not ask for confirmation")
+    add_yes_flag(found)
+    results.add_flag(found)
     encoding.add_flag(found)
     target.add_flags(found)
     return found

@@ -7,7 +7,7 @@ from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected, one_node
 from regatta.cli.exits import SUCCESS
-from regatta.cli.output.text import print_text
+from regatta.cli.output import results
 
 USAGE = "[TABLE] [flags]"
 DESCRIPTION = """\
@@ -19,7 +19,8 @@ def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     with connected(options, one_node(target.find(options))) as client:
-        print_text(f"{client.hash(os.fsencode(options.table)):016x}")
+        digits = f"{client.hash(os.fsencode(options.table)):016x}"
+    results.print_result(options, {"hash": digits}, digits)
     return SUCCESS
 
 
@@ -29,5 +30,6 @@ def parser() -> Parser:
     found.add_argument(
         "table", nargs="?", default="", metavar="TABLE", help="table name (default: all tables)"
     )
+    results.add_flag(found)
     target.add_flags(found)
     return found

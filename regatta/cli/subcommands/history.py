@@ -7,7 +7,7 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from regatta.base.printable import printable
-from regatta.cli.arguments import moments, selection
+from regatta.cli.arguments import moments, periods, selection
 from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 shown_revisions_max, shown_keys_max = 20, 10  # on a terminal, without --limit
 
-USAGE = "TABLE [KEY | --prefix P] [--from A] [--to B] [--limit N] [flags]"
+USAGE = "TABLE [KEY | --prefix P] [--since A] [--until B] [--limit N] [flags]"
 DESCRIPTION = f"""\
 Print the changes of a table, a key or a prefix, newest first. Each revision is shown with the --to
 flag that makes `regatta rollback` undo it, together with all later changes of the selected keys.
@@ -41,7 +41,7 @@ def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     keys, keys_only = selection.chosen(options), options.keys
-    moments.check_order(options.since, options.until)
+    periods.check_order(options)
     with connected(options) as client:
         table = client.table(os.fsencode(options.table))
         changes = table.history(
@@ -84,14 +84,14 @@ def show(changes: "ChangeList", options: argparse.Namespace) -> None:
             history_lines.for_people(revision, keys_max, undo(), keys_only=options.keys)
         )
     if rest := next(revisions, None):
-        print_notice(f"regatta: for earlier changes, use --to={next(rest).revision}")
+        print_notice(f"regatta: for earlier changes, use --until={next(rest).revision}")
 
 
 def beginning(status: "TableHistory", table: str) -> str:
     """Say where the history of a table begins."""
     name = printable(status.name)
     if not status.retention_s:
-        line = command_line("tables set-retention", table, flags=["--to=1d"])
+        line = command_line("tables set-retention", table, flags=["--retention=1d"])
         return f"the history of {name} is off; `{line}` switches it on"
     time = f" ({time_text(status.oldest_time_ms)})" if status.oldest_time_ms else ""
     found = f"the history of {name} begins at revision {status.oldest_revision}{time}"
@@ -105,8 +105,11 @@ def parser() -> Parser:
     """Build the argument parser."""
     found = Parser("regatta history", USAGE, description=DESCRIPTION)
     selection.add_arguments(found)
-    moments.add_flag(found, "--from", "only changes after this revision or time", dest="since")
-    moments.add_flag(found, "--to", "only changes up to this revision or time", dest="until")
+    periods.add_flags(
+        found,
+        "only changes after this revision or time",
+        "only changes up to this revision or time",
+    )
     found.add_argument("--limit", type=number, metavar="N", help="print the newest N changes")
     differences.add_flags(found)
     encoding.add_flag(found)

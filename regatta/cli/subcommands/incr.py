@@ -9,9 +9,9 @@ from regatta.cli.client import target
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats import encoding
-from regatta.cli.output.text import print_text
+from regatta.cli.output import results
 
-USAGE = "TABLE KEY [BY] [--ttl TIME] [flags]"
+USAGE = "TABLE KEY [BY] [--ttl DURATION] [flags]"
 DESCRIPTION = """\
 Add to a counter atomically, and print its new value. A missing key counts as 0. With --ttl, a
 counter that is new or has no TTL gets that TTL. Any other counter keeps its expiry time, so it
@@ -24,7 +24,8 @@ def run(arguments: Sequence[str]) -> int:
     key = encoding.decoder(options)(options.pair_key)
     with connected(options) as client:
         table = client.table(os.fsencode(options.table))
-        print_text(str(table.increment(key, options.by, ttl_s=options.ttl)))
+        value = table.increment(key, options.by, ttl_s=options.ttl)
+    results.print_result(options, {"value": value, "revision": table.revision}, str(value))
     return SUCCESS
 
 
@@ -37,8 +38,9 @@ def parser() -> Parser:
         "by", nargs="?", type=int, default=1, metavar="BY", help="amount to add (default 1)"
     )
     found.add_argument(
-        "--ttl", type=ttl, metavar="TIME", help="TTL of a new counter, such as 15s or 1h"
+        "--ttl", type=ttl, metavar="DURATION", help="TTL of a new counter, such as 15s or 1h"
     )
+    results.add_flag(found)
     encoding.add_flag(found)
     target.add_flags(found)
     return found

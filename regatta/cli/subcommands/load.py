@@ -29,10 +29,10 @@ from regatta.cli.importers.read_file import Pairs, Source, compared, in_lists
 from regatta.cli.importers.table_layout import SEPARATORS
 from regatta.cli.importers.text_stream import LINE_ENDS
 from regatta.cli.importers.validation import FORMATS, KEY, Ambiguous, ImportOptions
-from regatta.cli.output import progress_bar
+from regatta.cli.output import progress_bar, results
 from regatta.cli.output.commands import command_line, quoted, with_connection
 from regatta.cli.output.replacement import print_replacement
-from regatta.cli.output.text import counted, print_notice, print_text
+from regatta.cli.output.text import counted, print_notice
 
 if TYPE_CHECKING:
     from regatta.cli.client.bulk_writer import BulkWriter
@@ -73,16 +73,19 @@ def run(arguments: Sequence[str]) -> int:
     with interrupted_by(signal.SIGTERM, signal.SIGHUP), source_of(options.file or "-") as file:
         if options.replace:
             result, promise = replace(options, wanted, file)
-            print_replacement(result, promise, options.table, is_dry_run=options.dry_run)
+            print_replacement(result, promise, options)
             return SUCCESS
         is_checked = size_of(file) is not None  # pipes and terminals can be read only once
         if is_checked:
             check(file, wanted)
         notes = Notes()
         pairs = Pairs(file, wanted, Notes() if is_checked else notes)
-        count = store(options, in_lists(pairs) if is_checked else compared(pairs, notes), file)
+        count, revision = store(
+            options, in_lists(pairs) if is_checked else compared(pairs, notes), file
+        )
     print_notes(notes)
-    print_text(f"{counted(count, 'key')} stored")
+    text = f"{counted(count, 'key')} stored"
+    results.print_result(options, {"key_count": count, "revision": revision}, text)
     return SUCCESS
 
 
@@ -117,7 +120,7 @@ def interrupted_by(*signals: signal.Signals) -> Iterator[None]:
 def wanted_by(options: argparse.Namespace) -> ImportOptions:
     """Return the import options given by the flags. Raises StartError if they conflict."""
     wanted = ImportOptions(
-        form=options.format,
+        form=options.input_format,
         columns=columns_of(options),
         encoding=options.encoding or "",
         separator=options.separator or "",
@@ -197,8 +200,11 @@ def check(file: Source, wanted: ImportOptions) -> None:
     print_notes(notes)
 
 
-def store(options: argparse.Namespace, pairs: Iterable[Puts], file: Source) -> int:
-    """Store the keys and return their number. Raises StartError, which says how to resume."""
+def store(options: argparse.Namespace, pairs: Iterable[Puts], file: Source) -> tuple[int, int]:
+    """Store the keys, and return their number and the last revision.
+
+    Raises StartError, which says how to resume.
+    """
     found = target.find(options)
     with connected(options, found) as client:
         from regatta.cli.client.bulk_writer import table_writer
@@ -240,7 +246,7 @@ def store(options: argparse.Namespace, pairs: Iterable[Puts], file: Source) -> i
                 rest = ""
             remedy = f"{error.remedy} {rest}".strip()
             raise StartError(str(error), remedy, usage=True) from None
-    return sender.stored
+    return sender.stored, sender.revision
 
 
 def partial_load_error(error: "RegattaError", end: CommandError, table: str) -> CommandError:
@@ -423,7 +429,9 @@ def parser() -> Parser:
         metavar="FILE | -",
         help="input file, or directory of Parquet files (default: standard input)",
     )
-    found.add_argument("--format", choices=list(FORMATS), default="", help=FORMATS_HELP)
+    found.add_argument(
+        "--format", dest="input_format", choices=list(FORMATS), default="", help=FORMATS_HELP
+    )
     found.add_argument(
         "--columns",
         type=columns,
@@ -498,5 +506,6 @@ def parser() -> Parser:
     found.add_argument(
         "--dry-run", action="store_true", help="only count what a replacement would change"
     )
+    results.add_flag(found)
     target.add_flags(found)
     return found

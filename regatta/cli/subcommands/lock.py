@@ -31,9 +31,9 @@ FORWARDED = (
     *(signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2, signal.SIGALRM, signal.SIGWINCH),
 )
 release_s_max = 5.0  # timeout for releasing the lock, which otherwise expires
-lookup_s_max = 2.0  # timeout for looking up the holder after --wait has elapsed
+lookup_s_max = 2.0  # timeout for looking up the holder after --max-wait has elapsed
 
-USAGE = "NAME [--ttl TIME] [--wait TIME] [flags] -- COMMAND"
+USAGE = "NAME [--ttl DURATION] [--max-wait DURATION] [flags] -- COMMAND"
 DESCRIPTION = """\
 Wait for a lock, and hold it while a command and its background jobs run. Signals are forwarded to
 the command, and its exit code is returned.
@@ -90,7 +90,7 @@ class Holder:
     """Acquires a lock, runs a command, and releases the lock when the command's tree has exited."""
 
     def __init__(self, lock: "AsyncLock", options: argparse.Namespace) -> None:
-        self._lock, self._name, self._wait_s = lock, options.name, options.wait
+        self._lock, self._name, self._wait_s = lock, options.name, options.max_wait
         self._schedule = Schedule.of(options.ttl)
         self._acquiring: asyncio.Task[None] | None = None
         self._forwarder: SignalForwarder | None = None  # set once the command starts
@@ -207,16 +207,17 @@ def parser() -> Parser:
         "--ttl",
         type=ttl,
         default=15.0,
-        metavar="TIME",
+        metavar="DURATION",
         help="time until the lock of a failed holder expires (default 15s)",
     )
     found.add_argument(
-        "--wait",
+        "--max-wait",
         type=waiting_time,
         default=math.inf,
-        metavar="TIME",
+        metavar="DURATION",
         help="give up after this time, with exit code 4; 0 means do not wait",
     )
+    found.add_alias("--wait", "--max-wait")
     found.add_argument(
         "--table",
         dest="lock_table",

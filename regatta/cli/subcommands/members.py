@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from regatta.cli.arguments.parser import Parser, number
-from regatta.cli.client import target
+from regatta.cli.client import repairing, target
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats.encoding import as_utf8
-from regatta.cli.formats.json_lines import to_json
+from regatta.cli.output import results
 from regatta.cli.output.columns import print_rows
 from regatta.cli.output.text import counted, print_notice, print_text
 
@@ -22,55 +22,62 @@ if TYPE_CHECKING:
 MIB = 1 << 20
 poll_s = 0.5
 METAVARS = {"id": "ID", "new_id": "NEW-ID", "place": "HOST:PORT"}
+HELP = {"id": "node ID", "new_id": "ID of the new node", "place": "Raft address of the new node"}
 
 DESCRIPTION = """\
-List, add and remove cluster members. The command can be sent to any node. A change is applied to
-the tables one at a time, and resumes after any interruption; `list` shows its progress."""
+List, add and remove cluster members, or repair a member's replica of a table. The command can be
+sent to any node. A change is applied to the tables one at a time, and resumes after any
+interruption; `list` shows its progress."""
 
 
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
-    with connected(options) as client:
-        if options.action == "transfer":
+    found = target.find(options)
+    with connected(options, found) as client:
+        if options.action == "repair":
+            repairing.repair(client, found, options)
+        elif options.action == "transfer":
             count = client.membership.transfer(options.id, options.table)
-            print_text(f"transferring leadership of {counted(count, 'table')} to node {options.id}")
-            return SUCCESS
-        if options.action == "list" and options.format == "json":
-            if options.wait:
-                wait(client.membership)
-            print_text(to_json([member._asdict() for member in client.membership.list()]))
-            return SUCCESS
-        members = change(client.membership, options)
-        print_members(members)
-        if options.action in ("add", "replace"):
-            print_text(how_to_start(members, options))
-        if options.wait:
-            wait(client.membership)
-            print_text("all tables have applied the change")
+            text = f"transferring leadership of {counted(count, 'table')} to node {options.id}"
+            results.print_result(options, {"id": options.id, "table_count": count}, text)
+        else:
+            change_and_print(client.membership, options)
     return SUCCESS
+
+
+def change_and_print(membership: "Membership", options: argparse.Namespace) -> None:
+    """Perform the action, and print the members. As JSON, they are printed after any wait."""
+    members = change(membership, options)
+    if not results.is_json(options):
+        print_members(members)
+    if options.action in ("add", "replace"):
+        with results.text_aside(options):
+            print_text(how_to_start(members, options))
+    text = ""
+    if options.wait:
+        members, text = wait(membership), "all tables have applied the change"
+    results.print_result(options, [member._asdict() for member in members], text)
 
 
 def parser() -> Parser:
     """Build the argument parser."""
-    root = Parser("regatta members", description=DESCRIPTION)
-    actions = root.add_subparsers(dest="action", required=True, metavar="ACTION")
+    root = Parser("regatta members", "ACTION [arguments] [flags]", description=DESCRIPTION)
 
-    def action(name: str, text: str, *fields: str) -> argparse.ArgumentParser:
-        added = actions.add_parser(name, help=text, description=text)
+    def action(name: str, text: str, *fields: str) -> Parser:
+        added = root.add_action(
+            name, text, " ".join([*map(METAVARS.__getitem__, fields), "[flags]"])
+        )
         for field in fields:
             kind = str if field == "place" else number
-            added.add_argument(field, type=kind, metavar=METAVARS[field])
-        target.add_flags(added)
+            added.add_argument(field, type=kind, metavar=METAVARS[field], help=HELP[field])
         if name != "transfer":
             added.add_argument(
                 "--wait", action="store_true", help="wait until all tables have applied the change"
             )
         return added
 
-    action("list", "show all members and the progress of membership changes").add_argument(
-        "-o", dest="format", choices=("text", "json"), default="text", help="output format"
-    )
+    action("list", "show all members and the progress of membership changes")
     added = action("add", "add a node; it votes once it has received all tables", "id", "place")
     added.add_argument("--learner", action="store_true", help="add it as a non-voting learner")
     action("remove", "remove a node permanently, or cancel adding it", "id")
@@ -79,7 +86,20 @@ def parser() -> Parser:
     action("drain", "move all table leadership off a node until it is undrained", "id")
     action("undrain", "allow a drained node to lead tables again", "id")
     moved = action("transfer", "transfer the leadership of one or all tables to a node", "id")
-    moved.add_argument("--table", type=as_utf8, default="", help="table name (default: all tables)")
+    moved.add_argument(
+        "--table",
+        type=as_utf8,
+        default="",
+        metavar="TABLE",
+        help="table name (default: all tables)",
+    )
+    summary = "replace a node's replica of a table with a snapshot from the others"
+    repair = root.add_action("repair", summary, "ID TABLE... [flags]", repairing.DESCRIPTION)
+    repair.add_argument("id", type=number, metavar="ID", help="the node whose replica is wrong")
+    repair.add_argument("tables", nargs="+", metavar="TABLE", help="table names")
+    for added in root.actions.values():
+        results.add_flag(added)
+        target.add_flags(added)
     return root
 
 
@@ -157,13 +177,14 @@ def how_to_start(members: "list[MemberStatus]", options: argparse.Namespace) -> 
     )
 
 
-def wait(membership: "Membership") -> None:
-    """Wait until all tables have applied the membership change, printing progress."""
+def wait(membership: "Membership") -> "list[MemberStatus]":
+    """Print progress until all tables have applied the membership change; return the members."""
     printed = ""
     while True:
-        late = [one for one in membership.list() if one.unfinished_count or one.role == "leaving"]
+        members = membership.list()
+        late = [one for one in members if one.unfinished_count or one.role == "leaving"]
         if not late:
-            return
+            return members
         text = "; ".join(f"node {one.id}: {one.unfinished_count} pending" for one in late)
         if text != printed:
             print_notice(text)

@@ -17,9 +17,9 @@ from regatta.cli.client.factory import load_messages
 from regatta.cli.client.undo_guard import UndoGuard, warn_of_dropped_table
 from regatta.cli.exits import FAILED, SUCCESS, WRONG_USAGE, CommandError
 from regatta.cli.formats.encoding import as_utf8
-from regatta.cli.output import progress_bar
-from regatta.cli.output.confirmation import can_confirm, is_confirmed
-from regatta.cli.output.text import counted, print_dry_run_warning, print_notice, print_text
+from regatta.cli.output import progress_bar, results
+from regatta.cli.output.confirmation import add_yes_flag, can_confirm, is_confirmed
+from regatta.cli.output.text import counted, print_dry_run_warning, print_notice
 
 if TYPE_CHECKING:  # these load gRPC and the storage engine, which the help does not need
     from regatta.etcd.migration.records import EtcdCopy
@@ -29,7 +29,7 @@ if TYPE_CHECKING:  # these load gRPC and the storage engine, which the help does
 
 PASSWORD_VARIABLE = "ETCDCTL_PASSWORD"
 UNCHANGED = "No keys were changed."
-USAGE = "ETCD_URL [--table NAME] [--dry-run] [--allow-writes] [--yes] [flags]"
+USAGE = "ETCD_URL [--table TABLE] [--dry-run] [--allow-writes] [--yes] [flags]"
 DESCRIPTION = """\
 Copy all keys and leases of a running etcd into a table, as of one revision. Keys keep their
 revisions and versions, and each lease starts again with its whole TTL. The copy replaces the table
@@ -65,7 +65,7 @@ def run(arguments: Sequence[str]) -> int:
                 guard.protect(dry_run=True)
                 if may_proceed(client, options):
                     guard.protect()
-                    migrate(source, client, options.table, allows_writes=options.allow_writes)
+                    migrate(source, client, options)
     except MigrationError as error:
         remedy = error.remedy if options.dry_run else f"{UNCHANGED} {error.remedy}"
         exit_code = EXIT_CODES.get(error.code, FAILED)
@@ -237,10 +237,11 @@ def check(source: "EtcdSource", options: argparse.Namespace, found: target.Targe
     if misfits:
         problem = f"cannot copy etcd: found {counted(len(misfits), 'problem')}"
         raise MigrationError(problem, "Change or delete these keys in etcd.")
-    print_text(f"can copy {summary(copy)}, read in {took_s:.1f} s")
+    text = f"can copy {summary(copy)}, read in {took_s:.1f} s"
+    results.print_result(options, json_fields(copy, 0, took_s), text)
 
 
-def migrate(source: "EtcdSource", client: "Client", table: str, *, allows_writes: bool) -> None:
+def migrate(source: "EtcdSource", client: "Client", options: argparse.Namespace) -> None:
     """Replace a table with the contents of etcd, and print the result."""
     from regatta.etcd.migration.errors import MigrationError
     from regatta.etcd.migration.records import EtcdCopy
@@ -248,14 +249,14 @@ def migrate(source: "EtcdSource", client: "Client", table: str, *, allows_writes
     from regatta_client import DeadlineExceeded, Unavailable
 
     begun_s, copy = clock.monotonic(), EtcdCopy(source)
-    warning = ""
+    table, warning = options.table, ""
 
     def blocks() -> Iterator[bytes]:
         nonlocal warning
         yield from copy.blocks(lambda count: progress(count, count))
         if later := copy.later_revision():
             warning = f"etcd was written to during the copy: it is at revision {later}"
-            if not allows_writes:
+            if not options.allow_writes:
                 raise MigrationError(
                     f"{warning}, but the copy is of revision {copy.revision}",
                     "Stop etcd's clients and try again, or add --allow-writes.",
@@ -272,8 +273,12 @@ def migrate(source: "EtcdSource", client: "Client", table: str, *, allows_writes
             raise
     verify(client, table, revision, copy)
     took_s = clock.monotonic() - begun_s
-    print_text(f"copied {summary(copy)} in {took_s:.1f} s")
-    print_text(f"table {printable(table)} is now at revision {revision}")
+    results.print_result(
+        options,
+        json_fields(copy, revision, took_s),
+        f"copied {summary(copy)} in {took_s:.1f} s\n"
+        f"table {printable(table)} is now at revision {revision}",
+    )
     if copy.omitted_count:
         print_notice(f"regatta: left out {counted(copy.omitted_count, 'key')} of ended leases")
     if warning:
@@ -310,6 +315,17 @@ def summary(copy: "EtcdCopy") -> str:
     return f"{keys} and {counted(copy.lease_count, 'lease')} of etcd's revision {copy.revision}"
 
 
+def json_fields(copy: "EtcdCopy", revision: int, took_s: float) -> dict[str, object]:
+    """Return the JSON fields of a copy that has been read. *revision* is 0 in a dry run."""
+    return {
+        "revision": revision,
+        "etcd_revision": copy.revision,
+        "key_count": copy.key_count - copy.omitted_count,
+        "lease_count": copy.lease_count,
+        "duration_ms": round(took_s * 1000),
+    }
+
+
 def parser() -> Parser:
     """Build the argument parser."""
     found = Parser("regatta migrate-etcd", USAGE, description=DESCRIPTION)
@@ -322,7 +338,7 @@ def parser() -> Parser:
         "--table",
         type=as_utf8,
         default="etcd",
-        metavar="NAME",
+        metavar="TABLE",
         help="table to replace (default etcd)",
     )
     found.add_argument(
@@ -335,7 +351,8 @@ def parser() -> Parser:
         action="store_true",
         help="replace the table even if the copy lacks writes that etcd received meanwhile",
     )
-    found.add_argument("--yes", action="store_true", help="do not ask for confirmation")
+    add_yes_flag(found)
+    results.add_flag(found)
     group = found.add_argument_group("etcd options")
     group.add_argument("--etcd-ca", metavar="FILE", help="CA certificate used to verify etcd")
     group.add_argument("--etcd-cert", metavar="FILE", help="client certificate, if etcd needs one")

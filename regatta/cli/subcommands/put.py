@@ -15,6 +15,7 @@ from regatta.cli.client import target
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import CONDITION_FALSE, SUCCESS, CommandError, Misread
 from regatta.cli.formats import encoding
+from regatta.cli.output import results
 from regatta.cli.output.pairs import VALUE, add_format_flag, print_pairs
 from regatta.cli.output.text import print_notice
 
@@ -25,7 +26,7 @@ bytes_max = 4 << 20  # a larger value cannot fit in a request, so it is never se
 
 AT_SIGN = r"To store a value that begins with @, write it as \x40… with --in=escaped."
 
-USAGE = "TABLE KEY [VALUE | @FILE | -] [--ttl TIME] [--if-absent | --if-value V] [flags]"
+USAGE = "TABLE KEY [VALUE | @FILE | -] [--ttl DURATION] [--if-absent | --if-value V] [flags]"
 DESCRIPTION = """\
 Store a value, replacing any existing one. The first put to a table creates the table. The value -
 reads standard input, and @FILE reads a file; both are stored byte for byte. If the value is
@@ -50,12 +51,11 @@ def run(arguments: Sequence[str]) -> int:
             is_done = True
             previous = table.put(
                 *(key, value),
-                previous=options.show_previous,
+                previous=options.previous or options.show_previous,
                 ttl_s=options.ttl,
                 keep_ttl=options.keep_ttl,
             ).previous
-    if options.show_previous and previous is not None:
-        print_pairs([previous], options.format, VALUE)
+    print_written(options, table.revision if is_done else 0, previous)
     if not is_done:
         problem = "has a different value" if expected is not None else "already exists"
         problem = "has a different revision" if options.if_revision is not None else problem
@@ -64,6 +64,19 @@ def run(arguments: Sequence[str]) -> int:
             f"{encoding.readable(key)} {problem}: nothing was written", exit_code=CONDITION_FALSE
         )
     return SUCCESS
+
+
+def print_written(options: argparse.Namespace, revision: int, previous: "Pair | None") -> None:
+    """Print the revision as JSON, and the previous value if it was requested."""
+    if results.is_json(options) and not options.show_previous:
+        from regatta.cli.formats.json_lines import version_fields  # slow to import
+
+        fields: dict[str, object] = {"revision": revision}
+        if options.previous:
+            fields["previous"] = None if previous is None else version_fields(previous)
+        results.print_result(options, fields)
+    elif previous is not None and (options.previous or options.show_previous):
+        print_pairs([previous], options.format, VALUE)
 
 
 def warn_of_leftovers(key: bytes, value: bytes) -> None:
@@ -150,18 +163,20 @@ def parser() -> Parser:
     conditions.add_argument(
         "--if-revision",
         type=revision,
-        metavar="N",
-        help="write only if the key was last written at revision N; 0 means it does not exist",
+        metavar="REVISION",
+        help="write only if the key was last written at this revision; 0: if it does not exist",
     )
     ttl_flags = found.add_mutually_exclusive_group()
     ttl_flags.add_argument(
         "--ttl",
         type=ttl,
-        metavar="TIME",
+        metavar="DURATION",
         help="expire the key after this time unless it is renewed, such as 30s, 12h or 7d",
     )
     ttl_flags.add_argument("--keep-ttl", action="store_true", help="keep the key's expiry time")
-    found.add_argument("--show-previous", action="store_true", help="print the previous value")
+    found.add_argument("--previous", action="store_true", help="print the previous value")
+    # Like --previous, but its JSON is only the previous key and value.
+    found.add_argument("--show-previous", action="store_true", help=argparse.SUPPRESS)
     add_format_flag(found)
     encoding.add_flag(found)
     target.add_flags(found)

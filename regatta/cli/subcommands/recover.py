@@ -10,8 +10,9 @@ from pathlib import Path
 from regatta.base.errors import StartError
 from regatta.base.files import exists, sync_directory
 from regatta.base.printable import listed, table_name
-from regatta.cli.arguments.node_settings import raft_settings_of
+from regatta.cli.arguments.node_settings import node_flags_in, raft_settings_of
 from regatta.cli.arguments.parser import Parser
+from regatta.cli.output import results
 from regatta.cli.output.columns import print_rows
 from regatta.cli.output.text import print_dry_run_warning, print_notice, print_text
 from regatta.cluster.members import recovery
@@ -33,9 +34,7 @@ node is started with, but with a new --raft.cluster-id."""
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options, others = parser().parse_known_args(arguments)
-    given, words = FLAGS.read(others)
-    if words:
-        raise StartError(f'unexpected argument: "{words[0]}"', usage=True)
+    given = node_flags_in(others)
     if not (options.force_new_cluster or options.dry_run):
         raise StartError(
             "recovery requires --force-new-cluster",
@@ -54,7 +53,8 @@ def run(arguments: Sequence[str]) -> int:
     is_begun = marked(settings.log_dir) is not None
     survivor = inspect_stores(settings.log_dir, source)
     if options.dry_run or not is_begun:  # otherwise an earlier run has printed it
-        print_survivor(survivor, settings.node_id)
+        with results.text_aside(options):
+            print_survivor(survivor, settings.node_id)
     if not is_begun:
         try:
             check_lost(survivor, settings, options)
@@ -62,8 +62,12 @@ def run(arguments: Sequence[str]) -> int:
             if options.force_new_cluster:
                 raise
             print_dry_run_warning(str(error))  # every survivor is inspected, to choose one
+    fields = survivor_fields(survivor, settings.node_id) | {"is_recovered": not options.dry_run}
     if not options.dry_run:
-        recover(settings, source)
+        with results.text_aside(options):
+            flags = recover(settings, source)
+        fields |= {"directory": str(settings.data_dir), "flags": flags}
+    results.print_result(options, fields)
     return 0
 
 
@@ -82,6 +86,7 @@ def parser() -> Parser:
         action="store_true",
         help="proceed even if this node has not received some tables; they start empty",
     )
+    results.add_flag(root)
     return root
 
 
@@ -157,6 +162,20 @@ def print_survivor(survivor: NodeData, node: int) -> None:
     )
 
 
+def survivor_fields(survivor: NodeData, node: int) -> dict[str, object]:
+    """Return the JSON fields for what a node has. The catalogue's name is empty."""
+    tables = [
+        {
+            "name": one.name.decode(errors="backslashreplace"),
+            "last_index": one.last,
+            "unconfirmed_count": one.unconfirmed,
+            "is_missing": one.is_missing,
+        }
+        for one in survivor.tables
+    ]
+    return {"id": node, "voters": survivor.voters, "tables": tables}
+
+
 def check_lost(survivor: NodeData, settings: RaftSettings, options: argparse.Namespace) -> None:
     """Raise StartError if the old cluster may still work, or this node lacks data."""
     node, voters = settings.node_id, survivor.voters
@@ -213,8 +232,11 @@ def is_reachable(address: Address) -> bool:
 # Performing the recovery.
 
 
-def recover(settings: RaftSettings, source: Path) -> None:
-    """Create the new cluster from the data in *source*, or resume doing so after a crash."""
+def recover(settings: RaftSettings, source: Path) -> list[str]:
+    """Create the new cluster from the data in *source*, or resume doing so after a crash.
+
+    Return the flags that the node needs in place of its previous ones.
+    """
     target, node = settings.data_dir, settings.node_id
     mark(settings.log_dir, settings.cluster_id)
     if source != target:
@@ -228,17 +250,18 @@ def recover(settings: RaftSettings, source: Path) -> None:
     unmark(settings.log_dir)
     for name in damaged:
         print_notice(f"table {table_name(name)} is missing writes: some of its pages are damaged")
-    flags = f"--raft.cluster-id={settings.cluster_id}"
+    flags = [f"--raft.cluster-id={settings.cluster_id}"]
     if settings.replica_set is None:
-        flags += f" --raft.initial-members={node}={settings.address}"
-        then = "add new nodes with `regatta members add`, using node IDs that were never used."
+        flags.append(f"--raft.initial-members={node}={settings.address}")
+        then = "add new nodes with `regatta members add ID HOST:PORT`, using unused node IDs."
     else:
         then = "start the other replicas with the same cluster ID and empty directories."
     print_text(
         f"Node {node} is now the only member of cluster {settings.cluster_id}, with its data in"
         f"\n{target}."
-        f"\nStart it with its previous flags, except for:\n  {flags}\nThen {then}"
+        f"\nStart it with its previous flags, except for:\n  {' '.join(flags)}\nThen {then}"
     )
+    return flags
 
 
 def move(source: Path, target: Path) -> None:

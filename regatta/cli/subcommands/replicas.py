@@ -9,11 +9,12 @@ from functools import partial
 
 from regatta.base import limits
 from regatta.base.errors import StartError
-from regatta.cli.arguments.node_settings import raft_values
+from regatta.cli.arguments.node_settings import node_flags_in, raft_values
 from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.arguments.times import seconds
 from regatta.cli.exits import NO_ANSWER, SUCCESS, CommandError
-from regatta.cli.output.text import counted, print_notice, print_text
+from regatta.cli.output import results
+from regatta.cli.output.text import counted, print_notice
 from regatta.cluster.replica_set.calls import ReplicaSetClient
 from regatta.cluster.replica_set.scaling import create_cluster, scale
 from regatta.config import FLAGS
@@ -25,43 +26,60 @@ from regatta.server.net.tls import mutual_tls
 CURRENT_COUNT = "REGATTA_CURRENT_REPLICAS"
 DESCRIPTION = """\
 Create or scale a cluster whose nodes have --raft.address-pattern, such as the pods of a
-StatefulSet. `init` creates the cluster once all COUNT nodes have reported that they have no data,
-and does nothing if it exists. `scale` removes the members from ordinal COUNT on; run it before you
-stop them. The command connects to the Raft ports, so give it the nodes' --raft.address-pattern,
---raft.tls.* flags, --raft.cluster-id and --memberlist.cluster-name."""
+StatefulSet."""
+INIT = """\
+Create the cluster once all COUNT nodes have reported that they have no data. Nothing happens if the
+cluster exists."""
+SCALE = "Remove the members from ordinal COUNT on. Run this command before you stop them."
+NODE_FLAGS = """\
+The command connects to the Raft ports, so give it the nodes' --raft.address-pattern, --raft.tls.*
+flags, --raft.cluster-id and --memberlist.cluster-name."""
+IF_RUNNING = (
+    "succeed without a change if no member responds for 10 s, or if the --raft.tls.* files do not "
+    f"exist yet; ignored if ${CURRENT_COUNT} exceeds COUNT"
+)
 
 
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options, others = parser().parse_known_args(arguments)
-    given, words = FLAGS.read(others)
-    if words:
-        raise StartError(f'unexpected argument: "{words[0]}"', usage=True)
-    values = raft_values(given)
+    values = raft_values(node_flags_in(others))
     files = peer_tls_settings(values)
     options.if_running &= options.action == "scale" and options.count >= current_count()
     if options.if_running and files and is_unissued(files):
-        print_text(f"{files.cert_filename} does not exist yet: nothing was changed")
-        return SUCCESS
-    print_text(asyncio.run(perform(client_of(replica_set(values), files), options)))
+        outcome, text = "skipped", f"{files.cert_filename} does not exist yet: nothing was changed"
+    else:
+        outcome, text = asyncio.run(perform(client_of(replica_set(values), files), options))
+    results.print_result(options, {"outcome": outcome, "replica_count": options.count}, text)
     return SUCCESS
 
 
 def parser() -> Parser:
     """Build the parser for the arguments that are not node flags."""
-    root = Parser("regatta replicas", description=DESCRIPTION, others=FLAGS.by_name)
-    root.add_argument("action", choices=("init", "scale"), help="what to do")
-    count = partial(number, most=limits.replica_set_max)
-    root.add_argument("count", type=count, metavar="COUNT", help="number of replicas")
-    root.add_argument(
-        "--timeout", type=seconds, metavar="SECONDS", help="fail after this time (default: never)"
+    root = Parser(
+        "regatta replicas", "ACTION COUNT [flags]", description=DESCRIPTION, others=FLAGS.by_name
     )
-    root.add_argument(
-        "--if-running",
-        action="store_true",
-        help="with scale: succeed without a change if no member responds for 10 s, or if the "
-        f"--raft.tls.* files do not exist yet; ignored if ${CURRENT_COUNT} exceeds COUNT",
-    )
+    for name, summary, description in (
+        ("init", "create the cluster, unless it exists", INIT),
+        ("scale", "remove the members beyond a number of replicas", SCALE),
+    ):
+        action = root.add_action(
+            name, summary, "COUNT [node flags] [flags]", f"{description}\n\n{NODE_FLAGS}"
+        )
+        count = partial(number, most=limits.replica_set_max)
+        action.add_argument("count", type=count, metavar="COUNT", help="number of replicas")
+        action.add_argument(
+            "--timeout",
+            type=seconds,
+            metavar="DURATION",
+            help="fail after this time (default: never)",
+        )
+        action.add_argument(
+            "--if-running",
+            action="store_true",
+            help=IF_RUNNING if name == "scale" else argparse.SUPPRESS,  # init ignores it
+        )
+        results.add_flag(action)
     return root
 
 
@@ -89,18 +107,20 @@ def client_of(replicas: ReplicaSet | None, files: PeerTlsSettings | None) -> Rep
     return ReplicaSetClient(replicas, outgoing)
 
 
-async def perform(client: ReplicaSetClient, options: argparse.Namespace) -> str:
-    """Perform the action, and return its result as a line of text."""
+async def perform(client: ReplicaSetClient, options: argparse.Namespace) -> tuple[str, str]:
+    """Perform the action, and return its outcome as a word and as a line of text."""
     reasons = ["no node has responded"]
     report = partial(note_reason, reasons)
     try:
         async with asyncio.timeout(options.timeout):
             if options.action == "init":
-                is_new = await create_cluster(client, options.count, report)
-                return "created the cluster" if is_new else "the cluster exists already"
+                if await create_cluster(client, options.count, report):
+                    return "created", "created the cluster"
+                return "exists", "the cluster exists already"
             if await scale(client, options.count, report, if_running=options.if_running):
-                return f"the cluster has no member beyond {counted(options.count, 'replica')}"
-            return "no member of the cluster responds: nothing was changed"
+                count = counted(options.count, "replica")
+                return "scaled", f"the cluster has no member beyond {count}"
+            return "skipped", "no member of the cluster responds: nothing was changed"
     except TimeoutError:
         remedy = "Check that the nodes are running and reachable, and run the command again."
         raise CommandError(f"timed out: {reasons[0]}", remedy, exit_code=NO_ANSWER) from None

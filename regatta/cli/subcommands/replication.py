@@ -10,11 +10,12 @@ from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import rewinding, target
 from regatta.cli.client.connection import connected, one_node
 from regatta.cli.exits import FAILED, SUCCESS
+from regatta.cli.output import results
 from regatta.cli.output.columns import print_rows
 from regatta.cli.output.commands import with_connection
-from regatta.cli.output.confirmation import is_confirmed
-from regatta.cli.output.replication_status import print_json, print_status
-from regatta.cli.output.text import counted, print_notice, print_text
+from regatta.cli.output.confirmation import add_yes_flag, is_confirmed
+from regatta.cli.output.replication_status import as_object, print_status
+from regatta.cli.output.text import counted, print_notice
 
 if TYPE_CHECKING:
     from regatta_client import Client
@@ -68,7 +69,10 @@ def run(arguments: Sequence[str]) -> int:
 def status(client: "Client", options: argparse.Namespace) -> int:
     """Print the node's status."""
     found = client.replication()
-    (print_json if options.format == "json" else print_status)(found)
+    if results.is_json(options):
+        results.print_result(options, as_object(found))
+    else:
+        print_status(found)
     is_stopped = any(table.waits_for for table in found.tables)
     return FAILED if found.problem or found.errors or is_stopped else SUCCESS
 
@@ -76,7 +80,8 @@ def status(client: "Client", options: argparse.Namespace) -> int:
 def hold(client: "Client", options: argparse.Namespace) -> int:
     """Hold tables, and warn about those with TTLs."""
     count = client.hold(*map(os.fsencode, options.tables))
-    print_text(f"{counted(count, 'table')} held")
+    fields = {"table_count": int(count), "ttl_tables": count.ttl_tables}
+    results.print_result(options, fields, f"{counted(count, 'table')} held")
     for name in count.ttl_tables:
         print_notice(TTL_WARNING.format(printable(name)))
     return SUCCESS
@@ -85,7 +90,7 @@ def hold(client: "Client", options: argparse.Namespace) -> int:
 def release(client: "Client", options: argparse.Namespace) -> int:
     """Release tables."""
     count = client.release(*map(os.fsencode, options.tables), net=options.net)
-    print_text(f"{counted(count, 'table')} released")
+    results.print_result(options, {"table_count": count}, f"{counted(count, 'table')} released")
     return SUCCESS
 
 
@@ -98,13 +103,14 @@ def switchover(client: "Client", options: argparse.Namespace) -> int:
     except KeyboardInterrupt:
         print_notice(with_connection(INTERRUPTED))
         raise
-    if not done.former_leader:
-        print_text("this cluster already accepts writes")
-        return SUCCESS
-    print_text(printable(f"this cluster now accepts writes, and {done.former_leader} follows it"))
-    print_text(
-        f"{counted(done.table_count, 'table')} moved; writes paused for {done.paused_s:.2f} s"
-    )
+    text = "this cluster already accepts writes"
+    if done.former_leader:
+        text = (
+            f"this cluster now accepts writes, and {printable(done.former_leader)} follows it\n"
+            f"{counted(done.table_count, 'table')} moved; writes paused for {done.paused_s:.2f} s"
+        )
+    fields = {"former_leader": done.former_leader, "table_count": done.table_count}
+    results.print_result(options, fields | {"paused_ms": round(done.paused_s * 1000)}, text)
     return SUCCESS
 
 
@@ -121,8 +127,10 @@ def promote(client: "Client", options: argparse.Namespace) -> int:
             )
     if options.yes or is_confirmed(QUESTION):
         revisions = client.promote(force=options.force)
-        print_text("this cluster now accepts writes")
-        if rows := [(name, f"{revision:,}") for name, revision in revisions.items()]:
+        tables = [{"name": name, "revision": revision} for name, revision in revisions.items()]
+        results.print_result(options, {"tables": tables}, "this cluster now accepts writes")
+        if revisions and not results.is_json(options):
+            rows = [(name, f"{revision:,}") for name, revision in revisions.items()]
             print_rows([("TABLE", "LAST REVISION OF THE LEADER"), *rows])
     return SUCCESS
 
@@ -140,10 +148,12 @@ ACTIONS = {
 
 def parser() -> Parser:
     """Build the argument parser."""
-    root = Parser("regatta replication", description=DESCRIPTION)
-    actions = root.add_subparsers(dest="action", required=True, metavar="ACTION")
+    root = Parser("regatta replication", "ACTION [flags]", description=DESCRIPTION)
+    with_tables = ("hold", "release", "rewind")
     parsers = {
-        name: actions.add_parser(name, help=text, description=description)
+        name: root.add_action(
+            name, text, "[TABLE...] [flags]" if name in with_tables else "[flags]", description
+        )
         for name, text, description in (
             ("status", "show the leader cluster, the lag of each table, and the followers", STATUS),
             ("hold", "pause the replication of tables to a follower cluster", HOLD),
@@ -154,7 +164,7 @@ def parser() -> Parser:
             ("adopt", "follow a leader cluster that was rebuilt from a backup", rewinding.ADOPT),
         )
     }
-    for name in ("hold", "release", "rewind"):
+    for name in with_tables:
         parsers[name].add_argument(
             "tables", nargs="*", metavar="TABLE", help="tables (default: all)"
         )
@@ -172,14 +182,11 @@ def parser() -> Parser:
     parsers["promote"].add_argument(
         "--force", action="store_true", help="promote even if the leader cluster responds"
     )
-    parsers["promote"].add_argument(
-        "--yes", "-y", action="store_true", help="do not ask for confirmation"
-    )
-    parsers["status"].add_argument(
-        "-o", dest="format", choices=("text", "json"), default="text", help="output format"
-    )
+    add_yes_flag(parsers["promote"])
+    parsers["promote"].add_alias("-y", "--yes")
     for name in ("rewind", "adopt"):
         rewinding.add_arguments(parsers[name])
     for one in parsers.values():
+        results.add_flag(one)
         target.add_flags(one)
     return root

@@ -19,13 +19,14 @@ from regatta.cli.exits import SUCCESS, WRONG_USAGE, CommandError
 from regatta.cli.fault_report import machine
 from regatta.cli.fault_report.machine import NotAvailable
 from regatta.cli.fault_report.node_state import ReportedNode
-from regatta.cli.output.text import counted, print_text
+from regatta.cli.output import results
+from regatta.cli.output.text import counted
 from regatta.config import FLAGS, Settings
 from regatta.config.flags import Source, starred
 from regatta.config.sources import find_sources
 from regatta.node.secret_arguments import hide
 
-USAGE = "[--output FILE] [--log FILE] [node flags] [flags]"
+USAGE = "[--save FILE] [--log FILE] [node flags] [flags]"
 DESCRIPTION = """\
 Collect diagnostics for a bug report in one archive: versions, settings, node and cluster status,
 metrics, the log, directory listings and host information. The archive contains no tokens,
@@ -50,7 +51,7 @@ def run(arguments: Sequence[str]) -> int:
     if words:
         raise StartError(f'unexpected argument: "{words[0].partition("=")[0]}"', usage=True)
     name = f"regatta-report-{platform.node()}-{time.strftime('%Y%m%d-%H%M%S')}"
-    path = Path(options.output or f"{name}.tar.gz")
+    path = Path(options.save or f"{name}.tar.gz")
     report = Report(name)
     report.add("versions.txt", machine.versions)
     report.add("machine.txt", machine.machine)
@@ -61,9 +62,11 @@ def run(arguments: Sequence[str]) -> int:
     data = report.packed()
     write(path, data)
     size = f"{len(data):,} bytes"
-    print_text(WRITTEN.format(path=path, files=counted(report.count, "file"), size=size))
+    text = WRITTEN.format(path=path, files=counted(report.count, "file"), size=size)
     if report.missing:
-        print_text("\n".join(["Could not collect:", *report.missing]))
+        text = "\n".join([text, "Could not collect:", *report.missing])
+    fields = {"file": str(path), "file_count": report.count, "bytes": len(data)}
+    results.print_result(options, fields | {"missing": list(map(str.strip, report.missing))}, text)
     return SUCCESS
 
 
@@ -71,11 +74,13 @@ def parser() -> Parser:
     """Build the parser for the flags that are not node flags."""
     found = Parser("regatta report", USAGE, description=DESCRIPTION, others=FLAGS.by_name)
     found.add_argument(
-        "--output", metavar="FILE", help="archive to write (default: a timestamped name)"
+        "--save", metavar="FILE", help="archive to write (default: a timestamped name)"
     )
+    found.add_alias("--output", "--save")
     found.add_argument(
         "--log", metavar="FILE", help="the node's log file, if it does not log to the journal"
     )
+    results.add_flag(found)
     target.add_flags(found)
     return found
 
@@ -194,5 +199,5 @@ def write(path: Path, data: bytes) -> None:
             file.write(data)
     except OSError as error:
         problem = f"cannot write {path}: {error.strerror}"
-        remedy = "Choose another file with --output."
+        remedy = "Choose another file with --save."
         raise CommandError(problem, remedy, exit_code=WRONG_USAGE) from None

@@ -20,7 +20,7 @@ from regatta.cli.client.connection import connected, table_exists
 from regatta.cli.client.undo_guard import UNDO_HELP, UndoGuard, warn_of_dropped_table
 from regatta.cli.exits import SUCCESS, WRONG_USAGE, CommandError
 from regatta.cli.formats.encoding import as_utf8
-from regatta.cli.output.confirmation import can_confirm, is_confirmed
+from regatta.cli.output.confirmation import add_yes_flag, can_confirm, is_confirmed
 from regatta.cli.output.text import counted
 from regatta_client import CopiedTable
 from regatta_client.backup_files import name_of
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
 hash_timeout_s = 600.0  # long enough for a large table
 
+USAGE = "[DIRECTORY | s3://BUCKET/PATH] [--table TABLE] [--to REVISION|TIME] [flags]"
 DESCRIPTION = f"""\
 Restore tables from a backup. Once a table is fully uploaded, it atomically replaces the table of
 the same name, which stays readable and writable until then. After an interruption, run the same
@@ -47,16 +48,19 @@ If the location has several backups, the newest is restored, or the one that --t
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parse(parser(), arguments)
-    notes = ResultPrinter("restoring", as_json=options.json)
+    notes = ResultPrinter("restoring", options)
     location = storage_of(options, notes)
     if options.list:
-        print_list(location, notes, as_json=options.json)
+        print_list(location, notes, options)
         return SUCCESS
     with files_explained("read", location):
         source = BackupReader(location, notes)
         check_selection(options, source)
-    with files_explained("read", location), connected(options) as client:
-        report = RestoreReport(client, as_json=options.json)
+    with (
+        files_explained("read", location),
+        connected(options) as client,
+        RestoreReport(client, options) as report,
+    ):
         if options.give_up:
             chosen = source.names(options.table, options.to)
             names = client.give_up_restore(source, tables=chosen, as_name=options.as_name)
@@ -131,7 +135,7 @@ def check_selection(options: argparse.Namespace, source: BackupReader) -> None:
 
 def parser() -> Parser:
     """Build the argument parser."""
-    found = Parser("regatta restore", description=DESCRIPTION)
+    found = Parser("regatta restore", USAGE, description=DESCRIPTION)
     found.add_argument(
         "--to",
         type=parse_moment,
@@ -143,7 +147,7 @@ def parser() -> Parser:
         "--as",
         dest="as_name",
         type=as_utf8,
-        metavar="NAME",
+        metavar="TABLE",
         help="restore one table under this name, and leave the original unchanged",
     )
     found.add_argument(
@@ -151,7 +155,7 @@ def parser() -> Parser:
         action="store_true",
         help="cancel unfinished restores of the tables and free their disk space",
     )
-    found.add_argument("--yes", action="store_true", help="do not ask for confirmation")
+    add_yes_flag(found)
     add_flags(found)
     return found
 
@@ -159,8 +163,8 @@ def parser() -> Parser:
 class RestoreReport(ResultPrinter):
     """Prints a summary of each restored table; equal tables have equal hashes on all nodes."""
 
-    def __init__(self, client: "Client", *, as_json: bool) -> None:
-        super().__init__("restoring", as_json=as_json)
+    def __init__(self, client: "Client", options: argparse.Namespace) -> None:
+        super().__init__("restoring", options)
         self._client = client
         self._begun_s = clock.monotonic()
         self._revision = 0  # at which the current table stops; 0 without --to

@@ -16,9 +16,9 @@ from regatta.cli.client.undo_guard import UNDO_HELP, UndoGuard
 from regatta.cli.exits import CONDITION_FALSE, SUCCESS, CommandError
 from regatta.cli.formats import encoding
 from regatta.cli.formats.json_lines import to_json
-from regatta.cli.output import differences, progress_bar
+from regatta.cli.output import differences, progress_bar, results
 from regatta.cli.output.commands import with_connection
-from regatta.cli.output.confirmation import is_confirmed
+from regatta.cli.output.confirmation import add_yes_flag, is_confirmed
 from regatta.cli.output.text import counted, print_notice, print_text
 
 if TYPE_CHECKING:
@@ -205,7 +205,7 @@ def parser() -> Parser:
     moments.add_flag(
         found, "--to", "the revision or time to return to (default: before the last change)"
     )
-    found.add_argument("--yes", action="store_true", help="do not ask for confirmation")
+    add_yes_flag(found)
     found.add_argument("--dry-run", action="store_true", help="only show what would change")
     found.add_argument(
         "--force",
@@ -220,7 +220,7 @@ def parser() -> Parser:
         help="fail if a selected key has changed after this revision, which an earlier --dry-run "
         "printed",
     )
-    differences.add_format_flag(found)
+    results.add_flag(found)
     encoding.add_flag(found)
     target.add_flags(found)
     return found

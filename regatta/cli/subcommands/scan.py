@@ -12,7 +12,7 @@ from regatta.cli.formats import encoding
 from regatta.cli.output.pairs import KEYS, PAIRS, add_format_flag, print_pairs
 from regatta.cli.output.text import print_text
 
-USAGE = "TABLE [--prefix P | --from A [--to B]] [--limit N] [--keys] [--count] [flags]"
+USAGE = "TABLE [--prefix P | --start KEY [--end KEY]] [--limit N] [--keys] [flags]"
 DESCRIPTION = """\
 Print keys and values in key order, all from one revision. The output is streamed, so there is no
 limit on its size or duration."""

@@ -9,13 +9,15 @@ from pathlib import Path
 from regatta.base.errors import StartError
 from regatta.base.files import warn_if_exposed
 from regatta.cli import installation
+from regatta.cli.arguments.flag_names import name_of
 from regatta.cli.arguments.node_settings import gather, secrets_in
 from regatta.cli.exits import FAILED, SUCCESS, Misread
 from regatta.cli.output.text import discard
-from regatta.cli.registry import COMMANDS, listed
+from regatta.cli.registry import COMMANDS, listed, overview
 from regatta.config import FLAGS, LEADER_DEFAULTS, Settings
 from regatta.node.secret_arguments import hide
 
+ROLES = ("leader", "follower")
 USAGE = """\
 Regatta is a read-optimised key-value store: gRPC and REST on one port.
 
@@ -25,8 +27,8 @@ Usage:
                     --api.address, INFO as --log-level, --api.reflection-api, and
                     --tables.auto-create=false
   regatta follower  like `leader`, but replicate from --replication.leader-address
-  regatta version   print the version (same as --version)
-  regatta help      print this help (same as --help); `regatta help get` describes one command
+  regatta help      list the commands; `regatta help get` describes one
+  regatta --help    print this help
 
 {commands}
 
@@ -47,18 +49,22 @@ def run(arguments: Sequence[str]) -> int:
     """Start a node, or print the help or version; return the exit code. Raises StartError."""
     if len(arguments) > 2 and arguments[0] == "-h" and is_host(arguments[1]):
         raise Misread("-h means --help and takes no value", "Run `regatta --help`.")
-    role = arguments[0] if arguments and arguments[0] in ("leader", "follower") else ""
+    if list(arguments) == ["help"]:
+        return print_output(overview())
+    role = arguments[0] if arguments and arguments[0] in ROLES else ""
     try:
         given, words = FLAGS.read(arguments[1:] if role else arguments)
-    except StartError as error:  # possibly a subcommand's flag placed before the subcommand
-        raise Misread(str(error), error.remedy) from None
+    except StartError as error:
+        raise misplaced_command(arguments) or Misread(str(error), error.remedy) from None
     hide(secrets_in(given))
     if words[:1] == ["help"] and words[1:] not in ([], ["leader"], ["follower"]):
-        del words[0]
-    elif "help" in given or words[:1] == ["help"]:
+        raise unknown_command(words[1])
+    if "help" in given or words[:1] == ["help"]:
         return print_output(USAGE.format(commands=listed()) + FLAGS.help())
     if "version" in given or words == ["version"]:
         return print_output(installation.version())
+    if words and words[0] == arguments[0] and not role:
+        raise unknown_command(words[0])
     if words:
         # The value of key=value is not shown: it may be a password.
         shown = words[0].partition("=")[0]
@@ -117,6 +123,25 @@ def set_core_dumps(*, allowed: bool) -> None:
     """
     _, hard = resource.getrlimit(resource.RLIMIT_CORE)
     resource.setrlimit(resource.RLIMIT_CORE, (hard, hard) if allowed else (0, 0))
+
+
+def misplaced_command(arguments: Sequence[str]) -> Misread | None:
+    """Return the error for a line that has an unknown flag because it is not meant for a node."""
+    from regatta.cli.arguments.suggestion import LEADING, place_of_command  # slow to import
+
+    place = place_of_command(arguments)
+    if place == len(arguments) or (place and name_of(arguments[0]) not in {*LEADING, "o"}):
+        return None
+    word = arguments[place]
+    if word in COMMANDS:
+        flag = arguments[0].partition("=")[0]
+        return Misread(f"{flag} comes before the command {word}", "Flags go after the command.")
+    return None if word in (*ROLES, "help") else unknown_command(word)
+
+
+def unknown_command(word: str) -> Misread:
+    """Return the error for a word in the place of a command. Its value may be a password."""
+    return Misread(f'unknown command: "{word.partition("=")[0]}"', remedy_for(word))
 
 
 def is_host(word: str) -> bool:

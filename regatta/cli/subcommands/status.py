@@ -11,6 +11,7 @@ from regatta.cli.client import health, target
 from regatta.cli.client.connection import connected, one_node
 from regatta.cli.exits import FAILED, SUCCESS, CommandError
 from regatta.cli.formats.json_lines import to_json
+from regatta.cli.output import results
 from regatta.cli.output.commands import with_connection
 from regatta.cli.output.status import as_text
 from regatta.cli.output.text import is_terminal, print_text, write
@@ -34,7 +35,7 @@ healthy. The exit code is 1 if any node is unhealthy."""
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
-    show = as_json if options.format == "json" else as_text
+    show = as_json if results.is_json(options) else as_text
     found = target.find(options)
     if options.watch:
         watch(options, found, show)
@@ -42,10 +43,7 @@ def run(arguments: Sequence[str]) -> int:
     with connected(options, found) as client:
         if options.all:
             nodes = health.check_all(client, found)
-            is_json = options.format == "json"
-            print_text(
-                to_json([one._asdict() for one in nodes]) if is_json else health.as_text(nodes)
-            )
+            results.print_result(options, [one._asdict() for one in nodes], health.as_text(nodes))
             return FAILED if any(one.problems for one in nodes) else SUCCESS
         print_text(show(client.status()))
     return SUCCESS
@@ -70,7 +68,8 @@ def watch(
         except CommandError as error:
             if error.usage:
                 raise
-            display(printable(with_connection(str(error))))
+            with results.text_aside(options):
+                display(printable(with_connection(str(error))))
 
 
 def as_json(status: "Status") -> str:
@@ -86,8 +85,6 @@ def parser() -> Parser:
     kinds = found.add_mutually_exclusive_group()
     kinds.add_argument("--all", action="store_true", help="show the health of all cluster nodes")
     kinds.add_argument("--watch", action="store_true", help="refresh every second until Ctrl-C")
-    found.add_argument(
-        "-o", dest="format", choices=("text", "json"), default="text", help="output format"
-    )
+    results.add_flag(found)
     target.add_flags(found)
     return found

@@ -4,10 +4,9 @@ import argparse
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from regatta.base import limits
-from regatta.base.errors import StartError
 from regatta.base.printable import printable
 from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.arguments.times import span_s, ttl_s_max
@@ -16,8 +15,14 @@ from regatta.cli.client.connection import connected
 from regatta.cli.client.undo_guard import UNDO_HELP, UndoGuard
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats.encoding import as_utf8
+from regatta.cli.output import results
 from regatta.cli.output.commands import note_table
-from regatta.cli.output.confirmation import can_confirm, check_can_confirm, is_confirmed
+from regatta.cli.output.confirmation import (
+    add_yes_flag,
+    can_confirm,
+    check_can_confirm,
+    is_confirmed,
+)
 from regatta.cli.output.facts import add_format_flag, print_facts
 from regatta.cli.output.text import print_notice
 from regatta_client.errors import about
@@ -29,23 +34,22 @@ LIST, CREATE, DELETE, UNDELETE = "list", "create", "delete", "undelete"
 RETAIN, RAISE = "set-retention", "raise-revision"
 REFILL = "refill"
 DEFAULT = "default"
+Result = TypeVar("Result")
 
-USAGE = "[list [--deleted | --hidden] | ACTION NAME...] [flags]"
-DESCRIPTION = f"""\
-List tables, create empty tables, or delete tables with all their keys.
-
-A table's old and deleted values stay readable for its retention time. set-retention changes that
-time to the value of --to; a shorter one drops the older history. While the history of a deleted
-table lasts, --deleted lists it, and undelete brings it back.
-{UNDO_HELP}
-
-raise-revision makes the revisions of tables continue above the number given by --above.
-
-set-quota limits the size of tables or their number of keys, and quotas lists the limits.
-
-
-refill reads the Kafka topic of a table again, with the node's current settings. The old table keeps
-serving until the new one replaces it. Keys that the topic no longer has are lost."""
+DESCRIPTION = "List, create, delete and undelete tables, and set their retention and their quotas."
+DELETE_HELP = f"""\
+Delete tables with all their keys. The command asks for confirmation; without a terminal, it
+requires --yes. A deleted table can be undeleted while its history lasts.
+{UNDO_HELP}"""
+UNDELETE_HELP = """\
+Bring back deleted tables. That is possible while their history lasts: `regatta tables --deleted`
+lists them."""
+RETAIN_HELP = """\
+Set for how long the old and deleted values of tables stay readable. A shorter time drops the older
+history. On a terminal, the command asks before it switches the history off."""
+REFILL_HELP = """\
+Read the Kafka topics of tables again, with the node's current settings. The old table keeps serving
+until the new one replaces it. Keys that the topic no longer has are lost."""
 COPY_WARNING = (
     "regatta: warning: only this follower's copy of {} was deleted. It is copied again if the "
     "leader still has the table"
@@ -56,16 +60,14 @@ def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     target.choose(options)
-    check(options)
+    if options.action == quotas.SET:
+        quotas.check(options)
     with connected(options) as client:
-        if options.deleted:
-            table_listing.show_deleted(client, options.format)
-        elif options.hidden:
-            table_listing.show_hidden(client, options.format)
-        elif options.action == LIST:
-            table_listing.show(client, options.format)
+        if options.action == LIST:
+            show(client, options)
         elif options.action == CREATE:
-            change(options.names, client.tables.create)
+            ids = change(options.names, client.tables.create)
+            results.print_result(options, [{"name": name, "id": ids[name]} for name in ids])
         elif options.action == UNDELETE:
             undelete(client, options.names, options.format)
         elif options.action == RETAIN:
@@ -79,62 +81,56 @@ def run(arguments: Sequence[str]) -> int:
                 client, options.names, options.format, is_sure=options.yes, force=options.force
             )
         else:
-            delete_all(client, options.names, is_sure=options.yes)
+            delete_all(client, options)
     return SUCCESS
 
 
-def delete_all(client: "Client", names: Sequence[str], *, is_sure: bool) -> None:
+def show(client: "Client", options: argparse.Namespace) -> None:
+    """List the tables that the flags select."""
+    if options.deleted:
+        table_listing.show_deleted(client, options.format)
+    elif options.hidden:
+        table_listing.show_hidden(client, options.format)
+    else:
+        table_listing.show(client, options.format)
+
+
+def delete_all(client: "Client", options: argparse.Namespace) -> None:
     """Delete tables, after a warning for each that could not be undeleted."""
+    names, is_sure = options.names, options.yes
     guards = {name: UndoGuard(client.table(name.encode()), "undeleted") for name in names if name}
     if not is_sure:
         check_can_confirm()
         change(list(guards), lambda name: guards[name].protect(dry_run=True))
     if is_sure or is_confirmed(f"Delete {', '.join(names)} with all keys?"):
         change(list(guards), lambda name: guards[name].protect())
-        change(names, lambda name: delete(client, name))
+        copies = change(names, lambda name: delete(client, name))
+        results.print_result(options, [{"name": name, "was_copy": copies[name]} for name in copies])
         for name, guard in guards.items():
             guard.print_promise(f"the deletion of {printable(name)}")
 
 
-def delete(client: "Client", name: str) -> None:
-    """Delete a table, and warn if the node may copy it from its leader cluster again."""
+def delete(client: "Client", name: str) -> bool:
+    """Delete a table. Warn and return true if it may be copied from the leader cluster again."""
     was_copy = client.tables.delete(name)
     if was_copy:
         print_notice(COPY_WARNING.format(printable(name)))
+    return was_copy
 
 
 def set_retention(client: "Client", options: argparse.Namespace) -> None:
     """Set the retention of tables. On a terminal, ask before switching their history off."""
     question = f"Switch off and drop the history of {', '.join(options.names)}?"
-    must_ask = options.to == 0 and not options.yes and can_confirm()
+    must_ask = options.retention == 0 and not options.yes and can_confirm()
     if must_ask and not is_confirmed(f"{question} This cannot be undone."):
         return
-    kept_s = None if options.to == DEFAULT else options.to
+    kept_s = None if options.retention == DEFAULT else options.retention
     change(options.names, lambda name: client.table(name.encode()).set_retention(kept_s))
-
-
-def check(options: argparse.Namespace) -> None:
-    """Raise StartError unless the names and the flags fit the action."""
-    quotas.check(options)
-    if options.action != quotas.LIST and (options.action == LIST) is bool(options.names):
-        remedy = "`regatta tables create NAME` creates a table; `regatta tables` lists all tables."
-        raise StartError(
-            "list takes no table names, and the other actions require them", remedy, usage=True
-        )
-    if (options.action == RAISE) is (options.above is None):
-        remedy = "For example: `regatta tables raise-revision locks --above=5000`"
-        raise StartError("raise-revision and --above must be used together", remedy, usage=True)
-    if (options.action == RETAIN) is (options.to is None):
-        remedy = "For example: `regatta tables set-retention users --to=7d`"
-        raise StartError("set-retention and --to must be used together", remedy, usage=True)
-    if options.force and options.action != REFILL:
-        raise StartError(
-            "--force applies only to refill", "To skip a question, use --yes.", usage=True
-        )
-    if options.deleted and options.action != LIST:
-        raise StartError("--deleted applies only to list", "Omit it.", usage=True)
-    if options.hidden and (options.deleted or options.action != LIST):
-        raise StartError("--hidden applies only to list, without --deleted", "Omit it.", usage=True)
+    fields = {
+        "retention_ms": None if kept_s is None else round(kept_s * 1000),
+        "is_default_retention": kept_s is None,
+    }
+    results.print_result(options, [{"name": name, **fields} for name in options.names])
 
 
 def undelete(client: "Client", names: Sequence[str], form: str | None) -> None:
@@ -156,12 +152,14 @@ def raise_revisions(client: "Client", names: Sequence[str], above: int, form: st
     print_facts(rows, form or "table")
 
 
-def change(names: Sequence[str], how: Callable[[str], object]) -> None:
-    """Apply *how* to each table in turn; an error names the table that failed."""
+def change(names: Sequence[str], how: Callable[[str], Result]) -> dict[str, Result]:
+    """Apply *how* to each table in turn, and return the results. An error names its table."""
+    found = {}
     for name in names:
         note_table(name)
         with about(name):
-            how(name)
+            found[name] = how(name)
+    return found
 
 
 def retention(text: str) -> float | str:
@@ -180,40 +178,63 @@ def retention(text: str) -> float | str:
 
 def parser() -> Parser:
     """Build the argument parser."""
-    found = Parser("regatta tables", USAGE, description=DESCRIPTION)
-    found.add_argument(
-        "action",
-        nargs="?",
-        choices=(LIST, CREATE, DELETE, UNDELETE, RETAIN, RAISE, quotas.SET, quotas.LIST, REFILL),
-        default=LIST,
-        metavar="ACTION",
-        help="list (default), create, delete, undelete, set-retention, raise-revision, set-quota, "
-        "quotas or refill",
+    root = Parser("regatta tables", "[ACTION] [TABLE...] [flags]", description=DESCRIPTION)
+
+    def action(name: str, summary: str, flags: str = "", description: str = "") -> Parser:
+        added = root.add_action(name, summary, f"TABLE... {flags}[flags]", description)
+        added.add_argument("names", type=as_utf8, nargs="+", metavar="TABLE", help="table names")
+        return added
+
+    add_list_flags(
+        root.add_action(LIST, "list the tables", "[--deleted | --hidden] [flags]", is_default=True)
     )
-    found.add_argument("names", type=as_utf8, nargs="*", metavar="NAME", help="table names")
-    found.add_argument("--yes", action="store_true", help="do not ask for confirmation")
-    found.add_argument(
-        "--force", action="store_true", help="refill even if skipped records cost most keys"
+    action(CREATE, "create empty tables")
+    action(DELETE, "delete tables with all their keys", "[--yes] ", DELETE_HELP)
+    action(UNDELETE, "bring back deleted tables", description=UNDELETE_HELP)
+    retain = action(
+        RETAIN, "set how long the history is kept", "--retention DURATION ", RETAIN_HELP
     )
-    found.add_argument(
-        "--deleted", action="store_true", help="list the deleted tables that can be undeleted"
-    )
-    found.add_argument(
-        "--hidden", action="store_true", help="list the new tables that are still being filled"
-    )
-    found.add_argument(
-        "--to",
+    retain.add_argument(
+        "--retention",
         type=retention,
-        metavar="RETENTION",
-        help="for set-retention: a duration such as 90m or 7d, off, or default",
+        required=True,
+        metavar="DURATION",
+        help="a duration such as 90m or 7d; off; or default, the node's --history.retention",
     )
-    found.add_argument(
+    retain.add_alias("--to", "--retention")
+    summary = "limit the size of tables, or their number of keys"
+    quotas.add_flags(action(quotas.SET, summary, "[--max-bytes SIZE] [--max-keys N] "))
+    root.add_action(quotas.LIST, "list quotas and their usage", "[TABLE...] [flags]").add_argument(
+        "names", type=as_utf8, nargs="*", metavar="TABLE", help="table names (default: all)"
+    )
+    action(RAISE, "make revisions continue above a number", "--above REVISION ").add_argument(
         "--above",
         type=partial(number, most=limits.raised_revision_max),
-        metavar="N",
-        help="for raise-revision: later writes get revisions above N",
+        required=True,
+        metavar="REVISION",
+        help="later writes get higher revisions",
     )
-    quotas.add_flags(found)
-    add_format_flag(found)
-    target.add_flags(found)
-    return found
+    action(
+        REFILL, "read Kafka topics into their tables again", "[--yes] ", REFILL_HELP
+    ).add_argument(
+        "--force", action="store_true", help="refill even if skipped records cost most keys"
+    )
+    for name, added in root.actions.items():
+        if name in (DELETE, RETAIN, REFILL):
+            add_yes_flag(added)
+        else:  # scripts may pass it to any action
+            added.add_argument("--yes", action="store_true", help=argparse.SUPPRESS)
+        add_format_flag(added)
+        target.add_flags(added)
+    return root
+
+
+def add_list_flags(parser: Parser) -> None:
+    """Add the flags that select which tables are listed."""
+    kinds = parser.add_mutually_exclusive_group()
+    kinds.add_argument(
+        "--deleted", action="store_true", help="list the deleted tables that can be undeleted"
+    )
+    kinds.add_argument(
+        "--hidden", action="store_true", help="list the new tables that are still being filled"
+    )

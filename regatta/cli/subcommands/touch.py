@@ -14,12 +14,13 @@ from regatta.cli.client import target
 from regatta.cli.client.connection import connected, may_count_keys
 from regatta.cli.exits import NOT_FOUND, SUCCESS, Misread
 from regatta.cli.formats import encoding
-from regatta.cli.output.text import print_notice, print_text
+from regatta.cli.output import results
+from regatta.cli.output.text import print_notice
 
 if TYPE_CHECKING:
     from regatta_client import Table
 
-USAGE = "TABLE KEY... | --prefix P | --from A [--to B]  --ttl TIME [--add-ttl] [flags]"
+USAGE = "TABLE KEY... | --prefix P | --start KEY [--end KEY]  --ttl DURATION [flags]"
 DESCRIPTION = """\
 Extend the TTL of keys so that they live at least --ttl from now, and print how many were renewed.
 Keys without a TTL are left unchanged unless --add-ttl is given. The exit code is 3 if no key was
@@ -33,26 +34,27 @@ def run(arguments: Sequence[str]) -> int:
     decode = encoding.decoder(options)
     keys, chosen = [decode(key) for key in options.keys], ranges.chosen(options, decode)
     if bool(keys) == any(chosen.values()):
-        raise Misread("give exactly one of: keys to renew, --prefix, or --from and --to")
+        raise Misread("give exactly one of: keys to renew, --prefix, or --start and --end")
     with connected(options) as client:
+        from regatta_client.blocking.bulk import as_one_change, last_revision
+
         table = client.table(os.fsencode(options.table))
         if keys:
+            table = as_one_change(table)
             count = touch_keys(table, keys, options)
         else:
             count = table.touch_range(**chosen, ttl_s=options.ttl, add_ttl=options.add_ttl)
             if not count and not may_count_keys(table, chosen):
+                results.print_result(options, {"renewed": None, "revision": last_revision(table)})
                 return SUCCESS
             if not count:
                 print_notice(f"regatta: {range_reason(table, chosen, adds_ttl=options.add_ttl)}")
-    print_text(str(count))
+    results.print_result(options, {"renewed": count, "revision": last_revision(table)}, str(count))
     return SUCCESS if count else NOT_FOUND
 
 
 def touch_keys(table: "Table", keys: list[bytes], options: argparse.Namespace) -> int:
     """Renew *keys*, report why any were skipped, and return the number renewed."""
-    from regatta_client.blocking.bulk import as_one_change
-
-    table = as_one_change(table)
     skipped = [
         (key, name)
         for key, name in zip(keys, options.keys, strict=True)
@@ -101,11 +103,12 @@ def parser() -> Parser:
     found.add_argument("keys", nargs="*", metavar="KEY", help="keys to renew")
     ranges.add_flags(found)
     found.add_argument(
-        "--ttl", type=ttl, required=True, metavar="TIME", help="new TTL, such as 15s or 1h"
+        "--ttl", type=ttl, required=True, metavar="DURATION", help="new TTL, such as 15s or 1h"
     )
     found.add_argument(
         "--add-ttl", action="store_true", help="also give this TTL to keys that have none"
     )
+    results.add_flag(found)
     encoding.add_flag(found)
     target.add_flags(found)
     return found

@@ -13,7 +13,9 @@ from regatta.cli.client.connection import connected
 from regatta.cli.exits import CONDITION_FALSE, SUCCESS
 from regatta.cli.formats import encoding, txn_language
 from regatta.cli.formats.input_files import opened
+from regatta.cli.formats.json_lines import field, version_fields
 from regatta.cli.formats.txn_language import EXISTS, Comparison, Operation
+from regatta.cli.output import results
 from regatta.cli.output.pairs import PAIRS, add_format_flag, print_pairs
 from regatta.cli.output.text import print_notice
 
@@ -55,7 +57,14 @@ def run(arguments: Sequence[str]) -> int:
             otherwise=map(operation, asked.otherwise),
         )
     pairs = [pair for result in done.results for pair in result.pairs]
-    print_pairs(pairs, options.format, PAIRS)
+    names = {one.name for one in (asked.then if done.succeeded else asked.otherwise)}
+    if results.is_json(options) and names - {"get"}:
+        # Scripts take each item for the result of a get, so the revision is an item only without.
+        items = [field("key", one.key) | version_fields(one) for one in pairs]
+        items = items if "get" in names else [{}]
+        results.print_result(options, [item | {"revision": done.revision} for item in items])
+    else:
+        print_pairs(pairs, options.format, PAIRS)
     return SUCCESS if done.succeeded else CONDITION_FALSE
 
 

@@ -5,9 +5,11 @@ import os
 import re
 import signal
 from collections.abc import Sequence
+from datetime import datetime
+from typing import TYPE_CHECKING
 
 from regatta.base.errors import StartError
-from regatta.cli.arguments import ranges
+from regatta.cli.arguments import moments, ranges
 from regatta.cli.arguments.command_words import check_there, split
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import target
@@ -15,10 +17,12 @@ from regatta.cli.client.connection import async_client_of, create_client, errors
 from regatta.cli.client.target import Target
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats import encoding
-from regatta.cli.formats.grouped_digits import ungrouped
+from regatta.cli.output import results
 
-FORMATS = ("text", "json", "jsonl")
-POSITION = re.compile(r"[1-9][0-9]{0,18}(-[0-9a-f]{32}(@[0-9]{1,19}\.[0-9]{1,19})?)?")
+if TYPE_CHECKING:
+    from regatta_client import AsyncTable
+
+POSITION = re.compile(r"[1-9][0-9]{0,18}-[0-9a-f]{32}(@[0-9]{1,19}\.[0-9]{1,19})?")
 
 USAGE = "TABLE [KEY | --prefix P] [flags] [--exec COMMAND | -- COMMAND]"
 DESCRIPTION = """\
@@ -57,7 +61,7 @@ def check_key(options: argparse.Namespace) -> None:
     if options.one_key is None:
         return
     if any(bound is not None for bound in (options.prefix, options.start, options.end)):
-        raise StartError("a key cannot be combined with --prefix, --from or --to", usage=True)
+        raise StartError("a key cannot be combined with --prefix, --start or --end", usage=True)
     if not encoding.decoder(options)(options.one_key):
         raise StartError("the key is empty", "Omit it to watch the whole table.", usage=True)
 
@@ -88,10 +92,11 @@ async def follow(found: Target, options: argparse.Namespace, command: Sequence[s
     bounds = ranges.chosen(options, decode)
     async with create_client(async_client_of, found) as client:
         table = client.table(os.fsencode(options.table))
+        first_key, range_end = watched_range(key, **bounds)
         watch = table.watch(
             key,
             **bounds,
-            since=options.since,
+            since=await resolved_since(table, first_key, options),
             state=options.state,
             keys_only=options.keys,
             previous=options.previous,
@@ -99,7 +104,8 @@ async def follow(found: Target, options: argparse.Namespace, command: Sequence[s
         )
         updates = with_deletes(
             with_notices(watch.updates(), options.table),
-            *watched_range(key, **bounds),
+            first_key,
+            range_end,
             is_resumed=options.since is not None,
         )
         if not command:
@@ -111,11 +117,27 @@ async def follow(found: Target, options: argparse.Namespace, command: Sequence[s
         return await run_at(updates, runner)
 
 
-def position(text: str) -> str:
-    """Validate the revision or position to resume from. Raises ArgumentTypeError."""
-    if not POSITION.fullmatch(found := ungrouped(text)):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a revision or a position from -o json")
-    return found
+async def resolved_since(
+    table: "AsyncTable", key: bytes, options: argparse.Namespace
+) -> int | str | None:
+    """Return --since, with a time replaced by its revision. *key* is one that may be read."""
+    from regatta_client import OutOfRange, Reason, Snapshot
+
+    since: moments.Moment | str | None = options.since
+    if not isinstance(since, datetime):
+        return since
+    snapshot = Snapshot(since)
+    try:
+        await table.exists(key, at=snapshot)
+    except OutOfRange as error:
+        if not options.state or error.reason != Reason.REVISION_COMPACTED:
+            raise
+    return snapshot.revision or None
+
+
+def position(text: str) -> moments.Moment | str:
+    """Parse a revision, a time, or a position from -o json. Raises ArgumentTypeError."""
+    return text if POSITION.fullmatch(text) else moments.past_moment(text)
 
 
 def parser() -> Parser:
@@ -128,9 +150,9 @@ def parser() -> Parser:
     found.add_argument(
         "--since",
         type=position,
-        metavar="REVISION",
-        help="start after this revision; with --state, fall back to all existing keys if those "
-        "changes are no longer available",
+        metavar=moments.METAVAR,
+        help="start after this revision or time; with --state, fall back to all existing keys if "
+        "those changes are no longer available",
     )
     values = found.add_mutually_exclusive_group()
     values.add_argument("--keys", action="store_true", help="omit the values")
@@ -144,13 +166,7 @@ def parser() -> Parser:
         action="store_true",
         help="report a large range delete key by key; needs the table's history",
     )
-    found.add_argument(
-        "-o",
-        dest="format",
-        choices=FORMATS,
-        default="text",
-        help="output format; json includes all fields",
-    )
+    results.add_flag(found, text="json and jsonl print a line with all fields for each change")
     found.add_argument("--exec", metavar="COMMAND", help="shell command to run on each change")
     found.add_argument("--fail-fast", action="store_true", help="exit when the command fails")
     encoding.add_flag(found)

@@ -1,0 +1,14 @@
+"""Parses the sizes in command-line flags, and checks their ranges."""
+
+from argparse import ArgumentTypeError
+from contextlib import suppress
+
+from regatta.config.numbers import parse_size
+
+
+def byte_count(text: str, most: int) -> int:
+    """Parse a size from 1 to *most* bytes, such as 100 or 2GiB. Raises ArgumentTypeError."""
+    with suppress(ValueError):
+        if 0 < (found := parse_size(text)) <= most:
+            return found
+    raise ArgumentTypeError(f"{text!r} is not a size from 1 to {most:,} bytes, such as 4KiB")
