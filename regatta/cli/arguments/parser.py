@@ -144,7 +144,8 @@ class Parser(argparse.ArgumentParser):
         name = words.pop(place) if place < len(words) else self.default_action
         if name not in self.actions:
             problem = f'unknown action: "{name.partition("=")[0]}"' if name else "missing action"
-            raise Misread(problem, f"The actions of `{self.prog}` are {', '.join(self.actions)}.")
+            remedy = f"Give one of {', '.join(self.actions)}; see `{self.prog} --help`."
+            raise Misread(problem, remedy)
         options, rest = self.actions[name].parse_known_args(words, namespace)
         options.action = name
         return options, rest

@@ -43,7 +43,9 @@ class PartDirectory:
             problem = f"cannot read {readable(os.fsencode(error.filename))}: {error.strerror}"
             raise StartError(problem, usage=True) from None
         if not (self.parts or (root / "_SUCCESS").exists() or (root / LOG_DIRECTORY).exists()):
-            remedy = "To store each file of a directory as a key, use `regatta sync`."
+            remedy = (
+                "To store each file of a directory as a key, use `regatta sync TABLE DIRECTORY`."
+            )
             raise refusal(root, "has no Parquet files", remedy)
         self.size_bytes = sum(part.size_bytes for part in self.parts)
         self._position = 0

@@ -160,7 +160,8 @@ def check_signature(file: BinaryIO) -> None:
     if signature != PARQUET:
         raise Refused(
             "a directory must consist of Parquet files, but this is not one",
-            "Move it, or begin its name with _. To store each file as a key, use `regatta sync`.",
+            "Move it, or begin its name with _. To store each file as a key, use "
+            "`regatta sync TABLE DIRECTORY`.",
         )
 
 

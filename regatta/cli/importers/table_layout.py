@@ -284,5 +284,5 @@ def no_header(head: list[str], above: int, separators: list[str], wanted: Import
     return Refused(
         f"line {line}: missing header with the columns key and value: {shown}",
         f"If this line is the header, name the columns, as in --columns='{named}'; if it is a "
-        "record, add --columns=1,2. Output of `regatta dump` needs neither.",
+        "record, add --columns=1,2. Output of `regatta dump TABLE` needs neither.",
     )

@@ -129,6 +129,7 @@ def misplaced_command(arguments: Sequence[str]) -> Misread | None:
     """Return the error for a line that has an unknown flag because it is not meant for a node."""
     from regatta.cli.arguments.suggestion import LEADING, place_of_command  # slow to import
 
+    arguments = arguments[1:] if arguments[0] == "help" else arguments
     place = place_of_command(arguments)
     if place == len(arguments) or (place and name_of(arguments[0]) not in {*LEADING, "o"}):
         return None
