@@ -1,6 +1,5 @@
 """No bad argument, such as one left empty by an unset variable, causes a traceback."""
 
-import argparse
 import os
 import subprocess
 from collections.abc import Iterator
@@ -8,6 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from regatta.cli import main
+from regatta.cli.arguments.hint_line import parser_for
 from regatta.cli.client import target
 from regatta.cli.client.connection import refused_argument
 from regatta.cli.exits import WRONG_USAGE
@@ -34,7 +34,7 @@ LINES = {
     "sync": ["synced . --delete", "t . --dry-run"],
     "tables": [
         *("create new", "delete new --yes", "undelete new", "raise-revision t --above=5"),
-        "set-retention t --to=1h",
+        *("set-retention t --retention=1h", "set-quota t --max-keys=1000", "quotas t", "list"),
     ],
     "history": ["t", "t a"],
     "diff": ["t a --from=1"],
@@ -45,7 +45,7 @@ LINES = {
     "bench": ["read --keys=1 --duration=1ms --connections=1 --streams=1"],
     "members": [
         *("add 2 localhost:1", "replace 1 2 localhost:1", "remove 2", "promote 2", "drain 2"),
-        *("undrain 2", "transfer 1"),
+        *("undrain 2", "transfer 1", "repair 1 t"),
     ],
     "replication": ["hold t", "release t"],
     "backup": ["--table=t"],
@@ -59,6 +59,7 @@ LINES = {
     "cheat": ["get"],
     "context": ["set a --address=localhost:1", "use a", "remove a"],
     "completion": ["bash"],
+    "version": [""],
 }
 # These commands handle signals or run until stopped, so each needs its own process.
 PROCESSES = {"watch": ["t a"], "lock": ["job"], "demo": [""]}
@@ -66,15 +67,16 @@ PROCESSES = {"watch": ["t a"], "lock": ["job"], "demo": [""]}
 
 def variations(name: str, line: str, values: tuple[str, ...]) -> Iterator[list[str]]:
     """Yield command lines that put each of *values* in each operand and command-specific flag."""
-    words, parser = line.split(), module_of(name).parser()
-    for action in parser._actions:
-        if isinstance(action, argparse._SubParsersAction):
-            parser = action.choices[words[0]]
+    words = line.split()
+    parser = parser_for(module_of(name).parser(), words)
     shared = {*target.NAMES, "context"} if name != "status" else {"address"}
     flags = [
         flag
         for flag, action in parser.flags.items()
-        if action.nargs != 0 and not action.choices and action.dest not in shared
+        if action.nargs != 0
+        and not action.choices
+        and action.dest not in shared
+        and flag not in parser.aliases
     ]
     for value in values:
         yield from ([name, *words, f"{flag}={value}"] for flag in flags)

@@ -92,7 +92,7 @@ def test_existing_files_are_never_overwritten(made: Path) -> None:
         assert done.returncode == 1
         assert done.stderr.splitlines() == [
             f"regatta: {name} already exists and will not be overwritten",
-            "Move it away, or choose another directory with --directory.",
+            "Move it away, or choose another directory with --dir.",
         ]
     assert before == {path: path.read_bytes() for path in made.rglob("*") if path.is_file()}
 

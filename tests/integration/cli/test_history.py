@@ -141,7 +141,7 @@ def test_terminal_shows_escaped_overview(user: User, users: Table) -> None:
     assert seen.count("\t\\x1b[2J\n") == 10
     assert "  and 15 more keys\n" in seen
     assert "  - a\t19\n  + a\t20\n" in seen
-    assert f"for earlier changes, use --to={revisions[1]}\n" in seen
+    assert f"for earlier changes, use --until={revisions[1]}\n" in seen
     assert user.see("history", name, "--limit=30")[1].count("\t\\x1b[2J\n") == 25
 
 

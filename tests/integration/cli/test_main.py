@@ -23,9 +23,9 @@ def regatta(*arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
 
 
-@pytest.mark.parametrize("argument", ["help", "--help", "-h"])
+@pytest.mark.parametrize("argument", ["--help", "-h", "leader --help", "help follower"])
 def test_help_names_every_flag_within_100_columns(argument: str) -> None:
-    done = regatta(argument)
+    done = regatta(*argument.split())
     assert (done.returncode, done.stderr) == (0, "")
     lines = done.stdout.splitlines()
     assert max(map(len, lines)) <= 100
@@ -89,9 +89,9 @@ def test_version_prints_release_and_python_version(argument: str) -> None:
         ),
         (
             ["gte", "users", "ada"],
-            ['unexpected argument: "gte"', "Did you mean `regatta get users ada`?"],
+            ['unknown command: "gte"', "Did you mean `regatta get users ada`?"],
         ),
-        (["help", "gte"], ['unexpected argument: "gte"', "Did you mean `regatta get --help`?"]),
+        (["help", "gte"], ['unknown command: "gte"', "Did you mean `regatta get --help`?"]),
         (
             ["get", "users"],
             [

@@ -1,7 +1,7 @@
 """Revisions, times and durations on the command line."""
 
 import time
-from argparse import ArgumentTypeError
+from argparse import ArgumentTypeError, Namespace
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime
@@ -10,7 +10,8 @@ import pytest
 from hypothesis import given, strategies as some
 
 from regatta.base.errors import StartError
-from regatta.cli.arguments.moments import check_order, moment_at
+from regatta.cli.arguments.moments import moment_at
+from regatta.cli.arguments.periods import check_order
 from regatta.cli.arguments.times import span_s
 from regatta.cli.formats.txn_language import comparison
 from regatta.cli.output.text import duration_text, time_text
@@ -140,10 +141,10 @@ def test_printed_time_means_the_same_moment(text: str) -> None:
 
 def test_reversed_range_is_rejected() -> None:
     for since, until in ((5, 4), (NOW, moment_at("1s ago", NOW))):
-        with pytest.raises(StartError, match="is after --to"):
-            check_order(since, until)
+        with pytest.raises(StartError, match="is after --until"):
+            check_order(Namespace(since=since, until=until))
     for since, until in ((4, 4), (5, NOW), (None, 4)):
-        check_order(since, until)
+        check_order(Namespace(since=since, until=until))
 
 
 @pytest.mark.parametrize("text", ["7d", "36h", "90m", "45s", "1500ms"])

@@ -1,6 +1,5 @@
 """The subcommand parser distinguishes flags, their values, and operands that look like flags."""
 
-import argparse
 from collections.abc import Iterator
 
 import pytest
@@ -69,9 +68,7 @@ def test_parse_error_states_problem_and_remedy(
 def parsers(found: Parser) -> Iterator[Parser]:
     """Yield a parser and those of its actions."""
     yield found
-    for action in found._actions:
-        if isinstance(action, argparse._SubParsersAction):
-            yield from action.choices.values()
+    yield from found.actions.values()
 
 
 def slips(flag: str) -> tuple[str, ...]:

@@ -108,5 +108,5 @@ def test_report_never_overwrites_file(user: User) -> None:
     (user.home / "there").write_text("mine")
     done = user.run("report", "--output=there")
     assert done.code == 2
-    assert "cannot write there: File exists\nChoose another file with --output." in done.err
+    assert "cannot write there: File exists\nChoose another file with --save." in done.err
     assert (user.home / "there").read_text() == "mine"

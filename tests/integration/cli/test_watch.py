@@ -15,7 +15,7 @@ from tests.integration.cli.watching import client_of, watching
 
 pytestmark = pytest.mark.long
 
-KEY_WITH_RANGE = "a key cannot be combined with --prefix, --from or --to"
+KEY_WITH_RANGE = "a key cannot be combined with --prefix, --start or --end"
 
 
 def test_each_change_is_printed_immediately(user: User, users: Table) -> None:

@@ -1,0 +1,150 @@
+"""`regatta members repair`, with replicas whose files were changed."""
+
+import json
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from itertools import count
+from pathlib import Path
+
+import pytest
+
+from regatta.cli.exits import FAILED, NO_ANSWER, NOT_FOUND, SUCCESS, WRONG_USAGE
+from regatta_client import RegattaError
+from testing.daemon import Daemon
+from testing.nodes import cluster
+from testing.waiting import wait_until
+from tests.integration.cli.user import User, failure, variables_of
+from tests.integration.cli.watching import client_of
+from tests.unit.storage.storage import tamper
+
+pytestmark = pytest.mark.long
+RIGHT, WRONG = b"paid: 1234", b"paid: 9234"
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Daemon]]:
+    with cluster(tmp_path_factory.mktemp("cluster"), short_elections=False) as found:
+        yield found
+
+
+@pytest.fixture
+def admin(nodes: list[Daemon], tmp_path: Path) -> User:
+    """A user who knows only the address of node 1."""
+    return User(tmp_path, variables_of(nodes[0]))
+
+
+def values(nodes: list[Daemon], table: str) -> list[bytes]:
+    """Return each node's value of the key that is named like its table."""
+    found = []
+    for node in nodes:
+        with client_of(node) as client:
+            found.append(client.table(table)[f"key of {table}"])
+    return found
+
+
+def spoil(nodes: list[Daemon], table: str, wrong: dict[int, bytes]) -> None:
+    """Create a table, and change its value in the files of some nodes, given by ID."""
+    with client_of(nodes[0]) as client:
+        client.table(table).put(f"key of {table}", RIGHT)
+    assert values(nodes, table) == [RIGHT] * 3
+    for number, value in wrong.items():
+        node = nodes[number - 1]
+        assert node.stop() == 0
+        (data,) = node.directory.glob("state-machine-*")
+        tamper(data, f"key of {table}".encode(), RIGHT, value)
+        node.start()
+    assert values(nodes, table) == [wrong.get(number, RIGHT) for number in (1, 2, 3)]
+
+
+def leader_of(node: Daemon, table: str) -> str:
+    with client_of(node) as client:
+        return client.status().tables[table].leader
+
+
+@contextmanager
+def being_written(node: Daemon, table: str) -> Iterator[None]:
+    """Add keys to a table until the block exits."""
+    has_ended = threading.Event()
+
+    def write() -> None:
+        with client_of(node) as client:
+            for number in count():
+                with suppress(RegattaError):  # the leader may change
+                    client.table(table).put(str(number), "1")
+                if has_ended.wait(0.01):
+                    return
+
+    with ThreadPoolExecutor(1) as pool:
+        writer = pool.submit(write)
+        try:
+            yield
+        finally:
+            has_ended.set()
+        writer.result()
+
+
+def test_leader_is_repaired_during_writes(nodes: list[Daemon], admin: User) -> None:
+    spoil(nodes, "led", {2: WRONG})
+
+    def leads() -> bool:
+        admin.run("members", "transfer", 2, "--table=led")
+        return leader_of(nodes[1], "led") == "2"
+
+    wait_until(leads, "node 2 to lead")
+    with being_written(nodes[0], "led"):
+        done = admin.run("members", "repair", 2, "led", "-o", "json")
+    assert done.code == SUCCESS, done.err
+    (result,) = json.loads(done.out)
+    assert result.pop("revision") > 0
+    assert result == {"name": "led", "id": 2, "had_differed": True, "equal_to": [1, 3]}
+    assert values(nodes, "led") == [RIGHT] * 3
+    assert ["requested a new copy of led" in node.stderr for node in nodes] == [False, True, False]
+
+
+def test_wrong_node_is_refused_and_the_remedy_repairs(nodes: list[Daemon], admin: User) -> None:
+    spoil(nodes, "orders", {3: WRONG})
+    assert admin.run("tables", "set-retention", "orders", "--retention=off").code == SUCCESS
+    refused = admin.run("members", "repair", 1, "orders")
+    assert failure(refused) == (
+        FAILED,
+        "no majority of nodes 1, 2, 3 has equal, healthy replicas of orders without node 1",
+    )
+    assert values(nodes, "orders") == [RIGHT, RIGHT, WRONG]
+    done = admin.shell(refused.err.split("`")[1])
+    assert done.out.startswith(b"orders: node 3 has a new snapshot, equal to nodes 1, 2 at "), done
+    assert values(nodes, "orders") == [RIGHT] * 3
+
+
+def test_nothing_is_replaced_without_a_majority(nodes: list[Daemon], admin: User) -> None:
+    spoil(nodes, "split", {2: WRONG, 3: b"paid: 8234"})
+    assert failure(admin.run("members", "repair", 2, "split"))[0] == FAILED
+    assert values(nodes, "split") == [RIGHT, WRONG, b"paid: 8234"]
+    spoil(nodes, "lonely", {2: WRONG})
+    assert nodes[2].stop() == 0
+    try:
+        refused = admin.run("members", "repair", 2, "lonely")
+        assert (refused.code, "no majority" in refused.err) == (FAILED, True)
+        assert "cannot reach node 3" in refused.err
+        assert admin.run("members", "repair", 3, "lonely").code == NO_ANSWER
+    finally:
+        nodes[2].start()
+    assert values(nodes, "lonely") == [RIGHT, WRONG, RIGHT]
+
+
+def test_bad_operands_are_refused(admin: User) -> None:
+    assert admin.run("members", "repair", 2, "missing").code == NOT_FOUND
+    assert admin.run("members", "repair", 2, "").code == WRONG_USAGE
+    assert failure(admin.run("members", "repair", 9, "missing")) == (
+        FAILED,
+        "node 9 is not a member of this cluster",
+    )
+
+
+def test_single_node_is_refused(user: User, table: str) -> None:
+    assert failure(user.run("members", "repair", 1, table, "--token=sesame")) == (
+        FAILED,
+        "node 1 is the only member, so there is no other replica to repair it from",
+    )
+    assert user.run("get", table, "a").out == b"1"
