@@ -147,7 +147,7 @@ class ResultPrinter(BackupListener):
     def __init__(self, action: str, options: argparse.Namespace) -> None:
         self._action, self._options = action, options
         self._as_json = options.json
-        self._tables: list[results.Fields] = []
+        self._tables: list[dict[str, object]] = []
         self.summary: dict[str, object] = {}  # the fields of -o json, besides the tables
         self._rewrites = sys.stderr.isatty() and not options.json
         self._printed_s = clock.monotonic()
@@ -188,7 +188,15 @@ class ResultPrinter(BackupListener):
         if not results.is_json(self._options):
             print_text(json.dumps({"event": event, **facts}) if self._as_json else printable(text))
         elif "table" in facts:
-            self._tables.append({FIELD_NAMES.get(name, name): facts[name] for name in facts})
+            self._add_table({FIELD_NAMES.get(name, name): facts[name] for name in facts})
+
+    def _add_table(self, fields: dict[str, object]) -> None:
+        """Add a table's result. The verification of a backup just taken joins that result."""
+        for table in self._tables if "location" in fields else ():
+            if table["name"] == fields["name"] and "location" not in table:
+                table.update(fields)
+                return
+        self._tables.append(fields)
 
     def __enter__(self) -> Self:
         return self

@@ -44,7 +44,7 @@ poll_s = 0.2
 Clients = Mapping[int, "Client"]  # by node ID
 
 
-class Comparison(NamedTuple):
+class ReplicaDigests(NamedTuple):
     """The replicas of a table at one revision."""
 
     revision: int
@@ -147,7 +147,7 @@ def repair_table(
     }
 
 
-def compare(clients: Clients, table: bytes, node: int, outcome: str) -> Comparison:
+def compare(clients: Clients, table: bytes, node: int, outcome: str) -> ReplicaDigests:
     """Read all replicas at the newest revision of a node other than *node*, if there is one.
 
     Raises CommandError, which states *outcome*, if writes keep replacing that revision.
@@ -162,7 +162,9 @@ def compare(clients: Clients, table: bytes, node: int, outcome: str) -> Comparis
             reads = {one: pool.submit(digest_of, clients[one], table, revision) for one in clients}
         with suppress(OutOfRange):  # a node's history does not reach back to it
             digests = {one: read.result() for one, read in reads.items()}
-            return Comparison(revision, {one: digest for one, digest in digests.items() if digest})
+            return ReplicaDigests(
+                revision, {one: digest for one, digest in digests.items() if digest}
+            )
     raise CommandError(
         f"cannot read one revision of {table_name(table)} from all nodes",
         f"{outcome} If the table's history is off, pause its writers, and run the command again.",
@@ -186,7 +188,7 @@ def newest_revision(clients: Sequence["Client"], table: bytes) -> int:
 def digest_of(client: "Client", table: bytes, revision: int) -> bytes:
     """Return a digest of one replica; empty if it is damaged or unavailable.
 
-    Expiry times are left out, since a touch changes them in earlier revisions too.
+    Expiry times are left out, since a touch changes them but not a key's revisions.
     """
     from regatta_client import RegattaError
 
@@ -203,7 +205,7 @@ def digest_of(client: "Client", table: bytes, revision: int) -> bytes:
 
 
 def majority(
-    clients: Clients, found: Comparison, voters: Sequence[int], node: int, table: bytes
+    clients: Clients, found: ReplicaDigests, voters: Sequence[int], node: int, table: bytes
 ) -> list[int]:
     """Return the voters that form a majority without *node*. Raises CommandError if none do."""
     groups: dict[bytes, list[int]] = {}

@@ -57,7 +57,7 @@ Copy these files to the client. To test them:
   curl --cacert ca.crt --cert client.crt --key client.key https://HOST:8443/v1/tables/list -d ''"""
 
 
-class Created(NamedTuple):
+class CreatedFiles(NamedTuple):
     """The files that an action has written, and its main certificate."""
 
     directory: Path
@@ -124,16 +124,16 @@ def day_count(text: str) -> int:
     return int(text)
 
 
-def make_ca(directory: Path, valid_days: int) -> Created:
+def make_ca(directory: Path, valid_days: int) -> CreatedFiles:
     """Create separate CAs for clients and nodes, so that a client cannot impersonate a node."""
     clients = make_authority("Regatta CA", valid_days)
     nodes = make_authority("Regatta CA of nodes", valid_days)
     files = {**pair("ca", clients), **pair("nodes-ca", nodes)}
     write_new(directory, files)
-    return Created(directory, list(files), clients)
+    return CreatedFiles(directory, list(files), clients)
 
 
-def make_node(directory: Path, hosts: Sequence[str], valid_days: int) -> Created:
+def make_node(directory: Path, hosts: Sequence[str], valid_days: int) -> CreatedFiles:
     """Create a node's certificates: one for the API port and one for its peers."""
     clients_ca, nodes_ca = load_ca(directory, "ca"), load_ca(directory, "nodes-ca")
     name = hosts[0][:common_name_length_max]  # no client checks it
@@ -143,17 +143,17 @@ def make_node(directory: Path, hosts: Sequence[str], valid_days: int) -> Created
     place = output_directory(directory, hosts[0])
     files = {**pair("server", server), **pair("node", node), **trusted}
     write_new(place, files)
-    return Created(place, list(files), server)
+    return CreatedFiles(place, list(files), server)
 
 
-def make_client(directory: Path, name: str, hosts: Sequence[str], valid_days: int) -> Created:
+def make_client(directory: Path, name: str, hosts: Sequence[str], valid_days: int) -> CreatedFiles:
     """Create a client certificate."""
     signer = load_ca(directory, "ca")
     client = issue(name, hosts, [FOR_CLIENTS], valid_days, signer)
     place = output_directory(directory, name)
     files = {**pair("client", client), "ca.crt": signer.certificate_pem}
     write_new(place, files)
-    return Created(place, list(files), client)
+    return CreatedFiles(place, list(files), client)
 
 
 def load_ca(directory: Path, name: str) -> Issued:
@@ -197,7 +197,7 @@ def write_one(path: Path, data: bytes, mode: int) -> None:
         file.write(data)
 
 
-def print_created(text: str, created: Created, options: argparse.Namespace) -> None:
+def print_created(text: str, created: CreatedFiles, options: argparse.Namespace) -> None:
     """Print the created files and the next steps."""
     end, place = created.issued.certificate.not_valid_after_utc, created.directory.absolute()
     fields = {"directory": str(place), "files": created.files}

@@ -26,7 +26,7 @@ bytes_max = 4 << 20  # a larger value cannot fit in a request, so it is never se
 
 AT_SIGN = r"To store a value that begins with @, write it as \x40… with --in=escaped."
 
-USAGE = "TABLE KEY [VALUE | @FILE | -] [--ttl DURATION] [--if-absent | --if-value V] [flags]"
+USAGE = "TABLE KEY [VALUE | @FILE | -] [--ttl DURATION] [--if-absent] [flags]"
 DESCRIPTION = """\
 Store a value, replacing any existing one. The first put to a table creates the table. The value -
 reads standard input, and @FILE reads a file; both are stored byte for byte. If the value is

@@ -5,7 +5,6 @@ import os
 import re
 import signal
 from collections.abc import Sequence
-from datetime import datetime
 from typing import TYPE_CHECKING
 
 from regatta.base.errors import StartError
@@ -124,7 +123,7 @@ async def resolved_since(
     from regatta_client import OutOfRange, Reason, Snapshot
 
     since: moments.Moment | str | None = options.since
-    if not isinstance(since, datetime):
+    if since is None or isinstance(since, int | str):
         return since
     snapshot = Snapshot(since)
     try:

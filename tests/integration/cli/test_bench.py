@@ -23,7 +23,7 @@ def test_bench_reports_throughput_and_latency(user: User, load: str) -> None:
 
 def test_bench_reports_why_it_cannot_start(user: User) -> None:
     code, line = failure(user.run("bench", "read", "--value-bytes=3000000"))
-    assert (code, "not a number from 1 to 2,097,152" in line) == (WRONG_USAGE, True)
+    assert (code, "not a size from 1 to 2,097,152" in line) == (WRONG_USAGE, True)
     absent = failure(user.run("bench", "read", "--address=http://localhost:1"))
     assert absent[0] == NO_ANSWER
 

@@ -107,7 +107,7 @@ def test_existing_files_are_never_overwritten(made: Path) -> None:
         (["node", "k\u00f6ln.example.com"], 2, "invalid name for a certificate"),
         (["client", "a", "--days=0"], 2, "--days"),
         (["client", "a", "--directory=nowhere"], 1, "cannot read nowhere/ca.crt: No such file"),
-        ([], 2, "KIND"),
+        ([], 2, "missing action"),
     ],
 )
 def test_invalid_arguments_are_reported_and_create_nothing(

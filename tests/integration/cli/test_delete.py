@@ -25,7 +25,7 @@ def test_missing_table_is_reported(user: User) -> None:
 
 
 def test_empty_shell_variable_deletes_nothing(user: User, table: str) -> None:
-    for flag in ("--prefix", "--from"):
+    for flag in ("--prefix", "--start"):
         done = user.run("del", table, f"{flag}=", "--yes")
         assert (done.code, done.err.splitlines()[0]) == (WRONG_USAGE, f"regatta: {flag} is empty")
     assert user.run("del", table, "--prefix", "--yes").code == WRONG_USAGE

@@ -141,6 +141,8 @@ CASES = [
     Case("ls t", printed="a\na.b\nb\nc\n"),
     Case("count t", printed="4\n"),
     Case("truncate t", NONE_LEFT),
+    Case("quotas", printed=""),
+    Case("quotas t", printed=re.compile("NAME +SIZE.*\nt ")),
     Case("members", printed=re.compile("ID +ROLE")),
 ]
 # A line, and whether the table `made` exists afterwards.

@@ -188,6 +188,8 @@ def test_backups(run: Shell, node: Daemon, place: Path) -> None:
     }
     assert [one["table_count"] for one in run("backup files --list")] == [1]
     (verified,) = run("backup files --verify")["tables"]
+    (continued,) = run("backup files --table=saved --incremental --verify")["tables"]
+    assert continued["hash"] == verified["hash"]
     (restored,) = run("restore files")["tables"]
     assert restored["hash"] == verified["hash"]
     assert restored["revision"] > revision

@@ -113,6 +113,7 @@ def test_status_watch_fails_over_to_next_node(
                 assert process.stderr.readline() == f"regatta: using node {url(first)}\n".encode()
                 assert json.loads(process.stdout.readline())["id"] == "1"
                 first.kill_9()
+                assert process.stderr.readline()  # the error, which is not JSON
                 assert process.stderr.readline() == f"regatta: using node {url(node)}\n".encode()
             finally:
                 process.kill()

@@ -105,10 +105,12 @@ def test_table_with_more_keys_than_rows_is_refused(
 ) -> None:
     monkeypatch.setattr(spreadsheet_cells, "rows_max", 2)
     users.put("007", "=1+1")
-    assert b"".join(dump.chunks(users, None, None, "spreadsheet")) == dumped([(b"007", b"=1+1")])
+    assert b"".join(dump.chunks(users, {}, None, None, "spreadsheet")) == dumped(
+        [(b"007", b"=1+1")]
+    )
     users.put("a", "")
     with pytest.raises(CommandError, match="has 2 keys, but a spreadsheet has room for 1"):
-        next(dump.chunks(users, None, None, "spreadsheet"))
+        next(dump.chunks(users, {}, None, None, "spreadsheet"))
 
 
 @pytest.mark.long

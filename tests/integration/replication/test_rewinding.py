@@ -218,7 +218,9 @@ def test_nothing_is_rewound_if_the_leader_lacks_more_after_the_question(site, mo
 
     monkeypatch.setattr(rewinding, "check_can_confirm", lambda: None)
     monkeypatch.setattr(rewinding, "is_confirmed", answer)
-    options = argparse.Namespace(tables=[], save=site.directory / "saved", yes=False, dry_run=False)
+    options = argparse.Namespace(
+        format="text", tables=[], save=site.directory / "saved", yes=False, dry_run=False
+    )
     with pytest.raises(StartError, match="nothing was rewound"):
         rewinding.rewind(split.there, options)
     assert content(split.there, "table") == before
