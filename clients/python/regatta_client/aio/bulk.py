@@ -26,6 +26,7 @@ class AsyncBulkTable(Protocol):
     name: bytes
     _nodes: AsyncNodes
     _change_id: int | None
+    _last_step: int
 
     def _recency(
         self, linearizable: bool | None, max_age_s: float | None, end_to_end: bool
@@ -75,22 +76,34 @@ async def scan_pages(
         yield page
 
 
-async def encoded_pages(table: AsyncBulkTable, at: Snapshot | None) -> AsyncIterator[bytes]:
-    """Yield all keys of a table, as encoded RangeResponses."""
-    key, range_end = key_range(None, None, None)
+def last_revision(table: AsyncBulkTable) -> int:
+    """Return the revision of the latest write or touch through this handle, 0 if there is none."""
+    return table._last_step
+
+
+async def encoded_pages(
+    table: AsyncBulkTable,
+    at: Snapshot | None,
+    prefix: bytes | None = None,
+    start: bytes | None = None,
+    end: bytes | None = None,
+) -> AsyncIterator[bytes]:
+    """Yield the keys of a table, selected as in scan(), as encoded RangeResponses."""
+    key, range_end = key_range(prefix, start, end)
     request = pb.RangeRequest(table=table.name, key=key, range_end=range_end)
     async for page in scan_pages(table, request, at):
         yield page.SerializeToString()
 
 
-async def put_encoded(table: AsyncBulkTable, puts: bytes, *, has_ttl: bool) -> None:
+async def put_encoded(table: AsyncBulkTable, puts: bytes, *, has_ttl: bool) -> int:
     """Run a transaction of *puts*, the encoded field `success` of a TxnRequest.
 
-    Later reads and mirrors of this client need not wait for it.
+    Return its revision. Later reads and mirrors of this client need not wait for it.
     """
     request = pb.TxnRequest(table=table.name, change_id=table._change_id).SerializeToString() + puts
     # Only a node that supports TTLs may get one, and a change needs its first revision.
     if has_ttl or table._change_id == 0:
-        await table._txn(decode(request, pb.TxnRequest), is_read=False)
+        response = await table._txn(decode(request, pb.TxnRequest), is_read=False)
     else:
-        await table._nodes.exchange(TXN, request)
+        response = decode(await table._nodes.exchange(TXN, request), pb.TxnResponse)
+    return response.header.revision

@@ -111,6 +111,7 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
 
     _write_timeout_s: float | None = None  # overrides the client's timeout
     _change_id: int | None = None  # see bulk.as_one_change(); 0 until the first write
+    _last_step = 0  # see bulk.last_revision()
 
     def __init__(
         self, nodes: AsyncNodes, settings: Settings, name: bytes, revisions: Revisions
@@ -833,6 +834,7 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
         return found
 
     def _note_step(self, revision: int) -> None:
+        self._last_step = revision
         if self._change_id == 0:
             self._change_id = revision
 
