@@ -51,7 +51,7 @@ def credentials(values: Values) -> tuple[str, str, str]:
     cert, key = values["replication.cert-filename"], values["replication.key-filename"]
     if bool(cert) != bool(key):
         problem = "--replication.cert-filename and --replication.key-filename must be set together"
-        raise usage_error(problem, "`regatta cert client` creates both files.")
+        raise usage_error(problem, "`regatta cert client NAME` creates both files.")
     return cert, key, token_of(values, "replication")
 
 

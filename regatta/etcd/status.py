@@ -39,13 +39,13 @@ VERSION = "3.7.0"  # of the API; clients choose their requests by it
 ACL_FILE = "edit the ACL file (--api.access-filename)"
 # What to do instead of the calls for operators, by service or by method.
 INSTEAD = {
-    "/etcdserverpb.Cluster/MemberAdd": "run `regatta members add`",
-    "/etcdserverpb.Cluster/MemberRemove": "run `regatta members remove`",
+    "/etcdserverpb.Cluster/MemberAdd": "run `regatta members add ID HOST:PORT`",
+    "/etcdserverpb.Cluster/MemberRemove": "run `regatta members remove ID`",
     "/etcdserverpb.Cluster/MemberUpdate": "restart the node with a new --raft.address",
-    "/etcdserverpb.Cluster/MemberPromote": "run `regatta members promote`",
+    "/etcdserverpb.Cluster/MemberPromote": "run `regatta members promote ID`",
     "/etcdserverpb.Maintenance/Hash": "run `regatta hash`",
     "/etcdserverpb.Maintenance/HashKV": "run `regatta hash`",
-    "/etcdserverpb.Maintenance/MoveLeader": "run `regatta members transfer`",
+    "/etcdserverpb.Maintenance/MoveLeader": "run `regatta members transfer ID`",
     "/etcdserverpb.Maintenance/Downgrade": "run `regatta backup` and `regatta restore`",
     "/etcdserverpb.Auth": ACL_FILE,
 }

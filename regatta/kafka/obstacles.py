@@ -19,7 +19,7 @@ STATES = {
     RECORD: "stopped at a record that cannot be decoded",
     TRUNCATE: "stopped at a truncate",
     SERIALIZER: "stopped until the setting `serializer` is given",
-    SETTINGS: "stopped by changed settings, until `regatta tables refill` is run",
+    SETTINGS: "stopped by changed settings, until `regatta tables refill TABLE` is run",
     FOLLOWED: "left to the leader cluster",
 }
 

@@ -37,7 +37,7 @@ class Issued:
             )
             key = serialization.load_pem_private_key("".join(PemFile(key_file).keys).encode(), None)
         except OSError as error:
-            remedy = "Create a CA with `regatta cert ca`, or give its location with --directory."
+            remedy = "Create a CA with `regatta cert ca`, or give its location with --dir."
             raise StartError(f"cannot read {error.filename}: {error.strerror}", remedy) from None
         except (ValueError, TypeError):
             problem = f"{cert_file} and {key_file} are not a certificate and an unencrypted key"

@@ -381,7 +381,9 @@ class LeaderConnection:
                 problem, "Check the file names in the --replication.* flags."
             ) from None
         except ValueError as error:
-            raise StartError(str(error), "Create these files with `regatta cert client`.") from None
+            raise StartError(
+                str(error), "Create these files with `regatta cert client NAME`."
+            ) from None
         return Settings(tuple(self._addresses), ca, cert, key)
 
 

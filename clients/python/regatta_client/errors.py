@@ -422,7 +422,7 @@ def dial_error(code: str, text: str, address: str, proxy: str) -> RegattaError |
     return Unauthenticated(
         "the node rejected the client certificate, or requires one",
         address,
-        "Set `cert` and `key` to the files that `regatta cert client` created.",
+        "Set `cert` and `key` to the files that `regatta cert client NAME` created.",
         outcome=Outcome.NOT_APPLIED,
     )
 

@@ -134,7 +134,7 @@ class SnapshotStorage:
         if b"".join(pieces(path, 0, len(HEAD))) != HEAD:
             raise ValueError(
                 f"{path} is a snapshot of etcd itself: restore it with `etcdutl snapshot restore`, "
-                "start that etcd, and copy it with `regatta migrate-etcd`"
+                "start that etcd, and copy it with `regatta migrate-etcd URL`"
             )
         end = max(size_of(path) - checksum_bytes, offset_bytes)
         for piece in pieces(path, 0, end):

@@ -41,7 +41,8 @@ cdef uint64_t pairs_max = limits.delete_step_pairs_max
 
 cdef const char *VISITS_TOO_MUCH = (
     b"the request visits more than 150,000 keys, reads more than 64 MiB, or deletes more than 1 GiB, "
-    b"and nothing was changed: use smaller ranges, or `regatta del`, which deletes in steps")
+    b"and nothing was changed: use smaller ranges, or `regatta del TABLE --prefix=P`, "
+    b"which deletes in steps")
 
 
 cdef int key_space_run(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,

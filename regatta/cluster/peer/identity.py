@@ -205,7 +205,7 @@ def check(own: Identity, handshake: Handshake, members: KnownMembers) -> None:
         others = listed(sorted(members.directories))
         raise RefusedError(
             f"node {handshake.node_id} is no member, and the others are {others}: "
-            f"run `regatta members add {handshake.node_id}` to add it",
+            f"run `regatta members add {handshake.node_id} HOST:PORT` to add it",
             NO_MEMBER,
         )
     if members.features & ~handshake.features:

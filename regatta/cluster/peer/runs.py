@@ -23,7 +23,7 @@ announced_runs_max = 64  # per handshake, so a peer may miss this many runs
 runs_kept = 16  # per peer whose version does not number its runs
 own_remedy = (
     "The file is needed to detect outdated copies of these directories. Replace this node with "
-    "`regatta members replace`. On a standalone node, delete the file."
+    "`regatta members replace ID NEW-ID HOST:PORT`. On a standalone node, delete the file."
 )
 remedy = (
     "Restore the file from a backup of the directory. The node needs it to detect peers that run "

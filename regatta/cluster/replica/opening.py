@@ -82,7 +82,7 @@ def check_members(members: ConfState, node: int, cluster: ClusterConfig) -> None
         raise StartError(
             f"node {node} has been standalone and cannot join nodes {listed(cluster.nodes)}",
             f"Start all nodes with only node {node} in --raft.initial-members, then add the others "
-            "with `regatta members add`.",
+            "with `regatta members add ID HOST:PORT`.",
         )
     told = f"nodes {listed(cluster.nodes)}" if len(cluster.nodes) > 1 else "none"
     raise StartError(

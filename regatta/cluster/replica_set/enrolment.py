@@ -65,7 +65,7 @@ def reason_to_wait(client: ReplicaSetClient, responses: Responses, ordinal: int)
     problem = f" ({client.problem_at(first, responses[first])})" if responses[first].problem else ""
     return (
         f"no other replica with data responds{problem}: start the cluster's members, or run "
-        "`regatta replicas init` to create a new cluster"
+        "`regatta replicas init COUNT` to create a new cluster"
     )
 
 

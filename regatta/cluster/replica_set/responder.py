@@ -144,6 +144,6 @@ def members_from(members: Members, replicas: ReplicaSet, ordinal: int) -> list[M
 def scaled_down(count: int) -> str:
     """Return why a node with a higher ordinal cannot join."""
     return (
-        f"the cluster was scaled down to {count}: this node joins after `regatta replicas scale` "
-        f"with a higher number, or after {limits.join_block_s / 60:.0f} minutes"
+        f"the cluster was scaled down to {count}: this node joins after `regatta replicas scale "
+        f"COUNT` with a higher number, or after {limits.join_block_s / 60:.0f} minutes"
     )

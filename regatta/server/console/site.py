@@ -36,7 +36,7 @@ calls_max = 8  # concurrent requests; each may briefly use a few megabytes
 HOW_TO_ASK = "use POST, with a JSON object as the body and Content-Type: application/json"
 TOO_LONG = (
     f"console requests need a Content-Length of at most {body_bytes_max} bytes: store "
-    "larger values with `regatta put`"
+    "larger values with `regatta put TABLE KEY @FILE`"
 )
 JSON = {"Content-Type": "application/json", "Cache-Control": "no-store"}
 

@@ -194,7 +194,7 @@ def check_own_certificate(
         raise StartError(
             f"cannot verify {cert_file} with {ca_file}: {reason_of(error)}",
             "All nodes need certificates from the same CA, valid for both server and client use: "
-            "see `regatta cert`.",
+            "see `regatta help cert`.",
         ) from None
     for context in (outgoing, incoming):
         context.verify_flags &= ~NO_CHECK_TIME

@@ -8,6 +8,7 @@ Versions that do not support comparisons ignore these entries.
 import asyncio
 import logging
 import os
+import re
 import zlib
 from collections.abc import Callable, Coroutine, Iterable
 from contextlib import suppress
@@ -177,17 +178,19 @@ class Comparer:
         progress = self._progress.get(replica.id)
         if progress is None or self._loop is None:
             return
+        name = self._name_of(replica.id)
         if progress.suspects.evaluate(part, nodes_in(replica.core.conf_state)):
             logger.error(
                 "replicas of table %s differ as of log entry %d: %s",
-                *(table_name(self._name_of(replica.id)), part.index, advice(part)),
+                *(table_name(name), part.index, advice(part, name)),
             )
         if self._node not in progress.suspects.ends:
             self.differences.pop(replica.id, None)
         elif self._node in part.outliers():
-            self.differences[replica.id] = (
-                f"the replica differs from that of {nodes(part.unlike(self._node))}"
-            )
+            text = f"the replica differs from that of {nodes(part.unlike(self._node))}"
+            if part.found.keys() - part.outliers():
+                text += f": {repair_advice(self._node, name)}"
+            self.differences[replica.id] = text
 
     def remove_table(self, group: int) -> None:
         """Drop the state of a deleted table."""
@@ -214,18 +217,24 @@ def read_part(
     return PartDigest(digest or 1, end) if index == part.index else None
 
 
-def advice(part: ComparedRange) -> str:
+def advice(part: ComparedRange, table: bytes) -> str:
     """Return which nodes differ, and what the operator should do."""
     outliers = part.outliers()
     if right := part.found.keys() - outliers:
         return (
             f"the data of {nodes(outliers)} differs from that of {nodes(right)}: "
-            f"replace it with `regatta members replace {min(outliers)}`"
+            f"{repair_advice(min(outliers), table)}"
         )
     return (
         f"{nodes(outliers)} have different data, and no majority agrees: start any nodes that are "
         "down, or inspect the data yourself and replace the node that is wrong"
     )
+
+
+def repair_advice(node: int, table: bytes) -> str:
+    """Return how to repair a replica. A name that would need quotes is left to the operator."""
+    operand = table.decode() if re.fullmatch(rb"\w[\w./-]*", table) else "TABLE"
+    return f"repair it with `regatta members repair {node} {operand}`"
 
 
 def nodes(ids: Iterable[int]) -> str:

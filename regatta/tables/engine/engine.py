@@ -268,7 +268,7 @@ class Engine:
         if table is not None and self.history.is_off(table):
             raise FailedPrecondition(
                 f"{'prev_kv' if request.prev_kv else 'every_key'}: the table's history is off: "
-                "set a retention with `regatta tables`",
+                "set a retention with `regatta tables set-retention`",
                 reason=Reason.HISTORY_OFF,
             )
 

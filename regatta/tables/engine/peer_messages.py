@@ -73,7 +73,7 @@ class Peers:
             raise StartError(
                 f"node {self._node} was removed from the cluster",
                 "To add this machine again, start a node with new directories and an id that has "
-                "never been used, then run `regatta members add`.",
+                "never been used, then run `regatta members add ID HOST:PORT`.",
             )
         if not members.members or cluster.is_alone:
             check_members(self._tables.catalogue.core.conf_state, self._node, cluster)
@@ -205,8 +205,8 @@ class Peers:
             report(
                 "the catalogue is being copied from other nodes"
                 if is_member
-                else f"node {self._node} is not a member: run `regatta members add {self._node}` "
-                "against another node"
+                else f"node {self._node} is not a member: run `regatta members add {self._node} "
+                "HOST:PORT` against another node"
             )
             await asyncio.sleep(copies_poll_s)
         while missing := [one for one in self._replicas() if not one.has_members]:

@@ -66,7 +66,7 @@ def test_new_node_replaces_lost_node(nodes: list[Daemon]) -> None:
     nodes.append(make_joining_node(nodes, 4))
     new = nodes[3]
     new.launch()
-    new.wait_for_line("node 4 is not a member: run `regatta members add 4`")
+    new.wait_for_line("node 4 is not a member: run `regatta members add 4 HOST:PORT`")
     said = change(nodes[0], "replace", 2, 4, f"127.0.0.1:{new.raft_port}")
     assert "--raft.node-id=4" in said
     new.wait_until_serving()

@@ -1,13 +1,14 @@
 """Nodes detect which replica of a table has diverged."""
 
+import shlex
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
-from regatta.pb.maintenance_pb2 import ResetRequest, ResetResponse
 from regatta.pb.regatta_pb2 import PutRequest
-from testing.daemon import KV, Daemon, unary
+from testing.daemon import KV, Daemon
 from testing.nodes import cluster
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.daemon.filling import writing
@@ -47,7 +48,7 @@ def test_tampered_replica_is_reported(tmp_path: Path) -> None:
         nodes[1].start()
         for node in nodes:
             node.wait_for_line(f"replicas of table orders {DIFFERS}")
-            assert "the data of node 2 differs from that of nodes 1, 3: replace it" in node.stderr
+            assert "the data of node 2 differs from that of nodes 1, 3: repair it" in node.stderr
         wait_until(lambda: differing(nodes[1]), "the metric")
         assert [differing(node) for node in nodes] == [0, 1, 0]
         assert fetch(nodes[1], "/readyz").status == 200
@@ -58,9 +59,9 @@ def test_tampered_replica_is_reported(tmp_path: Path) -> None:
         assert status.returncode == 1
         assert "node 2: table orders: the replica differs from that of nodes 1, 3" in status.stdout
         # The replica is trusted again once it matches the others.
-        with nodes[1].channel() as channel:
-            reset = unary(channel, "maintenance.v1.Maintenance", "Reset", ResetResponse)
-            reset(ResetRequest(table=TABLE), timeout=TIMEOUT_S)
+        suggested = shlex.split(status.stdout.split("`")[1])
+        assert suggested[:5] == ["regatta", "members", "repair", "2", "orders"]
+        subprocess.run([sys.executable, "-m", *suggested], check=True, timeout=TIMEOUT_S)
         wait_until(lambda: not differing(nodes[1]), "a comparison without differences")
 
 

@@ -205,7 +205,7 @@ def test_empty_nodes_wait_to_be_added_to_node_with_data(tmp_path: Path) -> None:
             for node in nodes[1:]:
                 node.launch()
             for number, node in enumerate(nodes[1:], 2):
-                how = f"run `regatta members add {number}`"
+                how = f"run `regatta members add {number} HOST:PORT`"
                 wait_until(lambda node=node, how=how: how in readiness(node), "the reason")
                 assert is_silent(node)
             for number, node in enumerate(nodes[1:], 2):

@@ -18,6 +18,7 @@ from tests.unit.cluster.replica.neighbours import TICK_S, Neighbours
 from tests.unit.cluster.replica.nodes import TABLE, put, write
 from tests.unit.storage.storage import tamper
 
+DIFFERS = "differs from that of nodes 1, 2: repair it with `regatta members repair 3 table`"
 INTERVAL_S = 0.05
 
 
@@ -70,7 +71,7 @@ def test_difference_in_any_part_is_detected_and_cleared_after_repair(
         for key in (b"000", b"100", b"199"):
             tamper(tmp_path / "3/state-machine-1-3", key, b"0123456789", b"0123456780")
             await wait_until_async(lambda: engines[2].peers.comparer.differences)
-            assert reasons(engines) == [[], [], ["the replica differs from that of nodes 1, 2"]]
+            assert reasons(engines) == [[], [], [f"the replica {DIFFERS}"]]
             tamper(tmp_path / "3/state-machine-1-3", key, b"0123456780", b"0123456789")
             await wait_until_async(lambda: not engines[2].peers.comparer.differences)
 
@@ -79,7 +80,7 @@ def test_difference_in_any_part_is_detected_and_cleared_after_repair(
     lines = [record.getMessage() for record in caplog.records]
     assert len(lines) >= 9  # three nodes each log three differences
     assert all(line.startswith("replicas of table table differ") for line in lines)
-    assert "node 3 differs from that of nodes 1, 2: replace it with `regatta members" in lines[0]
+    assert lines[0].endswith(f"the data of node 3 {DIFFERS}")
 
 
 @pytest.mark.long
