@@ -3,8 +3,8 @@
 import os
 from pathlib import Path
 
-from regatta.cli.client.addresses import is_address, split
 from regatta.cli.client.context_file import Context
+from regatta_client.address import is_address, split
 
 FILES = ("ca", "cert", "key", "token_file")
 DESCRIPTORS = ("/dev/stdin", "/dev/fd/", "/proc/self/")  # these differ in the next command

@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from regatta.base.errors import StartError
-from regatta.cli.client.addresses import split
+from regatta_client.address import split
 
 Context = dict[str, Any]  # flag name (with underscores) -> value
 KINDS = {"insecure": bool, "serializable": bool, "timeout": int | float}  # all others are strings
