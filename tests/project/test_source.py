@@ -51,7 +51,7 @@ ALLOWED: dict[str, str] = {
     "tables.engine tables.staging",
     "replication": "pb storage cluster.replica tables",
     "server.net": "base.http2 base.http1",
-    "server.api": "base pb config.durations cluster.members tables.kv._permissions "
+    "server.api": "base pb cluster.members tables.kv._permissions "
     "tables.kv._txn_request tables.engine tables.backups tables.rollback "
     "tables.replacement tables.staging replication server.net",
     "server.auth": "config tables.kv._permissions server.api",
@@ -111,6 +111,7 @@ GO_BY_IT = {
     "regatta/tables/history/timeline.py",
     "ext/regatta/storage/_recorder.pyx",
     "regatta/base/clock.pyi",
+    "regatta/base/times.py",
     "ext/regatta/base/clock.pxd",
     "ext/regatta/base/clock.pyx",
     "ext/regatta/cluster/replica/_cluster_clock.pyx",

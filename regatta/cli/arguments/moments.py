@@ -6,7 +6,6 @@ from typing import Any
 
 from regatta.base import clock
 from regatta.base.durations import parse_duration
-from regatta.base.errors import StartError
 from regatta.base.times import TimeChangeError, current_time, parse_time
 from regatta.cli.formats.grouped_digits import ungrouped
 from regatta.cli.output.text import time_text
@@ -27,15 +26,6 @@ ahead_s_max = 60.0  # a time that a node has printed may be ahead of this machin
 def add_flag(parser: ArgumentParser, name: str, text: str, **settings: Any) -> None:
     """Add a flag that takes a revision or a past time; *text* is its help."""
     parser.add_argument(name, type=past_moment, metavar=METAVAR, help=text, **settings)
-
-
-def check_order(since: Moment | None, until: Moment | None) -> None:
-    """Raise StartError if --from is after --to. Only a node can compare a revision with a time."""
-    if since is None or until is None or isinstance(since, int) != isinstance(until, int):
-        return
-    if since > until:  # type: ignore[operator]
-        problem = f"--from ({moment_text(since)}) is after --to ({moment_text(until)})"
-        raise StartError(problem, "Give the earlier one as --from.", usage=True)
 
 
 def past_moment(text: str) -> Moment:

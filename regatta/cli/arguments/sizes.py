@@ -3,7 +3,7 @@
 from argparse import ArgumentTypeError
 from contextlib import suppress
 
-from regatta.config.numbers import parse_size
+from regatta.base.numbers import parse_size
 
 
 def byte_count(text: str, most: int) -> int:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from regatta.base import limits
 from regatta.base.errors import StartError
+from regatta.base.numbers import OFF
 from regatta.cli.arguments.parser import number
 from regatta.cli.arguments.sizes import byte_count
 from regatta.cli.output.facts import print_facts
@@ -73,7 +74,7 @@ def show(quotas: Iterable["Quota"], form: str) -> None:
 
 def byte_limit(text: str) -> int:
     """Parse a limit on bytes; 0 stands for none. Raises ArgumentTypeError."""
-    if text == NONE:
+    if text in (NONE, *OFF):
         return 0
     with suppress(argparse.ArgumentTypeError):
         return byte_count(text, limits.quota_bytes_max)
@@ -82,7 +83,7 @@ def byte_limit(text: str) -> int:
 
 def key_limit(text: str) -> int:
     """Parse a limit on keys; 0 stands for none. Raises ArgumentTypeError."""
-    if text == NONE:
+    if text in (NONE, *OFF):
         return 0
     if found := number(text, limits.quota_keys_max):
         return found

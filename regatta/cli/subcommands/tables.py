@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from regatta.base import limits
 from regatta.base.printable import printable
+from regatta.base.numbers import OFF
 from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.arguments.times import span_s, ttl_s_max
 from regatta.cli.client import quotas, refilling, table_listing, target
@@ -166,10 +167,10 @@ def retention(text: str) -> float | str:
     """Parse a retention: seconds, 0 for off, or DEFAULT. Raises ArgumentTypeError."""
     if text == DEFAULT:
         return DEFAULT
-    if text in ("off", "0"):
+    if text in OFF:
         return 0.0
     with suppress(ValueError):
-        if 0.001 <= (found := span_s(text)) <= ttl_s_max:
+        if (found := span_s(text)) == 0 or 0.001 <= found <= ttl_s_max:
             return found
     raise argparse.ArgumentTypeError(
         f"{text!r} is not off, default, or a duration with a unit, such as 90m or 7d"

@@ -3,9 +3,11 @@
 import asyncio
 import math
 import re
+from contextlib import suppress
 from typing import Protocol
 
 from regatta.base import clock, limits
+from regatta.base.durations import parse_duration
 from regatta.base.errors import Internal, InvalidArgument, Reason, Unavailable
 from regatta.server.api.call_context import Context
 from regatta.tables.engine import Engine, Moment, patience_s
@@ -13,8 +15,8 @@ from regatta.tables.engine import Engine, Moment, patience_s
 min_revision_header = "regatta-min-revision"
 max_age_header = "regatta-max-age"
 revision_digits_max = 19  # of a 64-bit number
-# Older nodes reject the parameter, so that it is never ignored.
-MAX_AGE = re.compile(r"([0-9]{1,9}(?:\.[0-9]{1,9})?)( *; *end-to-end)?")
+SECONDS = re.compile(r"[0-9]{1,9}(?:\.[0-9]{1,9})?")
+END_TO_END = "end-to-end"  # older nodes reject the parameter, so that it is never ignored
 
 
 class OriginLag(Protocol):
@@ -133,9 +135,14 @@ def max_age(context: Context) -> tuple[float | None, bool]:
     text = context.metadata(max_age_header)
     if text is None:
         return None, False
-    if not (match := MAX_AGE.fullmatch(text)):
-        raise InvalidArgument(
-            f"{max_age_header} must be a number of seconds, such as 5 or 0.5, got {text!r:.40}",
-            reason=Reason.INVALID_MAX_AGE,
-        )
-    return float(match[1]), bool(match[2])
+    age, semicolon, parameter = text.partition(";")
+    age = age.rstrip(" ")
+    with suppress(ValueError):
+        age_s = float(age) if SECONDS.fullmatch(age) else parse_duration(age)
+        if age_s >= 0 and (not semicolon or parameter.lstrip(" ") == END_TO_END):
+            return age_s, bool(semicolon)
+    raise InvalidArgument(
+        f"{max_age_header} must be a number of seconds or a duration, such as 5 or 300ms, "
+        f"got {text!r:.40}",
+        reason=Reason.INVALID_MAX_AGE,
+    )

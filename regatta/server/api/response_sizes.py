@@ -5,6 +5,7 @@
 
 from regatta.base import limits
 from regatta.base.errors import InvalidArgument
+from regatta.base.numbers import parse_size
 from regatta.pb import regatta_pb2
 from regatta.server.api.call_context import Context
 from regatta.tables.engine import TxnBytes
@@ -26,9 +27,15 @@ def accepts_large(context: Context) -> bool:
         agent = context.metadata("user-agent")
         has_deadline = context.metadata("grpc-timeout") is not None
         return has_deadline and (agent is None or agent.startswith("grpc-python"))
-    if not (text.isascii() and text.isdigit() and len(text) <= size_digits_max):
-        raise InvalidArgument(f"{max_response_header} must be a number of bytes, got {text!r:.40}")
-    return int(text) > limits.txn_answer_bytes_max
+    is_plain = text.isascii() and text.isdigit() and len(text) <= size_digits_max
+    try:
+        size = int(text) if is_plain else parse_size(text)  # here, leading zeros are allowed
+    except ValueError:
+        raise InvalidArgument(
+            f"{max_response_header} must be a number of bytes, such as 4194304 or 32MiB, "
+            f"got {text!r:.40}"
+        ) from None
+    return size > limits.txn_answer_bytes_max
 
 
 def forwarded_limit(context: Context) -> tuple[str, str]:

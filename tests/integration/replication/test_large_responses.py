@@ -55,6 +55,8 @@ def test_python_client_receives_up_to_16_mib(served: Served) -> None:
         ("", 30, str(4 * MIB), "exceeds 4 MiB"),
         ("grpc-go/1.60.0", 30, None, "exceeds 4 MiB"),
         ("grpc-go/1.60.0", 30, str(32 * MIB), ""),
+        ("grpc-go/1.60.0", 30, "32MiB", ""),
+        ("grpc-go/1.60.0", 30, "4MiB", "exceeds 4 MiB"),
         ("grpc-go/1.60.0", 30, "many", f"{HEADER} must be a number"),
     ],
 )

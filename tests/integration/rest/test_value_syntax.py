@@ -18,11 +18,15 @@ from regatta.cli.arguments.node_settings import gather
 from regatta.cli.registry import module_of
 from regatta.config import FLAGS
 from regatta.server.api import rest_urls
+from regatta.server.api.call_context import NOBODY, Context
+from regatta.server.api.read_freshness import max_age
 from regatta_client.times import unix_ms
 from testing.waiting import wait_until
 from tests.integration.rest.connections import Connection
 
-OPENAPI = json.loads((Path(__file__).parents[3] / "docs/openapi/regatta.json").read_text())
+ROOT = Path(__file__).parents[3]
+OPENAPI = json.loads((ROOT / "docs/openapi/regatta.json").read_text())
+CHART = json.loads((ROOT / "deploy/helm/regatta/values.schema.json").read_text())
 DURATIONS = {
     **{"100000ms": 100, "90s": 90, "5m": 300, "2h": 7200, "7d": 604_800, "1w": 604_800},
     **{"1m30s": 90, "1.5h": 5400, ".5d": 43_200, "1d12h": 129_600, "100000000us": 100},
@@ -32,14 +36,14 @@ INVALID_DURATIONS = ("soon", "1h30", "1,5h", "1M", "1y", "nan", "\u0663s", "9" *
 # A command line for each flag that takes a duration, without the value.
 DURATION_FLAGS = (
     *("get t k --timeout", "get t k --max-age", "put t k v --ttl", "incr t k --ttl"),
-    *("touch t k --ttl", "lock job --ttl", "lock job --wait", "bench read --duration"),
-    *("tables set-retention t --to", "backup --full-every"),
+    *("touch t k --ttl", "lock job --ttl", "lock job --max-wait", "bench read --duration"),
+    *("tables set-retention t --retention", "backup --full-every"),
 )
 SIZES = {
     **{"1048576": 2**20, "1,048,576": 2**20, "1MiB": 2**20, "1Mi": 2**20, "1,024 KiB": 2**20},
     **{"2MB": 2_000_000, "2m": 2_000_000, "1.5 MB": 1_500_000, "1.048576e+06": 2**20},
 }
-SIZE_FLAGS = ("tables set-quota t --max-bytes",)
+SIZE_FLAGS = ("tables set-quota t --max-bytes", "bench read --value-bytes")
 NOW = datetime.fromisoformat("2026-12-27T14:00Z")
 TIMES = {
     "2026-12-27T13:02:30Z": "2026-12-27T13:02:30Z",
@@ -69,7 +73,8 @@ def command_value(line: str, text: str) -> Any:
     command, *arguments, flag = line.split()
     parse = module_of(command).parser().parse_args
     found = vars(parse([*arguments, f"{flag}={text}"]))
-    other = vars(parse([*arguments, f"{flag}=0.7m"]))  # both a duration and a size
+    valid = "7" if flag == "--max-keys" else "0.7m"  # both a duration and a size
+    other = vars(parse([*arguments, f"{flag}={valid}"]))
     (name,) = (name for name in found if found[name] != other[name])
     return found[name]
 
@@ -90,6 +95,8 @@ def test_duration_has_one_value(text: str, seconds: int) -> None:
         assert command_value(line, text) == seconds, line
     assert rest_urls.Parameters(f"wait={quote(text)}", ["wait"]).duration_s("wait") == seconds
     assert (NOW - parse_time(f"{text} ago", NOW, allows_local=False)).total_seconds() == seconds
+    assert max_age(Context([(b"regatta-max-age", text.encode())], NOBODY, None)) == (seconds, False)
+    assert re.search(CHART["properties"]["backup"]["properties"]["fullEvery"]["pattern"], text)
     for parameter, value in ("ttl", text), ("wait", text), ("at", f"{text} ago"):
         assert re.search(openapi_pattern(parameter), value), parameter
 
@@ -130,11 +137,13 @@ def test_number_without_unit_is_seconds_only_where_no_history_is_at_stake() -> N
 
 @pytest.mark.parametrize("text", ["0", "0s", "0d"])
 def test_zero_needs_no_unit(text: str) -> None:
-    assert node_value("history.retention", text) == command_value("lock job --wait", text) == 0
+    assert node_value("history.retention", text) == command_value("lock job --max-wait", text) == 0
+    assert command_value("tables set-retention t --retention", text) == 0
 
 
 def test_off_is_zero_only_where_that_turns_something_off() -> None:
-    assert command_value("tables set-retention t --to", "off") == 0
+    for line in "set-retention t --retention", "set-quota t --max-bytes", "set-quota t --max-keys":
+        assert command_value(f"tables {line}", "off") == 0
     accepting = set()
     for name in node_flags("duration") + node_flags("size"):
         with suppress(StartError):
