@@ -20,6 +20,7 @@ from regatta import __version__
 from regatta.base.errors import HTTP_STATUS, TOO_BUSY, Code, RegattaError
 from regatta.config import FLAGS
 from regatta.config.flags import BOOL, Flag
+from regatta.config.ignored_flags import no_effect
 from regatta.pb import maintenance_pb2, regatta_pb2
 from regatta.server.api.rest import ROUTES
 from testing import java
@@ -128,7 +129,11 @@ def shake_hands(port: int, authority: Path) -> None:
 def test_configuration_page_matches_flags() -> None:
     lines = (ROOT / "docs/configuration.md").read_text().splitlines()
     listed = [line for line in lines if line.startswith("| `--")]
-    assert listed == [row(flag) for flag in FLAGS.by_name.values()]
+    ignored = {name for name, flag in FLAGS.by_name.items() if flag.help.startswith(no_effect)}
+    assert listed == [row(flag) for flag in FLAGS.by_name.values() if flag.name not in ignored]
+    page = (ROOT / "docs/compatibility.md").read_text()
+    items = page.partition(f"are {no_effect}")[2].split("\n\n")[1]
+    assert sorted(re.findall(r"`--([\w.-]+)`", items)) == sorted(ignored)
 
 
 def tables(document: str) -> dict[str, list[list[str]]]:
