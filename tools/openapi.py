@@ -1,7 +1,8 @@
 """Prints regatta.json, the OpenAPI description of the REST routes: `make openapi`.
 
-Routes, fields and limits come from the code, and descriptions from the tables in api.md and
-rest.md. `make fuzz-openapi` checks that a node accepts and rejects what the schemas say.
+Routes, fields and limits come from the code, and descriptions from api.md, rest.md and the comments
+in the .proto files. `make fuzz-openapi` checks that a node accepts and rejects what the schemas
+say.
 """
 
 import itertools
@@ -13,7 +14,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-from google.protobuf.descriptor import Descriptor, FieldDescriptor
+from google.protobuf.descriptor import Descriptor, FieldDescriptor, MethodDescriptor
 from google.protobuf.struct_pb2 import Struct
 
 from regatta import __version__
@@ -26,6 +27,7 @@ from regatta.server.api.json_codec import INTEGERS, PRINTED_NAMES, TEXT, json_fi
 from regatta.server.api.rest_routes import KEY_PATH, KEYS_PATH, ROUTES, WATCH, Route
 from regatta.server.api.rest_urls import REVISION
 from regatta.tables.watch.resume_tokens import TOKEN
+from tools.proto_comments import comments
 
 Json = dict[str, Any]
 
@@ -238,27 +240,30 @@ def plain(text: str) -> str:
 
 
 class Page:
-    """The descriptions of methods and fields in api.md."""
+    """The descriptions of methods and fields in api.md, or else in the .proto files."""
 
     def __init__(self, text: str) -> None:
         self._text = text
         self._tables = tables(text)
 
-    def method(self, service: str, name: str) -> str:
-        """Return the first paragraph of a method's section."""
-        section = self._text.partition(f"\n## {service}\n")[2].partition("\n## ")[0]
-        paragraph = section.partition(f"\n### {name}\n\n")[2].partition("\n\n")[0]
-        assert paragraph, f"{service}/{name} is not in api.md"
-        return plain(paragraph.replace("\n", " "))
+    def method(self, heading: str, method: MethodDescriptor) -> str:
+        """Return the first paragraph about a method under *heading*, or else its comment."""
+        section = self._text.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+        paragraph = section.partition(f"\n### {method.name}\n\n")[2].partition("\n\n")[0]
+        return plain(paragraph.replace("\n", " ") or comments()[method.full_name])
 
     def names(self, table: str) -> list[str]:
         """Return the first column of a table."""
         return [row[0].strip("`") for row in self._tables[table]]
 
-    def fields(self, message: str) -> dict[str, str]:
+    def fields(self, message: Descriptor) -> dict[str, str]:
         """Return the descriptions of a message's fields, by field name."""
         # The tables of a transaction's operations list fields instead of descriptions.
-        rows = [] if message.endswith("Op") else self._tables.get(message, [])
+        if name_of(message).startswith(("RequestOp", "ResponseOp")):
+            return {}
+        if message.name not in self._tables:
+            return {field.name: comments().get(field.full_name, "") for field in message.fields}
+        rows = self._tables["common field"] + self._tables[message.name]
         return {name.strip("`"): plain(meaning) for name, _, meaning in rows}
 
 
@@ -347,7 +352,7 @@ def schema_of(field: FieldDescriptor, *, is_response: bool) -> Json:
 def properties_of(page: Page, message: Descriptor, *, is_response: bool) -> dict[str, Json]:
     """Return the schemas of a message's fields, by their names in JSON."""
     properties = {}
-    meanings = page.fields(message.name)
+    meanings = page.fields(message)
     for field in json_fields(message):
         name = PRINTED_NAMES.get(field.full_name, field.name)
         schema = schema_of(field, is_response=is_response)
@@ -498,7 +503,7 @@ def post_operation(page: Page, path: str, route: Route) -> Json:
     return {
         "operationId": service.lower() + method.name,
         "tags": [service],
-        "description": page.method(service, method.name),
+        "description": page.method(service, method),
         "parameters": shared(
             "text", "defaults", "grpc-timeout", *(FRESHNESS if path in READS else ())
         ),
@@ -529,7 +534,7 @@ def watch_operation(page: Page) -> Json:
     return {
         "operationId": "watchWatch",
         "tags": ["Watch"],
-        "description": f"{page.method('Changes', 'Watch')} Set either table or table_text.",
+        "description": f"{page.method('Changes', WATCH_METHOD)} Set either table or table_text.",
         "parameters": [*parameters, last_id, *shared("text", "defaults")],
         "responses": {"200": {"description": "server-sent events", "content": events}, **errors()},
     }

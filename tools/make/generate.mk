@@ -31,8 +31,8 @@ dashboard: .venv/.built ## generate deploy/grafana/regatta.json, and validate it
 	.venv/bin/python tools/dashboard.py >deploy/grafana/regatta.json
 	go run -C tools/dashboard_check . $(CURDIR)/deploy/grafana/regatta.json
 
-openapi: .venv/.built ## generate docs/openapi/regatta.json
-	.venv/bin/python tools/openapi.py >docs/openapi/regatta.json
+openapi: $(DEV) ## generate docs/openapi/regatta.json
+	.venv/bin/python -m tools.openapi >docs/openapi/regatta.json
 
 # Schemathesis has its own environment, so that its many dependencies do not constrain ours.
 build/schemathesis/.installed: tools/requirements/schemathesis.txt | .venv/.checkout

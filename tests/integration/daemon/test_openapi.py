@@ -70,8 +70,8 @@ REQUESTS: list[tuple[str, dict[str, Any]]] = [
 
 @pytest.mark.long
 def test_description_matches_its_generator() -> None:
-    program = FILE.parents[2] / "tools/openapi.py"
-    made = subprocess.run([sys.executable, program], capture_output=True, text=True, check=True)
+    command = [sys.executable, "-m", "tools.openapi"]
+    made = subprocess.run(command, cwd=FILE.parents[2], capture_output=True, text=True, check=True)
     assert FILE.read_text() == made.stdout, "run make openapi"
 
 
