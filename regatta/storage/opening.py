@@ -32,7 +32,9 @@ from regatta.storage.crash import CrashReport, check_after_crash
 format_version = 29
 lock_name = "regatta.lock"
 # Parts of error messages: how to choose other directories, and what to do if one is lost.
-example = "--raft.node-host-dir=$HOME/regatta/raft --raft.state-machine-dir=$HOME/regatta/data"
+example = (
+    "--raft.node-host-dir=$HOME/regatta-data/raft --raft.state-machine-dir=$HOME/regatta-data/data"
+)
 if_lost = (
     "If it is lost, restore both directories from the same backup, or start an empty node with new "
     "directories."

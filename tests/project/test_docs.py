@@ -294,7 +294,7 @@ def test_node_stores_data_in_documented_directory(tmp_path: Path) -> None:
     assert start.startswith("regatta ")
     with node(tmp_path, f"{sys.executable} -m {start}") as port:
         shake_hands(port, tmp_path / "ca.crt")
-        assert (tmp_path / "regatta/data-1-1/data.mdb").exists()
+        assert (tmp_path / "regatta-data/data-1-1/data.mdb").exists()
 
 
 @pytest.mark.long
