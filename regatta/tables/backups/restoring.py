@@ -126,7 +126,7 @@ async def restore_into(
     if not is_short(answer.index):
         log.warning(
             "table %s continues at revision %d, since it may have had such revisions before: "
-            'clients in Lua print only 14 digits; see "Long revisions" in docs/backup.md',
+            'clients in Lua print only 14 digits; see "Long revisions" in docs/upgrading.md',
             *(table_name(info.table), answer.index),
         )
     if not has_floors:
