@@ -58,7 +58,7 @@ ALLOWED: dict[str, str] = {
     "etcd.pb": "",
     "etcd": "base pb config.settings storage cluster.replica tables replication server.net "
     "server.api etcd.pb",
-    "etcd.migration": "base pb config.numbers storage etcd tables.backups",
+    "etcd.migration": "base pb storage etcd tables.backups",
     "server.workers": "base storage cluster.replica tables.kv server etcd",
     "server.admin": "base cluster.peer tables.engine kafka server.net server.api server.workers "
     "etcd.figures",

@@ -7,8 +7,8 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from regatta.base import limits
-from regatta.base.printable import printable
 from regatta.base.numbers import OFF
+from regatta.base.printable import printable
 from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.arguments.times import span_s, ttl_s_max
 from regatta.cli.client import quotas, refilling, table_listing, target

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 
 from regatta.base import limits
-from regatta.config.numbers import parse_size
+from regatta.base.numbers import parse_size
 from regatta.etcd.migration.errors import MigrationError
 from regatta.etcd.migration.records import EtcdCopy
 from regatta.storage.revision_floors import LONG_CLOCK
