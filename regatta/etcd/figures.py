@@ -1,20 +1,8 @@
 """What Status and the metrics of the etcd port report about its table."""
 
-from typing import NamedTuple
-
 from regatta.etcd.key_space import KeySpace
+from regatta.server.admin.node_parts import KeySpaceFigures
 from regatta.storage import TableState
-
-
-class KeySpaceFigures(NamedTuple):
-    """The state of the table on this node. None stands for a figure that it does not have."""
-
-    has_leader: bool
-    is_leader: bool
-    size_bytes: int | None
-    quota_bytes: int | None
-    leader_changes: int | None
-    dropped_proposals: int | None
 
 
 def figures_of(space: KeySpace) -> KeySpaceFigures:

@@ -18,7 +18,7 @@ from regatta.node import banner, ports
 from regatta.node.peer_addresses import client_url
 from regatta.pb.following_pb2 import DESCRIPTOR, ForwardRequest, ForwardResponse
 from regatta.pb.members_pb2 import Member
-from regatta.server.admin.node_parts import NodeParts
+from regatta.server.admin.node_parts import KeySpaceFigures, NodeParts
 from regatta.server.api.call_context import Context
 from regatta.server.api.router import Router
 from regatta.server.api.service import Policy
@@ -27,7 +27,6 @@ from regatta.server.net.client_certificates import ANY
 from regatta.tables.engine import Engine
 
 if TYPE_CHECKING:
-    from regatta.etcd.figures import KeySpaceFigures
     from regatta.etcd.forwarding import ForwardedRequests
     from regatta.etcd.server import EtcdServer
     from regatta.replication.follower_node import Follower
@@ -81,7 +80,7 @@ class EtcdPort(NamedTuple):
         return self.server.watch.watcher_count
 
     @property
-    def figures(self) -> "KeySpaceFigures":
+    def figures(self) -> KeySpaceFigures:
         """The state of its table."""
         from regatta.etcd.figures import figures_of
 

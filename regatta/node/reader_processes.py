@@ -12,6 +12,8 @@ from regatta.server.workers.shared_memory import SharedMemory
 from regatta.server.workers.supervisor import SharedPort, WorkerSupervisor
 from regatta.tables.engine import Engine
 
+MAIN_MODULE = "regatta.node.reader.process"
+
 
 async def start_workers(
     settings: Settings,
@@ -58,7 +60,7 @@ async def start_workers(
         etcd.server.handler.share(memory.etcd_table())
         own = handlers._replace(handler=etcd.server.handler, connect=etcd.server.connection)
         ports.append(await shared(etcd.port, config.etcd.node_socket, own, bounds.connections))
-    workers = WorkerSupervisor(config, memory, ports, engine.data.free_dead_readers)
+    workers = WorkerSupervisor(MAIN_MODULE, config, memory, ports, engine.data.free_dead_readers)
     workers.start()
     return workers
 

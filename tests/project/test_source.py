@@ -55,14 +55,14 @@ ALLOWED: dict[str, str] = {
     "tables.kv._txn_request tables.engine tables.backups tables.rollback "
     "tables.replacement tables.staging replication server.net",
     "server.auth": "config tables.kv._permissions server.api",
+    "server.workers": "base storage cluster.replica tables.kv server.net server.api",
+    "server.admin": "base cluster.peer tables.engine kafka server.net server.api server.workers",
+    "server.console": "base pb config tables.engine kafka server.net server.api server.admin",
     "etcd.pb": "",
     "etcd": "base pb config.settings storage cluster.replica tables replication server.net "
-    "server.api etcd.pb",
+    "server.api server.admin.node_parts etcd.pb",
     "etcd.migration": "base pb storage etcd tables.backups",
-    "server.workers": "base storage cluster.replica tables.kv server etcd",
-    "server.admin": "base cluster.peer tables.engine kafka server.net server.api server.workers "
-    "etcd.figures",
-    "server.console": "base pb config tables.engine kafka server.net server.api server.admin",
+    "node.reader": "base storage tables.kv server.net server.api server.auth server.workers etcd",
     "node": "*",
     "cli": "*",
     "cli.formats": "*",
@@ -285,6 +285,8 @@ def test_imports_of_every_form_are_recognized():
 def test_upward_imports_are_rejected():
     assert not is_allowed("base.http2", "regatta.server.api.router")
     assert not is_allowed("server.net", "regatta.server.api.router")
+    assert not is_allowed("server.admin", "regatta.etcd.figures")
+    assert not is_allowed("etcd", "regatta.node.ports")
     assert not is_allowed("cli.output", "regatta.cli.client.target")
     assert not is_allowed("replication", "regatta.config.settings")
     assert not is_allowed("storage", "regatta.raft._core")

@@ -1,7 +1,7 @@
 """The components of a node that the admin port reports on."""
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from regatta.base.measure import Lateness, NativeCalls
 from regatta.cluster.peer import Transport
@@ -12,9 +12,19 @@ from regatta.server.net.certificate_expiry import Expiry
 from regatta.tables.engine import Engine, NodeHandler
 
 if TYPE_CHECKING:  # imported for types only: librdkafka is slow to load
-    from regatta.etcd.figures import KeySpaceFigures
     from regatta.kafka.consumer import Consumer
     from regatta.server.workers.supervisor import WorkerSupervisor
+
+
+class KeySpaceFigures(NamedTuple):
+    """The state of the etcd port's table on this node. None stands for an unknown figure."""
+
+    has_leader: bool
+    is_leader: bool
+    size_bytes: int | None
+    quota_bytes: int | None
+    leader_changes: int | None
+    dropped_proposals: int | None
 
 
 class SecondApi(Protocol):
@@ -33,7 +43,7 @@ class SecondApi(Protocol):
         """The number of its watches."""
 
     @property
-    def figures(self) -> "KeySpaceFigures":
+    def figures(self) -> KeySpaceFigures:
         """The state of its table."""
 
 

@@ -1,8 +1,10 @@
-"""The settings that a node passes to a reader process."""
+"""What a node and a reader process exchange on its standard input and output."""
 
 import json
 from dataclasses import asdict, dataclass
 from typing import Self
+
+HEARTBEAT = b"serving\n"
 
 
 @dataclass(frozen=True, slots=True)

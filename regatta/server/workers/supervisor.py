@@ -18,8 +18,7 @@ from regatta.base.measure import NativeCalls
 from regatta.base.python_path import python_path
 from regatta.server.net import Acceptor, Listener
 from regatta.server.workers.child import Child
-from regatta.server.workers.config import WorkerConfig
-from regatta.server.workers.process import HEARTBEAT
+from regatta.server.workers.config import HEARTBEAT, WorkerConfig
 from regatta.server.workers.shared_memory import SharedMemory
 from regatta.storage import DiskWaits
 
@@ -96,16 +95,18 @@ class WorkerSupervisor:
 
     def __init__(
         self,
+        module: str,
         config: WorkerConfig,
         memory: SharedMemory,
         ports: Sequence[SharedPort],
         on_death: Callable[[], object],
     ) -> None:
-        """*config* has the settings of all processes, except for their number and sockets.
+        """Each process runs *module* with *config*, and with its own number and sockets.
 
         *ports* are the node's API port, and its etcd port if it has one. *on_death* is
         called when a process has died, since it may have left an LMDB reader slot behind.
         """
+        self._module = module
         self._config = config
         self._memory = memory
         self._ports = ports
@@ -215,7 +216,7 @@ class WorkerSupervisor:
         etcd = tuple(chain(*others))
         config = replace(self._config, number=share.number, sockets=api, etcd_sockets=etcd)
         process = await Child.start(
-            (sys.executable, "-P", "-m", "regatta.server.workers.process"),
+            (sys.executable, "-P", "-m", self._module),
             (config.memory, *api, *etcd),
             {**os.environ, "PYTHONPATH": python_path()},
         )

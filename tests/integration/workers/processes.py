@@ -91,7 +91,7 @@ def is_worker_of(entry: Path, node: int) -> bool:
         parent = (entry / "stat").read_text().rpartition(")")[2].split()[1]
     except OSError:
         return False
-    return b"regatta.server.workers.process" in command and int(parent) == node
+    return b"regatta.node.reader.process" in command and int(parent) == node
 
 
 def end_all_processes(node: Node, end: Callable[[Node], object]) -> float:

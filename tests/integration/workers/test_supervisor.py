@@ -20,7 +20,7 @@ pytestmark = pytest.mark.long
 # Every Python process runs this at startup, but only reader processes execute *what*.
 AT_START = """
 import os, sys, time, signal
-if "regatta.server.workers.process" in sys.orig_argv:
+if "regatta.node.reader.process" in sys.orig_argv:
     {what}
 """
 STATES = "regatta_reader_processes"

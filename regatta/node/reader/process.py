@@ -1,6 +1,6 @@
 """A reader process: serves reads from the node's data, and forwards all other calls to the node.
 
-    python -m regatta.server.workers.process
+    python -m regatta.node.reader.process
 
 The node starts it and writes a WorkerConfig to its standard input, as one line of JSON. The input
 stays open: when it ends, the node is gone. On standard output the process sends a heartbeat every
@@ -38,7 +38,7 @@ from regatta.server.net import (
     tls_context,
 )
 from regatta.server.net.client_certificates import ANY
-from regatta.server.workers.config import WorkerConfig
+from regatta.server.workers.config import HEARTBEAT, WorkerConfig
 from regatta.server.workers.confirm import ReadConfirmer
 from regatta.server.workers.forward import CallForwarder
 from regatta.server.workers.shared_memory import SharedMemory
@@ -51,7 +51,6 @@ if TYPE_CHECKING:
     from regatta.server.auth.acl_file import AccessFile
 
 ORPHANED = 3  # exit code
-HEARTBEAT = b"serving\n"
 
 
 class ReaderPort(NamedTuple):
@@ -163,7 +162,7 @@ async def open_etcd_port(
     config: WorkerConfig, memory: SharedMemory, reader: BatchReader, access: Access | None
 ) -> ReaderPort:
     """Accept connections on the sockets of the etcd port."""
-    from regatta.server.workers.etcd_port import EtcdReader  # loaded only when it is needed
+    from regatta.node.reader.etcd_port import EtcdReader  # loaded only when it is needed
 
     assert config.etcd is not None
     etcd, has_tls = (
