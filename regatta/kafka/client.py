@@ -22,6 +22,7 @@ from regatta.base import clock
 from regatta.base.errors import StartError, Unavailable
 from regatta.base.files import hint_on_missing
 from regatta.base.pem import PemFile
+from regatta.base.waiting import Backoff
 from regatta.config.kafka_properties import TlsFiles, without_secrets
 from regatta.kafka.trust import with_trust_anchors
 
@@ -230,7 +231,7 @@ class TopicSearch:
     def __init__(self, properties: Mapping[str, str], topics: Sequence[str]) -> None:
         self.missing = list(topics)
         # Short at first, to report soon why there is no response, then longer for slow brokers.
-        self._timeout_s = ask_timeout_s_min
+        self._timeout = Backoff(ask_timeout_s_min, ask_timeout_s_max)
         self._problem = ""
         self._admin = BrokerAdmin(properties)
 
@@ -242,7 +243,7 @@ class TopicSearch:
         except KafkaException as error:
             client.poll(0)  # may report a better reason
             self._problem = self._admin.last_error or error.args[0].str()
-            self._timeout_s = min(2 * self._timeout_s, ask_timeout_s_max)
+            self._timeout.grow()
         else:
             self._problem = ""
             self._admin.note_response()
@@ -255,7 +256,7 @@ class TopicSearch:
         return f"{found}: {self._problem}" if self._problem else found
 
     def _has_partition(self, client: AdminClient, topic: str) -> bool:
-        return bool(client.list_topics(topic, self._timeout_s).topics[topic].partitions)
+        return bool(client.list_topics(topic, self._timeout.current_s).topics[topic].partitions)
 
 
 async def in_daemon_thread(work: Callable[[], None]) -> None:

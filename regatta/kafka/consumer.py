@@ -3,7 +3,6 @@
 import asyncio
 import json
 import logging
-import random
 import threading
 from collections.abc import Iterable, Mapping, Sequence, Set
 from contextlib import suppress
@@ -23,12 +22,12 @@ from regatta.base.errors import (
     ResourceExhausted,
     Unavailable,
 )
+from regatta.base.waiting import Backoff
 from regatta.config.topic_settings import TopicSettings
 from regatta.kafka import backlog, ordering
 from regatta.kafka._order import RecentKeys, split_by_topic
 from regatta.kafka._topic_batch import Cursor, Skip, TopicBatch, encode
 from regatta.kafka.backlog import TopicBacklog
-from regatta.kafka.backoff import Backoff
 from regatta.kafka.catch_up import CatchUp
 from regatta.kafka.client import check_brokers, check_coordinator, new_consumer, partitions_in
 from regatta.kafka.client_log import RepeatFilter, not_connected, repeat_s
@@ -62,7 +61,7 @@ from regatta.kafka.refills import Refills, table_obstacle
 from regatta.kafka.scan import ClientProperties
 from regatta.kafka.skips import log_skips
 from regatta.kafka.subscription import TopicSubscription
-from regatta.kafka.topic import Topic, backlog_min
+from regatta.kafka.topic import Topic, backlog_min, new_backoff
 from regatta.kafka.truncates import truncate_obstacle
 from regatta.kafka.ttl import expiry_time_ms, mismatch_warning, stored_ttls
 from regatta.pb.members_pb2 import CHECKED_TOPICS, TOPIC_ENDS
@@ -127,7 +126,7 @@ class Consumer:
         self._undescribed: set[str] = set()  # topics whose configuration brokers don't return
         begin_s = clock.monotonic()
         self._topics = {
-            name: Topic(one, Backoff(random.Random()), CatchUp(begin_s), ttls_ms.get(name, 0))
+            name: Topic(one, CatchUp(begin_s), ttls_ms.get(name, 0))
             for name, one in zip(topics, settings, strict=True)
         }
         self._subscription = TopicSubscription(engine, self._topics.values())
@@ -199,12 +198,12 @@ class Consumer:
 
     def _run(self) -> None:
         run_in_background()
-        backoff = Backoff(random.Random())
+        backoff = new_backoff()
         while not self._stopping.is_set():
             try:
                 self._consume(backoff)
             except Exception as error:
-                wait_s = backoff.wait_s()
+                wait_s = backoff.next_s()
                 # Expected errors need no stack trace.
                 trace = None if isinstance(error, KafkaException | Unavailable) else error
                 text = "consumer failed: %s; restarting in %.1f s"
@@ -233,7 +232,7 @@ class Consumer:
                 )
             while not self._stopping.is_set() and self._subscription.names == subscribed:
                 if self._run_once(client):
-                    backoff.succeed()
+                    backoff.reset()
                 check_brokers(self._statistics)
                 check_coordinator(self._statistics)
             self._settle(client)

@@ -5,10 +5,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from regatta.base.waiting import Backoff
 from regatta.config.topic_settings import TopicSettings
 from regatta.kafka._topic_batch import Cursor, TopicBatch
 from regatta.kafka.backlog import TopicBacklog
-from regatta.kafka.backoff import Backoff
 from regatta.kafka.catch_up import CatchUp, unknown
 from regatta.kafka.decoding.protocol import merged_tables
 from regatta.kafka.descriptions import Description
@@ -19,6 +19,11 @@ from regatta.tables.engine import Position
 markers_s_min = 90.0  # shorter retention cannot be checked, since ends are requested every 30 s
 completeness_interval_s = 600.0  # between updates of the stored completeness time
 backlog_min = 10_000  # records; a topic that falls this far behind is catching up
+
+
+def new_backoff() -> Backoff:
+    """Return the pauses after failures of a topic, or of the whole consumer."""
+    return Backoff(0.5, 60.0, growth=1.5, jitter=(0.5, 1.5))
 
 
 class DecodingVerdict(NamedTuple):
@@ -33,7 +38,6 @@ class Topic:
     """This node's partitions of a topic, and the batches in flight."""
 
     settings: TopicSettings
-    backoff: Backoff
     progress: CatchUp
     ttl_ms: int = 0  # TTL of its records, counted from their timestamps; 0 for no expiry
     id: bytes = b""  # differs from that of an earlier topic with the same name; b"" if unknown
@@ -44,6 +48,7 @@ class Topic:
     held: bool = False
     resume_at_s: float = 0.0
     failures: int = 0  # consecutive
+    backoff: Backoff = field(default_factory=new_backoff)
     obstacle: Obstacle | None = None  # remains during retries, until one of them passes it
     # By partition: the offset up to which all records are applied, the offset committed to the
     # group, and the end offset when it was reached. Transaction markers can put the end offset
@@ -188,14 +193,14 @@ class Topic:
     def succeed(self, batch: TopicBatch) -> None:
         """Update the applied offsets after a batch."""
         self.failures = 0
-        self.backoff.succeed()
+        self.backoff.reset()
         for partition, position in batch.partitions:
             if partition in self.cursors:
                 self.applied[partition] = position
 
     def fail(self, now_s: float, *, retry_at_once: bool) -> float:
         """Hold the topic, and return the number of seconds until the retry."""
-        wait_s = 0.0 if retry_at_once and not self.failures else self.backoff.wait_s()
+        wait_s = 0.0 if retry_at_once and not self.failures else self.backoff.next_s()
         self.failures += 1
         self.held, self.resume_at_s = True, now_s + wait_s
         return wait_s
@@ -203,7 +208,7 @@ class Topic:
     def end_backoff(self) -> None:
         """Allow the next attempt at once, since the cause of the failures has ended."""
         self.resume_at_s = 0.0
-        self.backoff.succeed()
+        self.backoff.reset()
 
     def block(self, obstacle: Obstacle, now_s: float) -> None:
         """Hold the topic until the next attempt to pass an obstacle."""

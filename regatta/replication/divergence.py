@@ -4,11 +4,11 @@ import asyncio
 import logging
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import NamedTuple
 
 from regatta.base import clock, limits
 from regatta.base.errors import NotFound, OutOfRange, RegattaError
 from regatta.base.printable import client_name, table_name
+from regatta.base.waiting import Backoff
 from regatta.pb.following_pb2 import TablePosition
 from regatta.pb.members_pb2 import SWITCHOVERS
 from regatta.pb.mvcc_pb2 import Command
@@ -35,24 +35,26 @@ log = logging.getLogger("regatta.following")
 recheck_s_max = 60.0
 
 
-class Check(NamedTuple):
+class Check:
     """A search for the lost writes of a table.
 
     It is repeated ever more rarely, since the leader may not have been able to tell yet.
     """
 
-    state: object = None  # a change of it makes the next search due at once
-    pause_s: float = 0.0
-    done_s: float = 0.0
+    def __init__(self) -> None:
+        self._state: object = None  # a change of it makes the next search due at once
+        self._due_s = 0.0
+        self._backoff = Backoff(limits.follower_beat_s, recheck_s_max)
 
     def is_due(self, state: object) -> bool:
         """Return whether to search again."""
-        return state != self.state or clock.monotonic() >= self.done_s + self.pause_s
+        return state != self._state or clock.monotonic() >= self._due_s
 
-    def repeated(self, state: object) -> "Check":
-        """Return the search that has just ended."""
-        pause_s = 2 * self.pause_s if state == self.state else limits.follower_beat_s
-        return Check(state, min(pause_s, recheck_s_max), clock.monotonic())
+    def note_end(self, state: object) -> None:
+        """Schedule the next search, after one has ended in *state*."""
+        if state != self._state:
+            self._backoff.reset()
+        self._state, self._due_s = state, clock.monotonic() + self._backoff.next_s()
 
 
 async def find(engine: Engine, follower: Follower, names: Sequence[bytes]) -> list[DivergedTable]:
@@ -173,5 +175,5 @@ async def rewind_lossless_tables(engine: Engine, follower: Follower) -> None:
                     if await describe(engine, follower, table.name) is None:
                         await require_copy(engine, replica, upstream, origin)
                         log.warning("rewinding table %s: no write is lost", table_name(table.name))
-                    checks[table] = check.repeated(state)
+                    check.note_end(state)
         await asyncio.sleep(limits.follower_beat_s)

@@ -7,12 +7,12 @@ requests the entries of the tables whose Raft groups it leads, and reconnects wh
 import asyncio
 import logging
 import math
-import random
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 
 from regatta.base import clock, limits
 from regatta.base.errors import FailedPrecondition, RegattaError, Unimplemented
+from regatta.base.waiting import DOWN_TO_HALF, Backoff
 from regatta.pb.following_pb2 import FollowRequest, FollowResponse
 from regatta.pb.members_pb2 import ADDED_TTLS, KEY_SPACES, SWITCHOVERS
 from regatta.replication.admission import admit
@@ -93,7 +93,8 @@ class Receiver:
             return
         if not link.address:
             self._note_problem(NO_ADDRESS)
-        retry_s = first_retry_s
+        backoff = Backoff(first_retry_s, limits.follower_retry_s, jitter=DOWN_TO_HALF)
+        backoff.grow()  # the shortest pause is for a stream that has lasted
         while link.address:
             begun_s, is_refused = clock.monotonic(), False
             is_handing_over = self._follower.roles.role.state is RoleState.HANDING_OVER
@@ -107,10 +108,10 @@ class Receiver:
             except Exception:
                 log.exception("replication failed and will be restarted")
                 self._note_problem(INTERNAL_ERROR)
-            has_lasted = clock.monotonic() - begun_s > limits.follower_retry_s
-            retry_s = first_retry_s if has_lasted else min(2 * retry_s, limits.follower_retry_s)
+            if clock.monotonic() - begun_s > limits.follower_retry_s:
+                backoff.reset()
             await link.move_on(ends_calls=not is_refused)
-            await asyncio.sleep(random.uniform(retry_s / 2, retry_s))
+            await asyncio.sleep(backoff.next_s())
 
     def _note_problem(self, problem: str, *, is_handing_over: bool = False) -> None:
         follower = self._follower

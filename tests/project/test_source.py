@@ -141,6 +141,10 @@ DEPENDS_ON_BUILD = re.compile(
     r"|\b(?:signal\.pidfd_|fcntl\.F_\w*SEAL|mmap\.MADV_FREE|select\.EPOLLEXCLUSIVE)"
     r"|\bsocket\.(?:TCP_NOTSENT_LOWAT|SO_INCOMING_|IPPROTO_MPTCP|IPV6_DONTFRAG)"
 )
+# A pause that is doubled by hand, such as `min(2 * pause_s, …)`, `pause_s *= 2` or `2**attempt`.
+DOUBLED_PAUSE = re.compile(
+    r"\b(\w+_m?s)\b[^=\n]* = .*(?:\b2 \* [\w.]*\b\1\b|\b\1 \* 2\b)|_m?s \*= 2\b|_m?s \* 2 ?\*\*"
+)
 UNFINISHED = re.compile(r"\b(?:TODO|FIXME|XXX)\b|/(?:work|root|home)/\w|\.\./shared")
 
 TEXT_SUFFIXES = {".py", ".pyx", ".pxd", ".pyi", ".md", ".toml", ".txt", ".proto", ".yaml", ""}
@@ -366,6 +370,19 @@ def test_timeouts_use_injectable_clock() -> None:
     sources = [*MODULES, *CLIENT]
     found = {str(path) for path in sources if SYSTEM_CLOCK.search((ROOT / path).read_text())}
     assert found == READ_THE_SYSTEM_CLOCK
+
+
+def test_pauses_grow_only_through_backoff() -> None:
+    def doubled(path: Path) -> Iterator[str]:
+        found = DOUBLED_PAUSE.finditer((ROOT / path).read_text())
+        return (f": {match[0]}: use regatta.base.waiting.Backoff" for match in found)
+
+    assert faults_of(doubled, (path for path in MODULES if "cli" not in path.parts)) == []
+    assert DOUBLED_PAUSE.search("self.pause_s = min(2 * self.pause_s, pause_s_max)")
+    assert DOUBLED_PAUSE.search("waited_s, next_s = waited_s + next_s, next_s * 2")
+    assert DOUBLED_PAUSE.search("sleep(first_s * 2 ** (attempt - 1))")
+    assert DOUBLED_PAUSE.search("pause_ms *= 2")
+    assert not DOUBLED_PAUSE.search("heard_s_max = 2 * protection_s")
 
 
 Definition = ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef

@@ -5,12 +5,12 @@ directories were lost or restored from a backup may lack some, and only its peer
 """
 
 import asyncio
-import random
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from enum import Enum
 
 from regatta.base import clock
+from regatta.base.waiting import DOWN_TO_HALF, Backoff
 from regatta.cluster.peer._frames import BadFrameError
 from regatta.cluster.peer.dial import call
 from regatta.cluster.peer.identity import (
@@ -152,11 +152,10 @@ class PermissionCheck:
 
     async def _ask(self, node: int) -> None:
         """Poll one member until it accepts this node."""
-        pause_s = retry_s[0]
+        backoff = Backoff(*retry_s, jitter=DOWN_TO_HALF)
         while problem := await self._ask_once(node):
             self._set_answer(node, problem)
-            await asyncio.sleep(pause_s * random.uniform(0.5, 1.0))
-            pause_s = min(2 * pause_s, retry_s[1])
+            await asyncio.sleep(backoff.next_s())
         self._set_answer(node, None)
 
     async def _ask_once(self, node: int) -> Exception | None:

@@ -3,13 +3,13 @@
 
 import asyncio
 import logging
-import random
 import ssl
 from collections import deque
 from collections.abc import Awaitable, Callable
 from typing import Protocol, TypeAlias
 
 from regatta.base import limits
+from regatta.base.waiting import DOWN_TO_HALF, Backoff
 from regatta.cluster.peer._frames import BadFrameError, frame, join
 from regatta.cluster.peer.dial import OutboundConnection, call
 from regatta.cluster.peer.identity import Identity, LostStateError, OwnRemovalError, RefusedError
@@ -172,14 +172,14 @@ class Link:
         """Wait for the previous task, *before*, then keep the connection open."""
         if before is not None:
             await asyncio.gather(before, return_exceptions=True)
-        pause_s, is_missed = retry_s[0], False
+        backoff, is_missed = Backoff(*retry_s, jitter=DOWN_TO_HALF), False
         while True:
             try:
                 ended = await self._connect()
                 is_missed = False
                 self._logged.clear()
                 logger.info("connected to node %d", self.node)
-                pause_s = retry_s[0]
+                backoff.reset()
                 self._replicas.on_connected(self.node)
                 await ended
                 logger.info("disconnected from node %d", self.node)
@@ -198,8 +198,7 @@ class Link:
                 logger.exception("connection to node %d failed", self.node)
             finally:
                 self._disconnect()
-            await asyncio.sleep(pause_s * random.uniform(0.5, 1.0))
-            pause_s = min(2 * pause_s, retry_s[1])
+            await asyncio.sleep(backoff.next_s())
 
     async def _connect(self) -> asyncio.Future[None]:
         """Connect, and return a future that completes when the connection closes."""

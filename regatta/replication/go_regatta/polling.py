@@ -4,11 +4,12 @@ import asyncio
 import logging
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from regatta.base import clock, limits
 from regatta.base.errors import DataLoss, OutOfRange, RegattaError, Unavailable, Unimplemented
 from regatta.base.printable import table_name
+from regatta.base.waiting import Backoff
 from regatta.pb.following_pb2 import (
     CopyRequest,
     CopyResponse,
@@ -45,7 +46,10 @@ class PolledTable:
     problem: str = ""  # why the last poll failed
     is_stuck: bool = False  # the leader has the next entry, but did not send it
     due_s: float = 0.0
-    pause_s: float = limits.original_poll_s
+    # Between polls that find no change. After a change, the pause is original_poll_s.
+    idle: Backoff = field(
+        default_factory=lambda: Backoff(2 * limits.original_poll_s, limits.original_poll_s_max)
+    )
 
 
 class Poller:
@@ -61,7 +65,8 @@ class Poller:
     def hurry(self, name: bytes) -> None:
         """Poll a table immediately, because it has changed."""
         if table := self._tables.get(name):
-            table.due_s, table.pause_s = 0.0, limits.original_poll_s
+            table.due_s = 0.0
+            table.idle.reset()
             self._wake.set()
 
     def problem_of(self, name: bytes) -> str:
@@ -141,8 +146,7 @@ class Poller:
         """Record a table's revision; return the response if this node streams the table."""
         table, position, asked_s = self._tables[name], self._positions.get(name), clock.monotonic()
         revision = position.revision if position else self._stored_revision(name)
-        table.pause_s = min(2 * table.pause_s, limits.original_poll_s_max)
-        table.due_s = asked_s + table.pause_s
+        table.due_s = asked_s + table.idle.next_s()
         is_behind = table.revision > revision
         try:
             found = await self._read(name, revision, position, is_behind=is_behind)
@@ -159,8 +163,8 @@ class Poller:
         has_entries = bool(found.commands_response.commands)
         table.is_stuck = is_behind and table.revision > revision and not has_entries
         if position and found.leader_index > revision:
-            table.pause_s = limits.original_poll_s
-            table.due_s = min(table.due_s, asked_s + table.pause_s)
+            table.idle.reset()
+            table.due_s = min(table.due_s, asked_s + limits.original_poll_s)
         return found if position else None
 
     async def _read(

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from regatta.base import clock, limits
 from regatta.base.errors import Reason, Unavailable
+from regatta.base.waiting import Backoff
 from regatta.pb.regatta_pb2 import WatchRequest
 from regatta.tables.engine import Engine, WatchPosition, patience_s, swaps_of
 
@@ -32,14 +33,13 @@ class Resuming:
 
         Raises Unavailable if that takes too long. *deadline_s* is on the event loop's clock.
         """
-        asked_s, pause_s = clock.monotonic(), first_pause_s
+        asked_s, backoff = clock.monotonic(), Backoff(first_pause_s, pause_s_max)
         try:
             async with asyncio.timeout(min(limits.watch_resume_wait_s, patience_s(deadline_s))):
                 while self._lack(request.table, position):
                     if await self._is_current(request, position, asked_s):
                         break
-                    await asyncio.sleep(pause_s)
-                    pause_s = min(2 * pause_s, pause_s_max)
+                    await asyncio.sleep(backoff.next_s())
                 if request.linearizable:
                     await self._engine.catch_up(request.table)
         except TimeoutError:

@@ -8,6 +8,7 @@ import socket
 import sys
 from collections import Counter
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from enum import Enum
 from itertools import chain
@@ -16,6 +17,7 @@ from typing import NamedTuple
 from regatta.base import limits
 from regatta.base.measure import NativeCalls
 from regatta.base.python_path import python_path
+from regatta.base.waiting import Backoff
 from regatta.server.net import Acceptor, Listener
 from regatta.server.workers.child import Child
 from regatta.server.workers.config import HEARTBEAT, WorkerConfig
@@ -170,7 +172,7 @@ class WorkerSupervisor:
 
     async def _monitor(self, share: Share) -> None:
         loop = asyncio.get_running_loop()
-        wait_s, failed_starts = RESTART_PAUSE_S[0], 0
+        backoff, failed_starts = Backoff(*RESTART_PAUSE_S), 0
         share.stand_in()
         while not self._stopping.is_set():
             begun_s = loop.time()
@@ -189,15 +191,14 @@ class WorkerSupervisor:
                 )
                 return
             if loop.time() - begun_s > STABLE_S:
-                wait_s = RESTART_PAUSE_S[0]
+                backoff.reset()
+            wait_s = backoff.next_s()
             log.warning("worker %d %s; restarting it in %.1f s", share.number, end, wait_s)
             share.stand_in()
-            try:
+            with suppress(TimeoutError):
                 await asyncio.wait_for(self._stopping.wait(), wait_s)
                 share.close()
                 return
-            except TimeoutError:
-                wait_s = min(2 * wait_s, RESTART_PAUSE_S[1])
 
     async def _run(self, share: Share) -> str:
         """Run one process until it exits, and return how it ended, for the log."""

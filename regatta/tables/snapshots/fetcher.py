@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from google.protobuf.message import DecodeError
 
 from regatta.base import limits
+from regatta.base.waiting import Backoff
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.opening import nodes_in
 from regatta.cluster.replica.replica import Replica
@@ -186,7 +187,7 @@ class Fetcher:
         The snapshot's index is 0 if the transfer becomes futile, or if the next chunk does not
         arrive by *deadline_s*, which is on the event loop's clock.
         """
-        failed_count, pause_s = 0, retry_s
+        failed_count, backoff = 0, Backoff(retry_s, limits.copy_retry_s_max)
         while not self._is_futile(replica):
             source = source_for(replica, self._driver.other_nodes, failed_count)
             answer = await self._next_piece(replica, source, progress, deadline_s)
@@ -200,10 +201,11 @@ class Fetcher:
                 if deadline_s is not None:
                     break
                 async with self._without_slot(replica):
-                    await asyncio.sleep(pause_s)
-                failed_count, pause_s = failed_count + 1, min(2 * pause_s, limits.copy_retry_s_max)
+                    await asyncio.sleep(backoff.next_s())
+                failed_count += 1
                 continue
-            failed_count, pause_s = 0, retry_s
+            failed_count = 0
+            backoff.reset()
             self.received_count += 1
             if answer.is_last:
                 members = decode_conf_state(answer.membership)

@@ -1,7 +1,7 @@
 import random
 
-from regatta.kafka.backoff import Backoff
 from regatta.kafka.catch_up import CatchUp, duration, unknown
+from regatta.kafka.topic import new_backoff
 
 
 def test_lagging_topic_logs_progress_periodically():
@@ -52,11 +52,12 @@ def test_durations_use_readable_units():
 
 
 def test_backoff_grows_to_one_minute_and_resets_after_success():
-    backoff = Backoff(random.Random(1))
-    waits = [backoff.wait_s() for _ in range(30)]
+    random.seed(1)
+    backoff = new_backoff()
+    waits = [backoff.next_s() for _ in range(30)]
     for number, wait_s in enumerate(waits):
         mean_s = min(0.5 * 1.5**number, 60.0)
         assert 0.5 * mean_s <= wait_s <= min(1.5 * mean_s, 60.0)
     assert len(set(waits)) > 20
-    backoff.succeed()
-    assert backoff.wait_s() <= 0.75
+    backoff.reset()
+    assert backoff.next_s() <= 0.75

@@ -1,4 +1,3 @@
-import random
 from contextlib import closing
 
 import pytest
@@ -6,7 +5,6 @@ from confluent_kafka import Consumer, Message
 
 from regatta.config.topic_settings import TopicSettings
 from regatta.kafka._topic_batch import Cursor
-from regatta.kafka.backoff import Backoff
 from regatta.kafka.catch_up import CatchUp
 from regatta.kafka.gaps import split
 from regatta.kafka.topic import Topic
@@ -18,7 +16,7 @@ OLD, NEW = b"o" * 16, b"n" * 16
 
 @pytest.fixture
 def topic() -> Topic:
-    return Topic(TopicSettings("orders", "orders"), Backoff(random.Random(1)), CatchUp(0.0))
+    return Topic(TopicSettings("orders", "orders"), CatchUp(0.0))
 
 
 def stored(next_offset: int, topic_id: bytes = b"") -> Position:
