@@ -18,6 +18,7 @@ from regatta.base.errors import (
     StartError,
     Unavailable,
 )
+from regatta.base.waiting import poll_until
 from regatta.base.wire._stamps import stamp
 from regatta.cluster.replica._cluster_clock import ClusterClock
 from regatta.cluster.replica.admission import WriteAdmission
@@ -519,9 +520,9 @@ class Driver:
         """Transfer leadership of all groups, and wait briefly for the transfers to finish."""
         led = self._ticker.hand_over() if self._ticker is not None else []
         self._run_soon()
-        deadline_s = clock.monotonic() + limits.hand_over_s_max
-        while any(replica.leads for replica in led) and clock.monotonic() < deadline_s:
-            await asyncio.sleep(0.005)
+        await poll_until(
+            lambda: not any(replica.leads for replica in led), 0.005, limits.hand_over_s_max
+        )
 
     async def close(self) -> bool:
         """Finish or fail pending writes, and stop the storage threads.
@@ -529,13 +530,13 @@ class Driver:
         Return False if a thread is stuck, in which case only exiting the process stops it.
         """
         self.renewals.release()
-        deadline_s = clock.monotonic() + limits.close_timeout_s
-        while (
-            (self.backlog.count or self.handler.is_busy)
-            and not (self._failed or self._stalled)
-            and clock.monotonic() < deadline_s
-        ):
-            await asyncio.sleep(0.005)
+        await poll_until(
+            lambda: (
+                self._failed or self._stalled or not (self.backlog.count or self.handler.is_busy)
+            ),
+            0.005,
+            limits.close_timeout_s,
+        )
         self.backlog.is_open = False
         self.handler.abandon(Unavailable("the node is stopping", reason=Reason.NODE_STOPPING))
         for timer in (self._deadline_timer, self._look, self._delay_timer, self._ticking):

@@ -5,12 +5,12 @@ consists of the table's incarnation and a fingerprint. Versions before 0.9 wrote
 their backups cannot be continued.
 """
 
-import asyncio
 import struct
 from operator import xor
 
 from regatta.base import limits
 from regatta.base.errors import DataLoss, OutOfRange, Reason, Unavailable
+from regatta.base.waiting import poll_until
 from regatta.pb.maintenance_pb2 import BackupRequest
 from regatta.pb.regatta_pb2 import HistoryChange
 from regatta.storage import ReadSnapshot, TableState
@@ -91,11 +91,5 @@ async def own_incarnation(engine: Engine, table: TableState, incarnation: bytes)
 
 async def wait_until_logged(replica: Replica, index: int) -> None:
     """Wait until an applied entry can be read, which a snapshot may delay. Raises Unavailable."""
-    try:
-        async with asyncio.timeout(limits.backup_timeout_s):
-            while not is_logged(replica, index):
-                await asyncio.sleep(log_wait_s)
-    except TimeoutError:
-        raise Unavailable(
-            "this node's log is behind its table: retry", reason=Reason.STALE_NODE
-        ) from None
+    if not await poll_until(lambda: is_logged(replica, index), log_wait_s, limits.backup_timeout_s):
+        raise Unavailable("this node's log is behind its table: retry", reason=Reason.STALE_NODE)

@@ -5,9 +5,7 @@ with a record that states the highest revision, which selects that clock. A back
 have been restored by version 0.8 before, and so needs the long clock.
 """
 
-import asyncio
-from contextlib import suppress
-
+from regatta.base.waiting import poll_until
 from regatta.pb.maintenance_pb2 import RestoreInfo
 from regatta.pb.members_pb2 import REVISION_FLOORS, SHORT_REVISIONS
 from regatta.pb.mvcc_pb2 import Command
@@ -70,11 +68,12 @@ async def raise_new_tables(engine: Engine, floor: int) -> None:
 async def supports_floors(engine: Engine) -> bool:
     """Return whether all members can raise revisions in a restore."""
     peers = engine.peers
-    with suppress(TimeoutError):
-        async with asyncio.timeout(versions_wait_s):
-            while peers.reconciler is not None and not peers.all_have(REVISION_FLOORS):
-                known = [one.features for one in peers.reconciler.members if one.features]
-                if not all(features & REVISION_FLOORS for features in known):
-                    break
-                await asyncio.sleep(poll_s)
+
+    def is_decided() -> bool:
+        if peers.reconciler is None or peers.all_have(REVISION_FLOORS):
+            return True
+        known = [member.features for member in peers.reconciler.members if member.features]
+        return not all(features & REVISION_FLOORS for features in known)
+
+    await poll_until(is_decided, poll_s, versions_wait_s)
     return peers.all_have(REVISION_FLOORS)

@@ -8,6 +8,7 @@ from contextlib import suppress
 from regatta.base import effects, limits
 from regatta.base.errors import DataLoss, RegattaError, StartError, Unavailable
 from regatta.base.printable import client_name, table_name
+from regatta.base.waiting import poll_until
 from regatta.cluster.members import Reconciler
 from regatta.cluster.members.members_record import Record, read as read_members
 from regatta.cluster.replica.cluster_config import ClusterConfig
@@ -239,10 +240,10 @@ class Peers:
 
     async def _wait_for_time(self) -> None:
         """Wait, up to a time limit, for the cluster time, which writes with a TTL need."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(time_wait_s):
-                while self.all_have(DEADLINES) and not self._driver.clock.is_set:
-                    await asyncio.sleep(time_poll_s)
+        clock = self._driver.clock
+        await poll_until(
+            lambda: clock.is_set or not self.all_have(DEADLINES), time_poll_s, time_wait_s
+        )
 
     async def copy_tables(self, client: str = "", only: bytes = b"") -> None:
         """Replace this node's replicas of all tables, or of *only* one, from other nodes.

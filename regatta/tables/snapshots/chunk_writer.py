@@ -2,7 +2,8 @@
 
 import asyncio
 
-from regatta.base import clock, limits
+from regatta.base import limits
+from regatta.base.waiting import poll_until
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.replica import Replica, Result
 from regatta.raft import Message, MessageType, Snapshot
@@ -45,8 +46,9 @@ class CopyWriter:
         """Install a complete snapshot, unless the replica has caught up from the log."""
         core = replica.core
         # The core rejects a snapshot from a term that it has yet to hear of.
-        while not ((core.leader and core.term >= copied.term) or replica.failure):
-            await asyncio.sleep(poll_s)
+        await poll_until(
+            lambda: (core.leader and core.term >= copied.term) or replica.failure, poll_s
+        )
         if core.leader != replica.node:  # a leader has all committed entries
             message = Message(
                 MessageType.SNAP,
@@ -57,29 +59,27 @@ class CopyWriter:
             )
             self._driver.handler.step(replica, message)
             self._driver.schedule(replica)
-        while is_incomplete(replica, copied) and not replica.failure:
-            await asyncio.sleep(poll_s)
+        await poll_until(lambda: not is_incomplete(replica, copied) or replica.failure, poll_s)
         self.discard(replica)
 
     async def replace(self, replica: Replica, copied: Snapshot) -> None:
         """Replace a table with a complete snapshot while new entries are held back."""
         handler, log = self._driver.handler, self._storage.log
-        deadline_s = clock.monotonic() + limits.copy_hold_s_max
-        while replica.core.committed < copied.index and not replica.failure:
-            if clock.monotonic() > deadline_s:  # the log lags too far: reset it to the snapshot
-                handler.release(replica)
-                await self.install(replica, copied)
-                return
-            await asyncio.sleep(poll_s)
+        if not await poll_until(
+            lambda: replica.core.committed >= copied.index or replica.failure,
+            poll_s,
+            limits.copy_hold_s_max,
+        ):  # the log lags too far: reset it to the snapshot
+            handler.release(replica)
+            await self.install(replica, copied)
+            return
         if not replica.failure:
             handler.replace(replica, copied)
-        while replica.is_held and not replica.failure:
-            await asyncio.sleep(poll_s)
+        await poll_until(lambda: not replica.is_held or replica.failure, poll_s)
         # As long as the transfer's record exists, a restart resets a log that ends before the
         # snapshot. So keep the record until the log is on disk.
         ticket = log.queued
-        while log.committed < ticket and not self._storage.failure:
-            await asyncio.sleep(poll_s)
+        await poll_until(lambda: log.committed >= ticket or self._storage.failure, poll_s)
         self.discard(replica)
 
     def discard(self, replica: Replica) -> None:
