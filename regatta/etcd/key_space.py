@@ -11,7 +11,6 @@ from google.protobuf.message import Message
 from regatta.base import limits
 from regatta.base.errors import (
     NO_KEY_SPACES,
-    FailedPrecondition,
     OutOfRange,
     Reason,
     RegattaError,
@@ -195,12 +194,9 @@ class KeySpace:
 
     async def _require_feature(self) -> None:
         """Raise FailedPrecondition unless all members support key spaces."""
-        try:
-            async with asyncio.timeout(limits.leader_wait_s):  # for a new cluster to record them
-                while not self.engine.peers.all_have(KEY_SPACES):
-                    await asyncio.sleep(features_poll_s)
-        except TimeoutError:
-            raise FailedPrecondition(NO_KEY_SPACES, reason=Reason.UPGRADE_REQUIRED) from None
+        # A new cluster needs a moment to record its features.
+        await self.engine.peers.wait_for(KEY_SPACES, features_poll_s, limits.leader_wait_s)
+        self.engine.peers.require(KEY_SPACES, NO_KEY_SPACES)
 
     # Reading.
 

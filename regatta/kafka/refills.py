@@ -101,11 +101,10 @@ class Refills:
 
         Raises FailedPrecondition or Unavailable.
         """
-        if not self._engine.peers.all_have(DECODED_TOPICS if topic.fingerprint else TOPIC_ENDS):
-            raise FailedPrecondition(
-                "a refill needs a newer version: upgrade all nodes first",
-                reason=Reason.UPGRADE_REQUIRED,
-            )
+        self._engine.peers.require(
+            DECODED_TOPICS if topic.fingerprint else TOPIC_ENDS,
+            "a refill needs a newer version: upgrade all nodes first",
+        )
         positions = [Position(topic.name, one, 0, 0, 0, b"") for one in self._partitions(topic)]
         with self._lock:
             last = self._started.get(topic.name)

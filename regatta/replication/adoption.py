@@ -9,14 +9,7 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
 from regatta.base import clock, limits
-from regatta.base.errors import (
-    NO_FEATURE,
-    Aborted,
-    FailedPrecondition,
-    Reason,
-    RegattaError,
-    Unimplemented,
-)
+from regatta.base.errors import Aborted, FailedPrecondition, Reason, RegattaError, Unimplemented
 from regatta.base.printable import client_name, printable, table_name
 from regatta.pb.following_pb2 import FollowRequest, FollowResponse
 from regatta.pb.members_pb2 import ROLE_STATES
@@ -48,8 +41,7 @@ async def plan(engine: Engine, follower: Follower, expected: bytes) -> AdoptResp
 
     If *expected* is set, the leader must have that ID.
     """
-    if not engine.peers.all_have(ROLE_STATES):
-        raise FailedPrecondition(NO_FEATURE, reason=Reason.UPGRADE_REQUIRED)
+    engine.peers.require(ROLE_STATES)
     await follower.roles.complete()
     address, first = await find_leader(engine, follower)
     found = AdoptResponse(leader_id=first.path[0], leader_address=address)

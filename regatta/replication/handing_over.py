@@ -62,11 +62,9 @@ class HandOvers:
     async def _check(self, request: HandOverRequest) -> SuccessorChecked:
         """Raise FailedPrecondition unless the caller can succeed this cluster."""
         engine, role = self._engine, self._roles.role
-        if not engine.peers.all_have(SWITCHOVERS):
-            raise FailedPrecondition(
-                f"{UNCHANGED}: in cluster {self._follower.name}, {NO_SWITCHOVERS}",
-                reason=Reason.UPGRADE_REQUIRED,
-            )
+        engine.peers.require(
+            SWITCHOVERS, f"{UNCHANGED}: in cluster {self._follower.name}, {NO_SWITCHOVERS}"
+        )
         addresses = await self._reachable(request)
         nodes = [self._roles.node_state(), *await engine.peers.states_of_others()]
         await engine.tables.refresh()

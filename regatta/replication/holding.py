@@ -63,8 +63,7 @@ def held_upstream(engine: Engine, replica: Replica) -> Upstream | None:
 
 async def release_net(engine: Engine, follower: Follower, names: Sequence[bytes]) -> int:
     """Like `release`, but replace each table that lags with a new copy, which skips the changes."""
-    if not engine.peers.all_have(SWITCHOVERS):
-        raise FailedPrecondition(NO_SWITCHOVERS, reason=Reason.UPGRADE_REQUIRED)
+    engine.peers.require(SWITCHOVERS, NO_SWITCHOVERS)
     held = {}
     for name, replica in (await choose(engine, names)).items():
         await engine.catch_up(name)

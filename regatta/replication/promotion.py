@@ -156,13 +156,15 @@ def check_cluster(engine: Engine, follower: Follower, upstreams: Mapping[bytes, 
     if follower.reaches_origin:
         raise FailedPrecondition(LEADER_IS_THERE, reason=Reason.LEADER_CLUSTER_RESPONDS)
     unlisted = set(filter(roles.is_local, engine.tables.groups())) - roles.flags.listed
-    if unlisted and not engine.peers.all_have(ROLE_STATES):
-        text = f"{UNCHANGED}: table {table_name(min(unlisted))} {CANNOT_STAY_LOCAL}"
-        raise FailedPrecondition(text, reason=Reason.UPGRADE_REQUIRED)
+    if unlisted:
+        engine.peers.require(
+            ROLE_STATES, f"{UNCHANGED}: table {table_name(min(unlisted))} {CANNOT_STAY_LOCAL}"
+        )
     replaced = [name for name, upstream in upstreams.items() if upstream.was_own]
-    if replaced and not engine.peers.all_have(REPLACED_PROMOTIONS):
-        text = f"{UNCHANGED}: table {table_name(min(replaced))} {WOULD_GO_BACK}"
-        raise FailedPrecondition(text, reason=Reason.UPGRADE_REQUIRED)
+    if replaced:
+        engine.peers.require(
+            REPLACED_PROMOTIONS, f"{UNCHANGED}: table {table_name(min(replaced))} {WOULD_GO_BACK}"
+        )
 
 
 def last_followed_revision(table: TableState, before: Upstream) -> int:

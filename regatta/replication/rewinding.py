@@ -12,7 +12,6 @@ from regatta.base import limits
 from regatta.base.errors import (
     NO_SWITCHOVERS,
     Aborted,
-    FailedPrecondition,
     NotFound,
     OutOfRange,
     Reason,
@@ -151,8 +150,7 @@ async def begin_rewind(
     engine: Engine, follower: Follower, name: bytes, client: str, *, unless_held: bool = False
 ) -> None:
     """Make a table's Raft leader rewind it, or delete it if the leader cluster does not have it."""
-    if not engine.peers.all_have(SWITCHOVERS):
-        raise FailedPrecondition(NO_SWITCHOVERS, reason=Reason.UPGRADE_REQUIRED)
+    engine.peers.require(SWITCHOVERS, NO_SWITCHOVERS)
     origin = follower.origin
     try:
         with suppress(Unimplemented):

@@ -115,8 +115,7 @@ class Switchovers:
             if roles.role.cause is RoleCause.FLAGS:
                 raise not_a_follower()
             return SwitchoverResponse()
-        if not self._engine.peers.all_have(SWITCHOVERS):
-            raise FailedPrecondition(NO_SWITCHOVERS, reason=Reason.UPGRADE_REQUIRED)
+        self._engine.peers.require(SWITCHOVERS, NO_SWITCHOVERS)
         await self._engine.cluster_id()
         identity = roles.role.identity
         try:

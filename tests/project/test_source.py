@@ -385,6 +385,12 @@ def test_pauses_grow_only_through_backoff() -> None:
     assert not DOUBLED_PAUSE.search("heard_s_max = 2 * protection_s")
 
 
+def test_missing_features_are_reported_only_by_require() -> None:
+    by_hand = re.compile(r"not [\w.]*all_have\(.*:\n(?:.*\n){0,3}?.*Reason.UPGRADE_REQUIRED")
+    found = {path.stem for path in PYTHON if by_hand.search((ROOT / path).read_text())}
+    assert found == {"peer_messages"}
+
+
 Definition = ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef
 
 

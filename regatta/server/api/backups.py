@@ -131,11 +131,9 @@ class Backups:
         self, request: RecordBackupRequest, context: Context
     ) -> RecordBackupResponse:
         """Record that the caller has stored a backup of all tables."""
-        if not self._engine.peers.all_have(LAST_BACKUP):
-            raise FailedPrecondition(
-                "backups are only recorded once all nodes are upgraded",
-                reason=Reason.UPGRADE_REQUIRED,
-            )
+        self._engine.peers.require(
+            LAST_BACKUP, "backups are only recorded once all nodes are upgraded"
+        )
         await self._check_cluster(request.cluster)
         if lack := self._lack():
             raise Unavailable(f"the backup is incomplete: {lack}", reason=Reason.TABLE_NOT_READY)

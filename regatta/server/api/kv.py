@@ -12,11 +12,9 @@ from regatta.base import limits
 from regatta.base.error_encoding import native_error
 from regatta.base.errors import (
     NO_TABLE_META,
-    FailedPrecondition,
     InvalidArgument,
     NotFound,
     Outcome,
-    Reason,
     RegattaError,
     table_read_only,
 )
@@ -210,10 +208,8 @@ class KV:
         if request.key:  # errors come in this order: missing key, read-only table, oversized field
             self._check_writable(request.table)
         write.check()
-        if write.adds_ttl and not self._engine.peers.all_have(ADDED_TTLS):
-            raise FailedPrecondition(
-                f"{ttl_field(request)}: {NO_TABLE_META}", reason=Reason.UPGRADE_REQUIRED
-            )
+        if write.adds_ttl:
+            self._engine.peers.require(ADDED_TTLS, f"{ttl_field(request)}: {NO_TABLE_META}")
         return write
 
     async def _next_step(

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, ClassVar, NamedTuple, TypeVar
 
 from regatta.base import limits
 from regatta.base.errors import (
-    NO_FEATURE,
     FailedPrecondition,
     InvalidArgument,
     Reason,
@@ -225,8 +224,7 @@ class StagingService:
         engine = self._engine
         if position > limits.raised_revision_max:
             raise InvalidArgument("position must be that of the previous response")
-        if not engine.peers.all_have(REPLACEMENTS):
-            raise FailedPrecondition(NO_FEATURE, reason=Reason.UPGRADE_REQUIRED)
+        engine.peers.require(REPLACEMENTS)
         replica = await engine.tables.for_staging(
             request.table, creates=creates, client=context.peer
         )

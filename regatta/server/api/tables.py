@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, ClassVar
 
 from regatta.base import limits
 from regatta.base.errors import (
-    NO_FEATURE,
     TABLE_NOT_FOUND,
     FailedPrecondition,
     InvalidArgument,
@@ -185,8 +184,7 @@ class TablesService:
             raise InvalidArgument(f"max_bytes must be at most {limits.quota_bytes_max}")
         if request.max_keys > limits.quota_keys_max:
             raise InvalidArgument(f"max_keys must be at most {limits.quota_keys_max}")
-        if not engine.peers.all_have(QUOTAS):
-            raise FailedPrecondition(NO_FEATURE, reason=Reason.UPGRADE_REQUIRED)
+        engine.peers.require(QUOTAS)
         await engine.catch_up(name)
         self._check_is_local(name, "set the quota")
         old = self._quota_of(name)

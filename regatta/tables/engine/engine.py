@@ -274,8 +274,7 @@ class Engine:
 
     def require_history(self) -> None:
         """Raise FailedPrecondition unless all members keep a history."""
-        if not self.peers.all_have(HISTORY):
-            raise FailedPrecondition(NO_HISTORY, reason=Reason.UPGRADE_REQUIRED)
+        self.peers.require(HISTORY, NO_HISTORY)
 
     def positions(self, table: bytes) -> list[Position]:
         """Return a table's Kafka positions, or none if the table does not exist. Thread-safe.
@@ -342,8 +341,7 @@ class Engine:
         """
         clock = self._driver.clock
         if not clock.is_open:
-            if not self.peers.all_have(DEADLINES):
-                raise FailedPrecondition(NO_DEADLINES, reason=Reason.UPGRADE_REQUIRED)
+            self.peers.require(DEADLINES, NO_DEADLINES)
             if not clock.is_set:
                 raise Unavailable(
                     "this node does not know the cluster time yet",
@@ -359,8 +357,7 @@ class Engine:
         Raises FailedPrecondition if a member does not support follower clusters, and write errors.
         """
         if not self.tables.cluster_id:
-            if not self.peers.all_have(FOLLOWING):
-                raise FailedPrecondition(NO_FOLLOWING, reason=Reason.UPGRADE_REQUIRED)
+            self.peers.require(FOLLOWING, NO_FOLLOWING)
             await self.tables.make_cluster_id()
         return self.tables.cluster_id
 

@@ -19,8 +19,7 @@ SWITCH = Command(type=Command.DUMMY, meta={"has_logical_quota": True})
 
 async def switch_quotas(engine: Engine) -> None:
     """Wait until all members support logical sizes, and return once all tables use them."""
-    while not engine.peers.all_have(STAGING_PURPOSES):
-        await asyncio.sleep(poll_s)
+    await engine.peers.wait_for(STAGING_PURPOSES, poll_s)
     # A member that has not yet noticed the upgrade may set a quota during the first pass.
     for pause_s in 0, limits.quota_recheck_s:
         await asyncio.sleep(pause_s)

@@ -2,11 +2,20 @@
 
 import asyncio
 import logging
+import math
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 
 from regatta.base import effects, limits
-from regatta.base.errors import DataLoss, RegattaError, StartError, Unavailable
+from regatta.base.errors import (
+    NO_FEATURE,
+    DataLoss,
+    FailedPrecondition,
+    Reason,
+    RegattaError,
+    StartError,
+    Unavailable,
+)
 from regatta.base.printable import client_name, table_name
 from regatta.base.waiting import poll_until
 from regatta.cluster.members import Reconciler
@@ -187,6 +196,15 @@ class Peers:
     def all_have(self, feature: int) -> bool:
         """Return whether all members support a feature; members that join later must, too."""
         return self.reconciler is None or self.reconciler.all_have(feature)
+
+    def require(self, feature: int, text: str = NO_FEATURE) -> None:
+        """Raise FailedPrecondition with *text* unless all members support a feature."""
+        if not self.all_have(feature):
+            raise FailedPrecondition(text, reason=Reason.UPGRADE_REQUIRED)
+
+    async def wait_for(self, feature: int, interval_s: float, timeout_s: float = math.inf) -> None:
+        """Wait until all members support a feature, or for *timeout_s*."""
+        await poll_until(lambda: self.all_have(feature), interval_s, timeout_s)
 
     # Catching up.
 

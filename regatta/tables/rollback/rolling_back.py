@@ -10,7 +10,7 @@ from itertools import count
 from typing import NamedTuple
 
 from regatta.base import effects, limits
-from regatta.base.errors import NO_FEATURE, Aborted, FailedPrecondition, PermissionDenied, Reason
+from regatta.base.errors import NO_FEATURE, Aborted, PermissionDenied, Reason
 from regatta.base.printable import client_name, table_name
 from regatta.base.threads import in_background
 from regatta.pb.members_pb2 import STAGING_PURPOSES
@@ -169,8 +169,8 @@ def check(plan: RollbackPlan, found: RollbackSurvey, *, may_stage: bool, force: 
             "a rollback of this size replaces the table, which needs read and write "
             "permission on all its keys: select fewer keys, or ask an administrator"
         )
-    if force and not plan.engine.peers.all_have(STAGING_PURPOSES):
-        raise FailedPrecondition(f"force: {NO_FEATURE}", reason=Reason.UPGRADE_REQUIRED)
+    if force:
+        plan.engine.peers.require(STAGING_PURPOSES, f"force: {NO_FEATURE}")
     with plan.engine.snapshot() as snapshot:
         check_precedence(running_purpose(snapshot, found.table), Purpose.ROLLBACK)
 
