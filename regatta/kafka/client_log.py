@@ -1,7 +1,9 @@
-"""Filters librdkafka's log lines."""
+"""Keeps repeated lines out of the log: librdkafka's, and the consumer's own warnings."""
 
 import logging
 import re
+
+from regatta.base import clock
 
 repeat_s = 60.0  # time before an identical line is logged again
 numbers = re.compile(r"\d+")
@@ -31,3 +33,19 @@ class RepeatFilter(logging.Filter):
         if record.levelno > logging.INFO:
             record.levelno, record.levelname = logging.INFO, "INFO"
         return self._shown_s.setdefault(text, now_s) == now_s
+
+
+class PacedWarnings:
+    """Logs each warning at most once a minute."""
+
+    def __init__(self, log: logging.Logger) -> None:
+        self._log = log
+        self._logged: dict[str, float] = {}  # when each warning was last logged
+
+    def warn(self, text: str) -> None:
+        """Log a warning, unless the same one was logged in the last minute."""
+        now_s = clock.monotonic()
+        if now_s - self._logged.get(text, -repeat_s) >= repeat_s:
+            self._logged = {t: at_s for t, at_s in self._logged.items() if now_s - at_s < repeat_s}
+            self._logged[text] = now_s
+            self._log.warning("%s", text)

@@ -216,15 +216,15 @@ class Rebalancing:
     def __init__(self, consumer: Consumer, stored: int) -> None:
         self.consumer = consumer
         self.assigned: list[TopicPartition] = []
-        self.consumer._on_assign(self, [TopicPartition(TOPIC, 0)])  # type: ignore[arg-type]
+        self.consumer._assignment.on_assign(self, [TopicPartition(TOPIC, 0)])  # type: ignore[arg-type]
         self.consumer._topics[TOPIC].cursors[0].position = stored + 5  # records that are in flight
 
     def poll(self, timeout: float) -> Message:
         return Message(topic=TOPIC, partition=0, offset=5, key=b"from before", value=b"")
 
     def consume(self, count: int, timeout: float) -> list[Message]:
-        self.consumer._on_lost(self, [])  # type: ignore[arg-type]
-        self.consumer._on_assign(self, [TopicPartition(TOPIC, 0)])  # type: ignore[arg-type]
+        self.consumer._assignment.on_lost(self, [])  # type: ignore[arg-type]
+        self.consumer._assignment.on_assign(self, [TopicPartition(TOPIC, 0)])  # type: ignore[arg-type]
         self.assigned = []
         return []
 
@@ -246,7 +246,7 @@ def test_record_fetched_before_rebalance_is_discarded(tmp_path: Path) -> None:
             consumer = Consumer(properties, [TOPIC], engine, loop, lambda *_: {})
             client = Rebalancing(consumer, stored=0)
             assert not consumer._poll(client)  # type: ignore[arg-type]
-            assert consumer._feed.is_empty
+            assert consumer._flows.feed.is_empty
             assert [place.offset for place in client.assigned] == [OFFSET_BEGINNING]
 
     run(scene)

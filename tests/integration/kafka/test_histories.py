@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-import regatta.kafka.consumer
 import regatta.kafka.descriptions
 import regatta.kafka.topic
 from regatta.base.errors import Outcome, Unavailable

@@ -147,7 +147,7 @@ def test_refill_preserves_moves_and_deletes_known_only_to_table(
         async with engine_in(tmp_path) as engine:
             async with consuming(engine, cluster.address) as consumer:
                 await until_read(engine, 2)
-                await wait_until_async(lambda: not consumer._orderings)
+                await wait_until_async(lambda: not consumer._flows.orderings)
                 cluster.produce(TOPIC, [(b"moved", b"new")], 0, time_ms)
                 await until_read(engine, 3)
             # The effect of a tombstone that the topic has removed since.

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-import regatta.kafka.consumer
+from regatta.kafka.consuming import flows, restarts
 from regatta.tables.engine import Applied, Engine
 from testing.waiting import wait_until_async
 from tests.integration.kafka.consuming import NODES, RECORD_COUNT, TABLE, TOPIC, consuming, pairs_of
@@ -52,7 +52,7 @@ async def share_and_be_late(nodes: Neighbours, address: str) -> None:
                 await wait_until_async(
                     lambda engine=engine: len(applied(engine)) == partition_count
                 )
-            await wait_until_async(lambda: consumer._feed.is_empty)
+            await wait_until_async(lambda: consumer._flows.feed.is_empty)
     for engine in (late, other):
         await engine.catch_up(TABLE)
         assert applied(engine) == all_applied
@@ -63,9 +63,9 @@ async def share_and_be_late(nodes: Neighbours, address: str) -> None:
 def test_batch_of_lost_partition_is_rejected(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(regatta.kafka.consumer, "settle_s", 0.1)  # held batches cannot settle
+    monkeypatch.setattr(flows, "settle_s", 0.1)  # held batches cannot settle
     # As with a live topic, each node reads only the partitions that the group assigns to it.
-    monkeypatch.setattr(regatta.kafka.consumer, "ends_of", lambda client, topic: {})
+    monkeypatch.setattr(restarts, "ends_of", lambda client, topic: {})
     broker = MockCluster()
     for partition in range(partition_count):
         broker.produce(TOPIC, list(pairs_of(partition).items()), partition)

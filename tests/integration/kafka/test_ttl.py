@@ -112,7 +112,7 @@ def test_changed_ttl_is_reported_until_table_is_reloaded(
         async with engine_in(tmp_path) as engine:
             async with consuming(engine, cluster.address, "a", before_ms) as consumer:
                 await wait_until_async(lambda: position(engine).next == 1)
-                consumer._compare_ttls()
+                consumer._stored.compare_ttls()
                 assert "--kafka.ttl" not in consumer.notice + caplog.text
             cluster.produce(TOPIC, [(b"second", b"1")], time_ms=now_ms)
             async with consuming(engine, cluster.address, "b", after_ms):
