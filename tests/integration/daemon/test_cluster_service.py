@@ -127,6 +127,11 @@ def test_transfer_moves_table_leadership(three: list[Calls]) -> None:
     assert refusal(three[0], "Members/Transfer", pb.TransferRequest(id=7))[0] == "NOT_FOUND"
 
 
+def table_ids(calls: Calls, name: str) -> list[int]:
+    tables = calls("Tables/List", pb.ListTablesRequest()).tables
+    return [int(table.id) for table in tables if table.name == name]
+
+
 FIRST_USES: dict[str, Callable[[str], Message]] = {
     "KV/Range": lambda name: pb.RangeRequest(table=name.encode(), key=b"key", linearizable=True),
     "KV/Put": lambda name: pb.PutRequest(table=name.encode(), key=b"key"),
@@ -143,9 +148,18 @@ def test_lagging_node_finds_new_table(three: list[Calls], method: str) -> None:
     behind.node.process.send_signal(signal.SIGSTOP)
     try:
         maker("Tables/Create", pb.CreateTableRequest(name=name))
+        (table_id,) = table_ids(maker, name)
     finally:
         behind.node.process.send_signal(signal.SIGCONT)
-    behind(method, FIRST_USES[method](name))
+    response = behind(method, FIRST_USES[method](name))
+    if method == "Tables/Delete":
+        assert table_ids(maker, name) == []
+        return
+    assert (response.header.shard_id, table_ids(maker, name)) == (table_id, [table_id])
+    assert response.header.replica_id == 2
+    stored = maker("KV/Range", FIRST_USES["KV/Range"](name)).kvs
+    written = [(b"key", response.header.revision)] if method == "KV/Put" else []
+    assert [(pair.key, pair.mod_revision) for pair in stored] == written
 
 
 @pytest.mark.long

@@ -120,6 +120,7 @@ def test_asyncio_client_works_in_successive_event_loops(node: Daemon) -> None:
 
 def test_closed_client_reconnects(node: Daemon) -> None:
     db = Client(f"localhost:{node.port}", **options(node))
-    for _ in range(2):
-        with db:
-            db.table("closed")["key"] = "1"
+    with db:
+        db.table("closed")["key"] = "1"
+    with db:
+        assert db.table("closed")["key"] == b"1"

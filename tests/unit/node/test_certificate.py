@@ -74,11 +74,15 @@ def test_only_the_owner_may_read_the_key(api: ApiSettings) -> None:
 
 
 def test_nodes_that_start_together_share_one_pair(api: ApiSettings) -> None:
+    def start(_: int) -> tuple[bytes, bytes]:
+        certificate.prepare(api, LOG, dev_mode=True)
+        return api.cert_filename.read_bytes(), api.key_filename.read_bytes()
+
     with ThreadPoolExecutor(8) as pool:
         for _ in range(5):
             for path in (api.cert_filename, api.key_filename):
                 path.unlink(missing_ok=True)
-            list(pool.map(lambda _: certificate.prepare(api, LOG, dev_mode=True), range(8)))
+            assert len(set(pool.map(start, range(8)))) == 1
             tls_context(api.cert_filename, api.key_filename)
 
 

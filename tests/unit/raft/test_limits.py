@@ -129,7 +129,10 @@ def test_new_leader_starts_with_unused_quota():
     replicas.cut = set()
     replicas.tick()
     replicas.settle()
-    replicas.elect(1).propose(b"y" * 10)
+    leader = replicas.elect(1)
+    last_index = leader.last_index
+    leader.propose(b"y" * 10)
+    assert leader.last_index == last_index + 1
 
 
 def test_bytes_being_applied_are_limited():

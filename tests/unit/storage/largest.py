@@ -9,7 +9,7 @@ import pytest
 
 from regatta.base import limits
 from regatta.base.errors import Code
-from regatta.pb.mvcc_pb2 import Command, Compare, KeyValue, RequestOp, Txn
+from regatta.pb.mvcc_pb2 import Command, CommandResult, Compare, KeyValue, RequestOp, Txn
 from regatta.storage import StateMachine
 from regatta.storage._env import Environment
 from tests.unit.storage.storage import Applier, delete, put
@@ -25,13 +25,16 @@ class Timed(Applier):
         super().__init__(machine)
         assert thread.ident is not None
         self._clock = time.pthread_getcpuclockid(thread.ident)
+        self.result = CommandResult()  # of the last command that `cpu_s` has applied
+        self.failure_branch = False
 
     def cpu_s(self, command: Command, expected: int = Code.OK) -> float:
         """Apply a command, check its result code, and return the data thread's CPU time for it."""
         before = time.clock_gettime(self._clock)
-        ((code, _, text),) = self.apply(command)
+        ((code, self.failure_branch, payload),) = self.apply(command)
         after = time.clock_gettime(self._clock)
-        assert code == expected, text
+        assert code == expected, payload
+        self.result = CommandResult.FromString(b"" if code else payload)
         return after - before
 
     def fill(self, count: int) -> None:
@@ -100,7 +103,8 @@ def most_counted(applier: Timed) -> float:
 
 def most_deleted(applier: Timed) -> float:
     end = key(limits.txn_write_pairs_max - 10)
-    everything = RequestOp(request_delete_range=RequestOp.DeleteRange(key=key(0), range_end=end))
+    deletion = RequestOp.DeleteRange(key=key(0), range_end=end, count=True)
+    everything = RequestOp(request_delete_range=deletion)
     took_s = applier.cpu_s(txn(ONE_PUT, everything))
     applier.fill(PAIR_COUNT)
     return took_s
