@@ -44,13 +44,6 @@ def former_table(key: bytes, record: bytes) -> FormerTable:
 def damage_error(directory: str | os.PathLike[str], fault: DamagedPage) -> StartError:
     """Return the error that names a bad page."""
 
-def check_pages(directory: str | os.PathLike[str]) -> int:
-    """Check all trees and the free list of an environment that no process has open.
-
-    Returns the number of pages that are in use or free. Raises StartError, which names the first
-    bad page.
-    """
-
 @final
 class PageCheck:
     """Checks all pages of an environment that no process has open.

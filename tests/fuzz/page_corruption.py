@@ -8,10 +8,19 @@ from random import Random
 from regatta.base.errors import StartError
 from regatta.raft import Entry
 from regatta.storage import StateMachine, offline
-from regatta.storage._check import PageCheck, check_pages
+from regatta.storage._check import PageCheck
 from regatta.storage._env import Environment
 from regatta.storage._scrub import Scrub, ScrubFinding
-from tests.unit.storage.storage import GROUP, META_GROUP, Command, KeyValue, delete, put, settle
+from tests.unit.storage.storage import (
+    GROUP,
+    META_GROUP,
+    Command,
+    KeyValue,
+    check_pages,
+    delete,
+    put,
+    settle,
+)
 
 PAGE_BYTES = 4096
 TABLES = 3

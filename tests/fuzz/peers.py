@@ -9,9 +9,10 @@ from regatta.cluster.peer._frames import BadFrameError, Frames, frame, join, spl
 from regatta.cluster.peer.identity import Identity, RefusedError, read_handshake
 from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.raft import MalformedMessage, Message, decode_message
-from regatta.tables.snapshots.chunks import ENTRY_HEAD, HEAD, IS_LAST
+from regatta.tables.snapshots.chunks import HEAD, IS_LAST
 from tests.fuzz import etcd_messages, raft
 from tests.fuzz.mutation import below, mutate_bytes, pick
+from tests.unit.storage.storage import ENTRY_HEAD
 
 EPOCH = 4711
 HANDSHAKE = Identity(1, 2, b"d" * 16, b"r" * 16).handshake(1, 5)

@@ -114,19 +114,6 @@ def former_table(bytes key not None, bytes record not None):
                        ended.era.byte_count)
 
 
-def check_pages(directory):
-    """Check all trees and the free list of an environment that no process has open.
-
-    Returns the number of pages that are in use or free. Raises StartError, which names the first
-    bad page.
-    """
-    check = PageCheck(directory)
-    check.run()
-    for fault in check.faults:
-        raise damage_error(directory, fault)
-    return check.seen_count
-
-
 def damage_error(directory, fault):
     """Return the error that names a bad page."""
     return StartError(f"{directory}/data.mdb is damaged: page {fault.page} {fault.what}",

@@ -6,11 +6,10 @@ from cpython.bytes cimport PyBytes_FromStringAndSize
 from regatta.base.wire._buffer cimport buffer_append, buffer_free
 from regatta.storage._catalogue cimport CATALOGUE_DAMAGED
 from regatta.storage._env cimport (
-    Environment, cursor_close, cursor_delete, cursor_get, cursor_open, delete, get, put, txn_abort,
-    txn_begin,
+    cursor_close, cursor_delete, cursor_get, cursor_open, delete, get, put,
 )
 from regatta.storage._lmdb_h cimport (
-    MDB_NEXT, MDB_NOTFOUND, MDB_RDONLY, MDB_RESERVE, MDB_SET_RANGE, MDB_cursor, MDB_val,
+    MDB_NEXT, MDB_NOTFOUND, MDB_RESERVE, MDB_SET_RANGE, MDB_cursor, MDB_val,
 )
 from regatta.storage._record cimport (
     CHECKSUM_SIZE, USER_KEY_MAX, number_read, number_write, stored_checksum, checksum_matches,
@@ -271,27 +270,3 @@ cdef int history_remove(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nog
     _history_key(room, group, &key)
     cdef int code = delete(txn, meta, &key)
     return 0 if code == MDB_NOTFOUND else code
-
-
-def read_outcome(Environment environment not None, uint64_t group, uint64_t index):
-    """Return the marks of an applied entry, b"" if all are MARK_DONE.
-
-    Raises DataLoss if the record is damaged.
-    """
-    cdef uint8_t[KEY_SIZE] room
-    cdef MDB_txn *txn = NULL
-    cdef MDB_val key, value
-    cdef int code = txn_begin(environment.env, NULL, MDB_RDONLY, &txn)
-    if code != 0:
-        raise DataLoss("cannot read the outcome of a log entry")
-    try:
-        outcome_key(room, MARKS, group, index, &key)
-        code = get(txn, environment.meta, &key, &value)
-        if code == MDB_NOTFOUND:
-            return b""
-        if code != 0 or not checksum_matches(&key, &value):
-            raise DataLoss("a stored record is damaged")
-        return PyBytes_FromStringAndSize(<char *>value.mv_data + CHECKSUM_SIZE,
-                                         <Py_ssize_t>value.mv_size - CHECKSUM_SIZE)
-    finally:
-        txn_abort(txn)

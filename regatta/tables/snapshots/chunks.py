@@ -30,7 +30,6 @@ IS_LAST, IS_ESTIMATED = 1, 2
 # Index of the previous chunk; index, term, closed index; key count and bytes of the table;
 # incarnation; flags; size of the entries. The entries follow, then the key-value pairs.
 HEAD = struct.Struct("<6Q16s2I")
-ENTRY_HEAD = struct.Struct("<Q2I")  # index, size of the command, size of its outcome
 CATALOGUE_HEAD = struct.Struct("<2Q")  # next group, last index of deleted tables
 TABLE_HEAD = struct.Struct("<2Q16s2I")  # group, first index, incarnation, size of the name, flags
 IS_AWAITED, IS_HIDDEN = 1, 2

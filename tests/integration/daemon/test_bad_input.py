@@ -15,7 +15,8 @@ import pytest
 
 from regatta.pb.mvcc_pb2 import RequestOp
 from regatta.pb.regatta_pb2 import PutRequest, RangeRequest, TxnRequest, WatchRequest, WatchResponse
-from regatta.server.api.rest import NO_SUCH_PATH
+from regatta.server.api.rest import no_such_path
+from regatta.server.api.rest_routes import ROUTES
 from testing.daemon import Daemon
 from testing.unknown_groups import GROUPS, put_with, txn_with
 from testing.waiting import TIMEOUT_S
@@ -170,7 +171,7 @@ def test_malformed_frame_fails_only_its_own_rpc(
 def test_non_grpc_content_type_is_routed_to_rest(h2: H2) -> None:
     for content_type in ("application/json", "text/plain", "", None, "application/grp"):
         headers, body = h2.ask("/regatta.v1.KV/Range", frame(GOOD), content_type)
-        assert (headers[":status"], json.loads(body)["message"]) == ("404", NO_SUCH_PATH)
+        assert (headers[":status"], json.loads(body)["message"]) == ("404", no_such_path(ROUTES))
         headers, body = h2.ask("/v1/kv/range", b"{}", content_type)
         assert (headers[":status"], json.loads(body)["message"]) == ("400", "table must be set")
 

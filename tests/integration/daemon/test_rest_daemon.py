@@ -10,7 +10,8 @@ import pytest
 
 from regatta.base.errors import Reason
 from regatta.base.limits import MIB
-from regatta.server.api.rest import NO_SUCH_PATH, USE_POST
+from regatta.server.api.rest import USE_POST, no_such_path
+from regatta.server.api.rest_routes import ROUTES
 from testing.daemon import KV, Daemon
 from testing.selection import mostly_long
 from testing.waiting import TIMEOUT_S
@@ -322,7 +323,7 @@ def test_unknown_path_returns_404(client: Client) -> None:
             answer = client.send(method, path, b"{}")
             assert (answer.status, answer.body) == (
                 404,
-                error_body(NO_SUCH_PATH, 5, "UNKNOWN_METHOD"),
+                error_body(no_such_path(ROUTES), 5, "UNKNOWN_METHOD"),
             )
             assert answer.headers["content-type"] == "application/json"
 

@@ -2,6 +2,7 @@
 
 import os
 import pickle
+import struct
 import subprocess
 import sys
 import threading
@@ -21,9 +22,12 @@ from regatta.storage import (
     StateMachine,
     TableState,
 )
+from regatta.storage._check import PageCheck, damage_error
 from regatta.storage._env import Environment
 from testing.waiting import TIMEOUT_S, wait_until
 
+# In a snapshot chunk: the index of an entry, the size of its command and that of its outcome.
+ENTRY_HEAD = struct.Struct("<Q2I")
 GROUP = 10001  # group id of the first table
 
 W = TypeVar("W", RaftLog, StateMachine)
@@ -168,6 +172,28 @@ def dump(path: Path, databases: Sequence[str] = ("data", "meta")) -> list[dict[b
     """Return the contents of an environment's *databases*, read by another process."""
     command = [sys.executable, "-c", DUMP, path, *databases]
     return pickle.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
+
+
+def read_outcome(environment: Environment, group: int, index: int) -> bytes:
+    """Return the marks of an applied entry, b"" if all are MARK_DONE."""
+    key = b"o" + struct.pack(">2Q", group, index)
+    if (record := environment.read_meta(key)) is None:
+        return b""
+    assert int.from_bytes(record[:4], "little") == checksum(key + record[4:])
+    return record[4:]
+
+
+def check_pages(directory: Path) -> int:
+    """Check all trees and the free list of an environment that no process has open.
+
+    Returns the number of pages that are in use or free. Raises StartError, which names the first
+    bad page.
+    """
+    check = PageCheck(directory)
+    check.run()
+    if check.faults:
+        raise damage_error(directory, check.faults[0])
+    return check.seen_count
 
 
 def damage(path: Path, marker: bytes) -> None:

@@ -17,7 +17,7 @@ import lmdb
 import pytest
 
 from regatta.base.errors import StartError
-from regatta.storage._check import check_pages
+from tests.unit.storage.storage import check_pages
 
 PAGE = 4096
 FLIPS = int(os.environ.get("REGATTA_PAGE_FLIPS", "400"))

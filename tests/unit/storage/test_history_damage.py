@@ -11,7 +11,7 @@ import pytest
 from regatta.base.errors import DataLoss, OutOfRange, StartError
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.storage import ReadSnapshot, StateMachine, offline
-from regatta.storage._check import PageCheck, check_pages
+from regatta.storage._check import PageCheck
 from regatta.storage._env import Environment
 from regatta.storage._scrub import Scrub, ScrubFinding
 from regatta.storage.crash import report_name
@@ -21,7 +21,17 @@ from regatta.tables.history.holds import NO_HOLD
 from testing.waiting import wait_until_async
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, write
 from tests.unit.storage.past import pairs_at
-from tests.unit.storage.storage import GROUP, Applier, damage, delete, dump, put, running, settle
+from tests.unit.storage.storage import (
+    GROUP,
+    Applier,
+    check_pages,
+    damage,
+    delete,
+    dump,
+    put,
+    running,
+    settle,
+)
 from tests.unit.storage.trees import PAGE, Trees, put_bytes
 
 KEYS = [b"%04d" % number for number in range(300)]

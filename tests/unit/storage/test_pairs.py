@@ -8,8 +8,7 @@ import pytest
 from regatta.base.errors import Code
 from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue
 from regatta.storage import StateMachine
-from regatta.storage._check import check_pages
-from tests.unit.storage.storage import Applier, delete, put, running
+from tests.unit.storage.storage import Applier, check_pages, delete, put, running
 
 Model = dict[bytes, bytes]
 

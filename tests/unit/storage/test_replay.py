@@ -9,12 +9,20 @@ from hypothesis import given, settings, strategies as st
 from regatta.cluster.replica.table_commands import sources_of
 from regatta.pb.mvcc_pb2 import Command, Compare, KeyValue, ResponseOp
 from regatta.storage import ReadSnapshot, StateMachine
-from regatta.storage._outcomes import read_outcome
 from regatta.storage._snapshot_transfer import copies
-from regatta.tables.snapshots.chunks import ENTRY_HEAD, HEAD, IS_LAST
+from regatta.tables.snapshots.chunks import HEAD, IS_LAST
 from testing.selection import examples
 from tests.unit.storage.commands import END, keys, put_op, sequences, txn_of, with_source
-from tests.unit.storage.storage import GROUP, Applier, delete, put, running, settle
+from tests.unit.storage.storage import (
+    ENTRY_HEAD,
+    GROUP,
+    Applier,
+    delete,
+    put,
+    read_outcome,
+    running,
+    settle,
+)
 
 LAST = b"z"  # sorts after all other keys, so that a full copy always ends there
 

@@ -11,12 +11,19 @@ from regatta.base.wire._key_values import take_records
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.storage import Position, ReadSnapshot, StateMachine
 from regatta.storage._backup import records_of
-from regatta.storage._outcomes import read_outcome
-from regatta.tables.snapshots.chunks import ENTRY_HEAD, HEAD
+from regatta.tables.snapshots.chunks import HEAD
 from testing.selection import examples
 from tests.unit.storage.commands import sequences
 from tests.unit.storage.positions import positions, sequence, source
-from tests.unit.storage.storage import GROUP, Applier, delete, put, running
+from tests.unit.storage.storage import (
+    ENTRY_HEAD,
+    GROUP,
+    Applier,
+    delete,
+    put,
+    read_outcome,
+    running,
+)
 
 DONE = (0, False, b"")
 ONE, OTHER, LIFE = b"1" * 16, b"2" * 16, b"3" * 16

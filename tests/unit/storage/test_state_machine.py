@@ -19,7 +19,6 @@ from regatta.base.wire import checksum
 from regatta.pb.mvcc_pb2 import Command, CommandResult, Compare, KeyValue, RequestOp, Txn
 from regatta.raft import Entry, EntryKind
 from regatta.storage import ReadSnapshot, StateMachine
-from regatta.storage._check import check_pages
 from testing.selection import examples
 from testing.virtual_time import are_asleep
 from testing.waiting import wait_until
@@ -27,6 +26,7 @@ from tests.unit.storage.storage import (
     GROUP,
     META_GROUP,
     Applier,
+    check_pages,
     delete,
     dump,
     keep_no_history,

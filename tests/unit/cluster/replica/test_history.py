@@ -9,7 +9,6 @@ import pytest
 from regatta.base.errors import NotFound, Unavailable
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage import META_GROUP, TableState
-from regatta.storage._outcomes import read_outcome
 from regatta.storage.opening import open_stores
 from regatta.tables.engine import Engine
 from testing.waiting import wait_until_async
@@ -22,7 +21,7 @@ from tests.unit.cluster.replica.nodes import (
     put,
     write,
 )
-from tests.unit.storage.storage import GROUP
+from tests.unit.storage.storage import GROUP, read_outcome
 
 CLOSING = Command(type=Command.DUMMY, closes_table=True)
 # A batch that is rejected when it is applied.
