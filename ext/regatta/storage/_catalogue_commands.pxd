@@ -8,20 +8,16 @@ from regatta.base.wire._command cimport Command, Restore
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._catalogue cimport Group
 from regatta.storage._lanes cimport Item
-from regatta.storage._lmdb_h cimport MDB_txn, MDB_val
+from regatta.storage._lmdb_h cimport MDB_txn
 from regatta.storage._pairs cimport CommandStatus
 from regatta.storage._restoring cimport Restoring
 from regatta.storage._tables cimport Tables
 
 cdef uint64_t OUTCOMES_OF       # OR with a group id: the id of its outcomes in the garbage list
 
-# Replace the record of the members or of the cluster's role, unless it has changed since the caller
-# read it. *wanted* is the old record's index, then the new record.
-cdef int record_replace(Tables *tables, MDB_txn *txn, MDB_val *key, Slice wanted, uint64_t index,
-                        CommandStatus *status) noexcept nogil
-cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, const Command *command,
-                      CommandStatus *status) noexcept nogil
-cdef int table_delete(Tables *tables, MDB_txn *txn, const Command *command, CommandStatus *status) noexcept nogil
+# Execute a command of the catalogue's log. May also return COMMAND_UNKNOWN.
+cdef int catalogue_run(Tables *tables, MDB_txn *txn, Group *catalogue, Command *command,
+                       uint64_t revision, CommandStatus *status) noexcept nogil
 # Empty a table at the recorder's revision.
 cdef int table_empty(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil
 # Remove a table id from the catalogue. The caller must end its era.

@@ -4,8 +4,11 @@ from libc.stdint cimport uint32_t, uint8_t
 from libc.string cimport memcmp, memcpy, memset
 
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
-from regatta.base.wire._command cimport Pair
-from regatta.base.wire._format6 cimport incarnation_upgrade
+from regatta.base.wire._command cimport (
+    COMMAND_COMPACT_HISTORY, COMMAND_CREATE_TABLE, COMMAND_DELETE, COMMAND_PUT,
+    COMMAND_RAISE_REVISION, COMMAND_SET_ROLE, Pair,
+)
+from regatta.base.wire._format6 cimport creation_upgrade, incarnation_upgrade
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._table_meta cimport ROLE_FOLLOWED
 from regatta.storage._catalogue cimport (
@@ -18,11 +21,12 @@ from regatta.storage._era_commands cimport era_begin, era_end, history_compact, 
 from regatta.storage._eras cimport END_DELETED, END_EMPTIED, END_UNRECORDED, ended_next_name
 from regatta.storage._groups cimport CachedGroup, group_add, group_changed, group_delete, group_find
 from regatta.storage._lanes cimport item_data
-from regatta.storage._last_backup cimport LAST_BACKUP_RECORD, last_backup_key
+from regatta.storage._last_backup cimport LAST_BACKUP_KEY, LAST_BACKUP_RECORD, last_backup_key
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
 from regatta.storage._positions cimport positions_drop
 from regatta.storage._record cimport number_read, number_write
 from regatta.storage._recorder cimport wall_ms
+from regatta.storage._replay cimport COMMAND_UNKNOWN
 from regatta.storage._restoring cimport (
     RESTORE_ID_SIZE, in_slot, restoring_drop, restoring_drop_all, restoring_load, restoring_remove,
 )
@@ -32,17 +36,82 @@ from regatta.storage._snapshot_transfer cimport (
 )
 from regatta.storage._staging cimport staging_begin, staging_end
 from regatta.storage._table_sizes cimport empty_table
-from regatta.storage._undo_points cimport UNDO_POINTS_RECORD, undo_points_key
+from regatta.storage._undo_points cimport UNDO_POINTS_KEY, UNDO_POINTS_RECORD, undo_points_key
 
 from regatta.base.error_encoding import rejection
 from regatta.base.errors import Code, Reason
 
+cdef enum:
+    MEMBERS_KEY = 1             # first byte of the key, if the command changes the members
+    CLUSTER_ID_KEY = 2          # first byte of the key, if the command sets the cluster id
+
+cdef int ABORTED = Code.ABORTED
 cdef int INTERNAL = Code.INTERNAL
 cdef int CONFLICT = rejection(Code.ABORTED, Reason.CONFLICT)
 cdef int IN_PROGRESS = rejection(Code.FAILED_PRECONDITION, Reason.OPERATION_IN_PROGRESS)
 cdef int ROLE_CHANGED = rejection(Code.ABORTED, Reason.ROLE_CHANGED)
 cdef uint8_t[2] NOBODY = [0x28, 0x01]   # an encoded ConfState with nothing but auto_leave
 OUTCOMES_OF = <uint64_t>1 << 63
+
+
+cdef int catalogue_run(Tables *tables, MDB_txn *txn, Group *catalogue, Command *command,
+                       uint64_t revision, CommandStatus *status) noexcept nogil:
+    cdef int first = command.kv.key.data[0] if command.kv.key.size else 0
+    cdef MDB_val key
+    if command.type == COMMAND_SET_ROLE:
+        return set_role(tables, txn, command, revision, status)
+    if first == MEMBERS_KEY:
+        members_key(&key)
+        return record_replace(tables, txn, &key, command.kv.value, revision, status)
+    if first == LAST_BACKUP_KEY:
+        last_backup_key(&key)
+        return record_replace(tables, txn, &key, command.kv.value, revision, status)
+    if first == UNDO_POINTS_KEY:
+        undo_points_key(&key)
+        return record_replace(tables, txn, &key, command.kv.value, revision, status)
+    if first == CLUSTER_ID_KEY:     # the value is the old id and the new one
+        if (command.kv.value.size == 2 * INCARNATION_SIZE
+                and memcmp(catalogue.incarnation, command.kv.value.data, INCARNATION_SIZE) == 0):
+            memcpy(catalogue.incarnation, command.kv.value.data + INCARNATION_SIZE, INCARNATION_SIZE)
+        else:
+            status.code, status.text = CONFLICT, b"the cluster id was changed concurrently"
+        return 0
+    if command.type == COMMAND_DELETE:
+        return table_delete(tables, txn, command, status)
+    if command.type == COMMAND_RAISE_REVISION:
+        return raise_new_tables(tables, txn, command.revision_floor)
+    if command.type == COMMAND_COMPACT_HISTORY:
+        if not 1 <= command.kv.key.size <= NAME_SIZE_MAX:
+            return 0
+        return history_compact(tables, txn, command.kv.key, NULL, command.compact_revision)
+    if command.type == COMMAND_PUT:
+        creation_upgrade(command)
+    if command.type != COMMAND_CREATE_TABLE:
+        return COMMAND_UNKNOWN
+    return table_create(tables, txn, catalogue, command, status)
+
+
+cdef int set_role(Tables *tables, MDB_txn *txn, const Command *command, uint64_t index,
+                  CommandStatus *status) noexcept nogil:
+    cdef MDB_val key
+    cdef int code = counters_need(tables, txn)
+    if code != 0:
+        return code
+    if 0 < command.previous_revision < tables.counters.next_group:
+        status.code, status.text = ABORTED, b"a table has been created: nothing was changed"
+        return 0
+    role_key(&key)
+    return record_replace(tables, txn, &key, command.kv.value, index, status)
+
+
+cdef int raise_new_tables(Tables *tables, MDB_txn *txn, uint64_t floor) noexcept nogil:
+    """Make the revisions of all future tables start above *floor*."""
+    cdef int code = counters_need(tables, txn)
+    if code == 0:
+        tables.counters.deleted_index = max(tables.counters.deleted_index,
+                                            min(floor, REVISION_FLOOR_MAX))
+        tables.counters_dirty = True
+    return code
 
 
 cdef int record_index(Tables *tables, MDB_txn *txn, MDB_val *key, uint64_t *index) noexcept nogil:
@@ -55,6 +124,10 @@ cdef int record_index(Tables *tables, MDB_txn *txn, MDB_val *key, uint64_t *inde
 
 cdef int record_replace(Tables *tables, MDB_txn *txn, MDB_val *key, Slice wanted, uint64_t index,
                         CommandStatus *status) noexcept nogil:
+    """Replace a record, unless it has changed since the proposer read it.
+
+    *wanted* is the old record's index, then the new record.
+    """
     cdef uint8_t[8] number
     cdef Buffer record
     cdef uint64_t before = 0

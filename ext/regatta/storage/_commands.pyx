@@ -8,28 +8,25 @@ from regatta.base.wire._command cimport (
     COMMAND_ADD_TTL, COMMAND_BATCH_FIELD, COMMAND_CANCEL_RESTORE, COMMAND_CLOSE_TABLE,
     COMMAND_COMPACT_HISTORY, COMMAND_COMPARE, COMMAND_CREATE_TABLE, COMMAND_DELETE,
     COMMAND_DELETE_BATCH, COMMAND_ETCD_TXN, COMMAND_EXPIRE, COMMAND_FINISH_RESTORE,
-    COMMAND_GRANT_LEASE, COMMAND_HAND_OVER, COMMAND_INCREMENT, COMMAND_INCREMENT_WITH_TTL, COMMAND_PUT, COMMAND_PUT_BATCH,
-    COMMAND_RAISE_REVISION, COMMAND_REPLICATED, COMMAND_SEQUENCE, COMMAND_SEQUENCE_FIELD,
-    COMMAND_SET_OPTIONS, COMMAND_SET_QUOTA, COMMAND_SET_ROLE, COMMAND_STAGE_KEYS,
-    COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT,
-    PURPOSE_DRY_RUN, PURPOSE_FOLLOWER_COPY, PURPOSE_ROLLBACK, PURPOSE_SYNC, PURPOSE_UNDELETE, PURPOSE_UNSTATED,
+    COMMAND_GRANT_LEASE, COMMAND_HAND_OVER, COMMAND_INCREMENT, COMMAND_INCREMENT_WITH_TTL,
+    COMMAND_PUT, COMMAND_PUT_BATCH, COMMAND_RAISE_REVISION, COMMAND_REPLICATED, COMMAND_SEQUENCE,
+    COMMAND_SEQUENCE_FIELD, COMMAND_SET_OPTIONS, COMMAND_SET_QUOTA, COMMAND_STAGE_KEYS,
+    COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT, PURPOSE_DRY_RUN,
+    PURPOSE_FOLLOWER_COPY, PURPOSE_ROLLBACK, PURPOSE_SYNC, PURPOSE_UNDELETE, PURPOSE_UNSTATED,
     RESULT_MORE_FIELD, RESULT_NUMBER_FIELD, RESULT_REST_FIELD, Command, Pair, Restore,
-    changes_origin, changes_pairs, command_decode, count_version, empties_table, is_known, is_of_key_space,
-    next_message, pair_decode,
+    changes_origin, changes_pairs, command_decode, count_version, empties_table, is_known,
+    is_of_key_space, next_message, pair_decode,
 )
-from regatta.base.wire._format6 cimport creation_upgrade
 from regatta.base.wire._status cimport status_in_doubt
 from regatta.base.wire._table_meta cimport (
     CLUSTER_ID_SIZE, ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, Promotion, has_handed_over, is_awaited,
 )
 from regatta.base.wire._writer cimport message_begin, message_end, write_varint
 from regatta.storage._catalogue cimport (
-    INCARNATION_SIZE, META_GROUP, NAME_SIZE_MAX, REVISION_FLOOR_MAX, group_revision,
-    has_upstream_revisions, members_key, role_key,
+    INCARNATION_SIZE, META_GROUP, REVISION_FLOOR_MAX, group_revision, has_upstream_revisions,
 )
 from regatta.storage._catalogue_commands cimport (
-    counters_need, record_replace, restore_claim, restore_end, table_create, table_delete,
-    table_empty,
+    catalogue_run, restore_claim, restore_end, table_empty,
 )
 from regatta.storage._copy_gaps cimport era_follow_copy
 from regatta.storage._deletions cimport (
@@ -45,10 +42,9 @@ from regatta.storage._increments cimport (
     DEADLINE_SIZE, NOT_A_NUMBER, NUMBER_SIZE_MAX, number_format, number_load, sum_fits,
 )
 from regatta.storage._key_space_commands cimport key_space_run
-from regatta.storage._last_backup cimport LAST_BACKUP_KEY, last_backup_key
 from regatta.storage._last_write cimport entry_last_write, last_write_inherit, last_write_restart
 from regatta.storage._leases cimport lease_of, lease_release
-from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
+from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor
 from regatta.storage._meta_commands cimport (
     meta_change, revision_raise, role_update, upstream_advance,
 )
@@ -79,7 +75,6 @@ from regatta.storage._staging cimport (
 from regatta.storage._swaps cimport is_staged_write, line_end
 from regatta.storage._table_sizes cimport Table
 from regatta.storage._txn cimport transact
-from regatta.storage._undo_points cimport UNDO_POINTS_KEY, undo_points_key
 from regatta.storage._writer_thread cimport ITEM_UNDONE
 
 from regatta.base import errors
@@ -88,8 +83,6 @@ from regatta.base.errors import Code, Reason
 
 cdef enum:
     SEQUENCE_DEPTH_MAX = 4
-    MEMBERS_KEY = 1             # first byte of the key, if the command changes the members
-    CLUSTER_ID_KEY = 2          # first byte of the key, if the command sets the cluster id
 
 cdef struct FollowedPart:       # a followed table to which upstream entries are applied
     Part part
@@ -124,7 +117,7 @@ cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, 
     if run.depth == 0:
         recorder_stamp(&run.tables.recorder, revision, command.written_ms, command.author, command.change_id)
     if group.id == META_GROUP:
-        return change_catalogue(run, txn, group, &command, revision, status)
+        return catalogue_run(run.tables, txn, group, &command, revision, status)
     if command.type == COMMAND_COMPARE:
         run.comparison = command.comparison
     if is_for_other_origin(group, &command):
@@ -208,66 +201,6 @@ cdef int count_versions(Execution *run, Command *command) noexcept nogil:
         return 0
     marks_set(&run.marks, MARK_KEY_SPACE)
     return marks_add(&run.marks)
-
-
-cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Command *command,
-                          uint64_t revision, CommandStatus *status) noexcept nogil:
-    cdef int first = command.kv.key.data[0] if command.kv.key.size else 0
-    cdef MDB_val key
-    if command.type == COMMAND_SET_ROLE:
-        return set_role(run.tables, txn, command, revision, status)
-    if first == MEMBERS_KEY:
-        members_key(&key)
-        return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
-    if first == LAST_BACKUP_KEY:
-        last_backup_key(&key)
-        return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
-    if first == UNDO_POINTS_KEY:
-        undo_points_key(&key)
-        return record_replace(run.tables, txn, &key, command.kv.value, revision, status)
-    if first == CLUSTER_ID_KEY:     # the value is the old id and the new one
-        if (command.kv.value.size == 2 * INCARNATION_SIZE
-                and memcmp(catalogue.incarnation, command.kv.value.data, INCARNATION_SIZE) == 0):
-            memcpy(catalogue.incarnation, command.kv.value.data + INCARNATION_SIZE, INCARNATION_SIZE)
-        else:
-            status.code, status.text = CONFLICT, b"the cluster id was changed concurrently"
-        return 0
-    if command.type == COMMAND_DELETE:
-        return table_delete(run.tables, txn, command, status)
-    if command.type == COMMAND_RAISE_REVISION:
-        return raise_new_tables(run.tables, txn, command.revision_floor)
-    if command.type == COMMAND_COMPACT_HISTORY:
-        if not 1 <= command.kv.key.size <= NAME_SIZE_MAX:
-            return 0
-        return history_compact(run.tables, txn, command.kv.key, NULL, command.compact_revision)
-    if command.type == COMMAND_PUT:
-        creation_upgrade(command)
-    if command.type != COMMAND_CREATE_TABLE:
-        return COMMAND_UNKNOWN
-    return table_create(run.tables, txn, catalogue, command, status)
-
-
-cdef int set_role(Tables *tables, MDB_txn *txn, const Command *command, uint64_t index,
-                  CommandStatus *status) noexcept nogil:
-    cdef MDB_val key
-    cdef int code = counters_need(tables, txn)
-    if code != 0:
-        return code
-    if 0 < command.previous_revision < tables.counters.next_group:
-        status.code, status.text = ABORTED, b"a table has been created: nothing was changed"
-        return 0
-    role_key(&key)
-    return record_replace(tables, txn, &key, command.kv.value, index, status)
-
-
-cdef int raise_new_tables(Tables *tables, MDB_txn *txn, uint64_t floor) noexcept nogil:
-    """Make the revisions of all future tables start above *floor*."""
-    cdef int code = counters_need(tables, txn)
-    if code == 0:
-        tables.counters.deleted_index = max(tables.counters.deleted_index,
-                                            min(floor, REVISION_FLOOR_MAX))
-        tables.counters_dirty = True
-    return code
 
 
 cdef inline bint is_for_other_origin(const Group *group, const Command *command) noexcept nogil:
