@@ -10,19 +10,17 @@ from cpython.bytes cimport PyBytes_FromStringAndSize
 from regatta.base.measure._histogram cimport now_ns
 from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffer_reserve
 from regatta.base.wire._command cimport (
-    COMMAND_PUT, COMMAND_REVOKE_LEASE, COMMAND_STAGED_STATE_FIELD, COMMAND_TXN, RESULT_REVISION_FIELD,
-    Command, command_decode, copied_state_decode, next_message,
+    COMMAND_PUT, COMMAND_REVOKE_LEASE, COMMAND_TXN, RESULT_REVISION_FIELD, Command, command_decode,
 )
-from regatta.base.wire._format6 cimport incarnation_upgrade
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._status cimport status_code
 from regatta.base.wire._writer cimport write_varint
 from regatta.raft._message cimport Entry
 from regatta.storage._catalogue cimport (
-    CATALOGUE_DAMAGED, INCARNATION_SIZE, MEMBERSHIP_SIZE_MAX, META_GROUP, Group, counters_store, garbage_add,
-    garbage_first, garbage_remove, group_revision, table_add,
+    CATALOGUE_DAMAGED, MEMBERSHIP_SIZE_MAX, META_GROUP, Group, counters_store, garbage_first,
+    garbage_remove,
 )
-from regatta.storage._catalogue_commands cimport OUTCOMES_OF, catalogue_replace, counters_need, pairs_detach
+from regatta.storage._catalogue_commands cimport OUTCOMES_OF
 from regatta.storage._commands cimport Execution, command_run
 from regatta.storage._comparisons cimport Comparisons, comparison_asks
 from regatta.storage._compression_state cimport PlainWrites, compression_drop
@@ -32,43 +30,36 @@ from regatta.storage._deletions cimport deletions_free, deletions_reset
 from regatta.storage._durable cimport DurableCount
 from regatta.storage._env cimport Environment, error_text, txn_abort, txn_begin
 from regatta.storage._era_commands cimport (
-    Trim, era_begin, era_end, history_abandon, history_close_gap, history_discard, history_select, history_trim,
+    Trim, history_abandon, history_close_gap, history_discard, history_select, history_trim,
 )
-from regatta.storage._eras cimport END_UNRECORDED
 from regatta.storage._expiry_index cimport DEADLINES_OF
 from regatta.storage._groups cimport (
     CachedGroup, group_changed, group_find, groups_committed, groups_clear, groups_free,
     groups_store,
 )
 from regatta.storage._lanes cimport Item, item_data
-from regatta.storage._last_write cimport last_write_inherit, last_write_restart
 from regatta.storage._lease_index cimport LEASES_OF
 from regatta.storage._lmdb_h cimport (
     MDB_CORRUPTED, MDB_CURSOR_FULL, MDB_NOTFOUND, MDB_PAGE_FULL, MDB_PAGE_NOTFOUND, MDB_RDONLY,
     MDB_TXN_FULL, MDB_txn,
 )
-from regatta.storage._meta_commands cimport role_update
 from regatta.storage._outcomes cimport (
-    DELETED_KEYS, MARKS, MARK_NOTHING, PUT_NOTES, Marks, history_begin, history_remove, marks_add,
-    marks_free, marks_reset, marks_set, outcome_store, outcomes_drop,
+    DELETED_KEYS, MARKS, MARK_NOTHING, PUT_NOTES, Marks, history_remove, marks_add, marks_free,
+    marks_reset, marks_set, outcome_store, outcomes_drop,
 )
 from regatta.storage._pairs cimport STEP_PAGE_BYTES, CommandStatus, pairs_discard
-from regatta.storage._positions cimport positions_replace
 from regatta.storage._prefetch cimport prefetch_items
 from regatta.storage._pthread_h cimport (
     pthread_mutex_destroy, pthread_mutex_init, pthread_mutex_lock, pthread_mutex_t,
     pthread_mutex_unlock,
 )
-from regatta.storage._record cimport number_write
-from regatta.storage._recorder cimport recorder_free, recorder_reset, wall_ms
+from regatta.storage._recorder cimport recorder_free, recorder_reset
 from regatta.storage._replay cimport COMMAND_UNKNOWN
-from regatta.storage._restoring cimport restoring_drop_all
-from regatta.storage._snapshot_transfer cimport (
-    COPY_INSTALLED, PIECE_MALFORMED, PIECE_SHORT, PIECE_UNEXPECTED, Copy, copy_add, copy_is_complete,
-    copy_load, copy_remove, copy_store, piece_is_first,
-)
-from regatta.storage._staging cimport staging_end, staging_follow, staging_install, staging_is_valid
+from regatta.storage._staging cimport staging_follow
 from regatta.storage._tables cimport Tables
+from regatta.storage._transfer_items cimport (
+    COPY_OF, STAGED_OF, transfer_add, transfer_end, transfer_install,
+)
 from regatta.storage._writer_thread cimport ITEM_UNDONE, BatchWriter, load_acquire, store_release
 
 from regatta.base import limits
@@ -94,9 +85,7 @@ cdef enum:
     LIGHT_BYTES_MAX = 16 << 10  # a command up to this size without a range is always quick
     LOG_PATIENCE_NS = 200_000_000   # how long to wait for the log before aborting the batch
 
-cdef uint64_t COPY_OF = <uint64_t>1 << 62       # OR with a group id: snapshot transfer results
 copy_of = COPY_OF
-cdef uint64_t STAGED_OF = <uint64_t>1 << 61     # likewise: the transfer of the group's staged table
 staged_of = STAGED_OF
 cdef uint64_t STOPPED = <uint64_t>1 << 63       # OR with a group id: results after unknown commands
 stopped = STOPPED
@@ -104,7 +93,6 @@ cdef uint64_t TRIMS_OF = <uint64_t>1 << 61      # OR with a group id: the lane t
 cdef uint64_t CONVERSIONS = <uint64_t>1 << 60   # the lane that converts records
 step_key_bytes = STEP_PAGE_BYTES
 
-cdef int ABORTED = Code.ABORTED
 cdef int INTERNAL = Code.INTERNAL
 cdef int DATA_LOSS = Code.DATA_LOSS
 cdef int TXN_TOO_LARGE = pack_status(Code.RESOURCE_EXHAUSTED, Reason.TXN_TOO_LARGE)
@@ -373,7 +361,7 @@ cdef class StateMachine(BatchWriter):
         if item.kind == ITEM_DROP_OUTCOMES:
             return outcomes_drop(txn, self.environment.meta, item.group, item.index, &all_of_them)
         if item.kind == ITEM_COPY_END:
-            return self._end_copy(txn, item.group)
+            return transfer_end(&self.execution, txn, item.group)
         memset(&status, 0, sizeof(status))
         memset(&head, 0, sizeof(head))
         if self.stops.size and self._is_stopped(item):
@@ -382,9 +370,9 @@ cdef class StateMachine(BatchWriter):
         if buffer_append(&self.execution.results, &head, sizeof(head)) < 0:
             return ENOMEM
         if item.kind == ITEM_PIECE:
-            code = self._add_piece(txn, item, &status)
+            code = transfer_add(&self.execution, txn, item, &status)
         elif item.kind == ITEM_INSTALL:
-            code = self._install(txn, item, &status)
+            code = transfer_install(&self.execution, txn, item, &status)
         else:
             code = self._apply(txn, item, &status)
         if self._must_abandon():
@@ -728,123 +716,7 @@ cdef class StateMachine(BatchWriter):
             return ITEM_UNDONE
         return code
 
-    # Snapshot transfers.
-
-    cdef int _add_piece(self, MDB_txn *txn, const Item *item, CommandStatus *status) noexcept nogil:
-        """Add a snapshot chunk. The result is the progress: index, bytes and last key."""
-        cdef uint64_t group = item.group & ~COPY_OF
-        cdef Slice piece
-        cdef Copy copy
-        cdef uint8_t[16] progress
-        cdef int code = copy_load(txn, self.environment.meta, group, &copy)
-        piece.data, piece.size = item_data(item), <size_t>item.size
-        if code == 0 and piece_is_first(piece):
-            code = self._end_copy(txn, group)
-            code = MDB_NOTFOUND if code == 0 else code
-        if code == MDB_NOTFOUND:
-            memset(&copy, 0, sizeof(copy))
-            code = counters_need(&self.tables, txn)
-            copy.table.id = self.tables.counters.next_table
-            self.tables.counters.next_table += 1
-            self.tables.counters_dirty = True
-        if code == 0:
-            code = copy_add(txn, self.environment.data, self.environment.meta, &copy, piece)
-        if code == PIECE_MALFORMED or code == PIECE_UNEXPECTED or code == PIECE_SHORT:
-            # Delete the whole snapshot, since the chunk may have changed it.
-            status.code = ABORTED
-            status.text = (b"keys are missing" if code == PIECE_SHORT else
-                           b"the chunk is out of order" if code == PIECE_UNEXPECTED else
-                           b"the chunk is malformed")
-            code = copy_store(txn, self.environment.meta, group, &copy)
-            return self._end_copy(txn, group) if code == 0 else code
-        if code == 0:
-            code = copy_store(txn, self.environment.meta, group, &copy)
-        if code != 0:
-            return code
-        number_write(progress, copy.index)
-        number_write(progress + 8, copy.table.byte_count)
-        if (buffer_append(&self.execution.results, progress, sizeof(progress)) < 0
-                or buffer_append(&self.execution.results, copy.last, copy.last_size) < 0):
-            return ENOMEM
-        return 0
-
-    cdef int _install(self, MDB_txn *txn, const Item *item, CommandStatus *status) noexcept nogil:
-        """Replace a group's table with its complete snapshot."""
-        cdef CachedGroup *slot = NULL
-        cdef size_t all_of_them = <size_t>-1
-        cdef Copy copy, staged
-        cdef Command state
-        cdef Slice sources, rest, staged_state
-        cdef int code
-        if item.group == META_GROUP:
-            return catalogue_replace(&self.tables, txn, item, status)
-        sources.data = item_data(item) + item.entry_kind
-        sources.size = <size_t>item.size - item.entry_kind
-        code = copy_load(txn, self.environment.meta, item.group, &copy)
-        if code == 0:
-            code = group_find(&self.tables.groups, txn, self.environment.meta, item.group, &slot)
-        rest = sources
-        cdef bint is_restoring = next_message(&rest, COMMAND_STAGED_STATE_FIELD, &staged_state) > 0
-        if code == 0 and is_restoring:
-            code = copy_load(txn, self.environment.meta, STAGED_OF | item.group, &staged)
-        if code == MDB_NOTFOUND or code == 0 and (
-                not copy_is_complete(&copy, item.index) or copied_state_decode(sources, &state) < 0
-                or is_restoring and not (copy_is_complete(&staged, item.index) and staging_is_valid(staged_state))):
-            status.code, status.text = INTERNAL, b"there is no complete snapshot to install"
-            return 0
-        if code == 0:
-            code = (pairs_detach(&self.tables, txn, &slot.group)
-                    or staging_end(txn, self.environment.meta, &slot.group))
-        if code == 0 and not (state.meta.is_hidden and slot.group.meta.is_hidden):  # else no write was missed
-            code = era_end(&self.tables, txn, &slot.group, &slot.group.table, END_UNRECORDED, 0, 0, 0)
-        self.tables.has_garbage = True
-        if code == 0:
-            code = table_add(txn, self.environment.meta, copy.table.id, item.group)
-        if code == 0:
-            code = outcomes_drop(txn, self.environment.meta, item.group, item.index, &all_of_them)
-        if code == 0:
-            code = history_begin(txn, self.environment.meta, item.group, item.index, False)
-        if code == 0:
-            code = positions_replace(txn, self.environment.meta, item.group, sources)
-        if code == 0:
-            code = restoring_drop_all(txn, self.environment.meta, item.group)
-        if code == 0 and is_restoring:
-            code = (staging_install(txn, self.environment.meta, &slot.group, staged_state, &staged.table)
-                    or copy_remove(txn, self.environment.meta, STAGED_OF | item.group))
-        if code != 0:
-            return code
-        # The snapshot's table id is not a new one. This counter tells readers to reload their
-        # cached tables.
-        self.tables.counters.installed += 1
-        slot.group.table = copy.table
-        slot.group.applied_index, slot.group.applied_term = item.index, item.term
-        slot.group.closed_index = copy.closed_index
-        memcpy(slot.group.incarnation, copy.incarnation, INCARNATION_SIZE)
-        slot.group.meta = state.meta
-        last_write_restart(&slot.group, state.written_ms)
-        last_write_inherit(&slot.group, state.inherited_write_ms)
-        incarnation_upgrade(slot.group.incarnation, &slot.group.meta)
-        slot.group.membership_size = item.entry_kind
-        memcpy(slot.group.membership, item_data(item), item.entry_kind)
-        group_changed(&self.tables.groups, slot)
-        copy.state = COPY_INSTALLED
-        code = role_update(txn, self.environment.meta, &slot.group)
-        if code == 0 and not state.meta.is_hidden:
-            code = era_begin(&self.tables, txn, &slot.group, group_revision(&slot.group), wall_ms())
-        return copy_store(txn, self.environment.meta, item.group, &copy) if code == 0 else code
-
-    cdef int _end_copy(self, MDB_txn *txn, uint64_t group) noexcept nogil:
-        """Delete the records of a snapshot transfer, and its keys unless it was installed."""
-        cdef Copy copy
-        cdef int code = 0 if group & STAGED_OF else self._end_copy(txn, STAGED_OF | group)
-        if code == 0:
-            code = copy_load(txn, self.environment.meta, group, &copy)
-        if code == 0 and copy.state != COPY_INSTALLED:
-            code = garbage_add(txn, self.environment.meta, copy.table.id)
-            self.tables.has_garbage = True
-        if code == 0:
-            code = copy_remove(txn, self.environment.meta, group)
-        return 0 if code == MDB_NOTFOUND else code
+    # Garbage.
 
     cdef int _discard_garbage(self, MDB_txn *txn) noexcept nogil:
         """Delete records of replaced tables, as many as fit into a batch."""
