@@ -1,3 +1,30 @@
+"""The Raft core's view of its log, which is ahead of what storage has.
+
+    first_index()           offset              offset_in_progress       last_index()
+    |-- read from storage --|-- being written --|-- not handed out yet --|
+                            |----------------- unstable -----------------|
+
+The core changes this log at once, and learns later that a write is durable. `accept` hands entries
+out, and `stored_to` moves *offset* past those that storage has acknowledged. *applying* and
+*applied* do the same for the committed entries and the state machine.
+
+Invariants:
+
+- applied <= applying <= committed <= last_index(), and none of the first three ever decreases.
+- unstable[i].index == offset + i. From *offset* on, storage may still have entries that a new
+  leader has replaced, so it is never read there.
+- A committed entry is never replaced by another entry. Later ones may be, which can move *offset*
+  and *offset_in_progress* back, so that the new entries are handed out too.
+- An acknowledgement counts only if both its index and its term match, since the entry may have
+  been replaced during the write.
+- *committed* may be at or above *offset*, because a quorum need not include this node. With
+  *only_stable*, such entries are not handed out to be applied: after a crash, the applied state
+  would be ahead of the log.
+- While there is a *snapshot*, no entry is read from storage or handed out to be applied. It
+  replaces both the stored log and the applied state.
+
+The log has no lock and does no I/O of its own. Only the thread that runs its core may use it.
+"""
 cimport cython
 from libc.stdint cimport uint64_t
 

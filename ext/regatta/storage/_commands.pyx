@@ -1,3 +1,27 @@
+"""The meaning of each command in a table's log.
+
+`command_run` decodes a command, decides whether the table's state admits it, and dispatches it. It
+runs on the data thread, within the state machine's transaction. The caller stores *group*.
+
+Invariants:
+
+- A command's effect on the keys depends only on the entry and on the table's replicated state.
+  Every time that matters is a field of the command, and every condition is checked here, since
+  other entries may be applied between a proposal and its turn.
+- The effect of a logged command never changes. Logs are applied again after an upgrade, and by
+  nodes of different versions, so a new effect needs a new type or field, and a `Feature`.
+- The commands of an entry share its revision: the index plus the table's offset. Only the entries
+  of another cluster, copied or staged keys, and a swap can have other revisions.
+- Each command gets one mark (`storage._outcomes`), in the order of execution, also within a
+  sequence. A decision that depends on other keys than the written one must be in that mark or in
+  the notes on deleted keys, because `storage._replay` repeats the effect from these. Commands on a
+  staged table are not replayed.
+
+A command fails in one of two ways. With a return code of 0, *status* has the error for the client,
+and the transaction goes on: an atomic command (`is_atomic`) has then changed no key, while a batch
+or a sequence keeps its other writes. Any other return code aborts the transaction. That includes
+ITEM_UNDONE, for a rejection that is only known after the writes, such as by a quota.
+"""
 from libc.errno cimport ENOMEM
 from libc.stddef cimport size_t
 from libc.stdint cimport int64_t, uint8_t, uint64_t
@@ -216,7 +240,18 @@ cdef inline bint is_for_other_origin(const Group *group, const Command *command)
 
 cdef inline bint is_allowed(const Execution *run, const Group *group, const Command *command,
                             CommandStatus *status) noexcept nogil:
-    """Reject writes to closed tables, local writes to followed ones, upstream writes to others."""
+    """Return whether the table's role admits a command, and set *status* if not.
+
+    A table has one source of writes at a time. Proposers check that too, but only here is the check
+    ordered with the entries that change the role. The first rule that matches decides:
+
+    1. A closed table admits nothing, since it is being deleted.
+    2. Another cluster's entries, and the swap of its copy, need a followed table that is not held,
+       and must not be inside a sequence. If the table needs a copy, they must be part of one.
+    3. A table that has handed over admits no other write of keys and no other swap: its successor
+       continues from the last revision, and would never get them.
+    4. Any other command is admitted, unless it is a local write to a followed table.
+    """
     cdef bint is_followed = group.meta.role == ROLE_FOLLOWED
     if group.closed_index:
         status.code, status.text = TABLE_GONE, b"the table is being deleted: nothing was written"
@@ -661,6 +696,21 @@ cdef int write_differences(Execution *run, MDB_txn *txn, Group *group, Slice mes
 cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
                  uint64_t revision, CommandStatus *status) noexcept nogil:
     """Execute a command on the staged table, which will replace the existing one.
+
+    Every operation that stages a table is a restore here. Each of its commands names the restore's
+    id and the position that it follows, and is rejected unless that is the stored position. So a
+    late or repeated part cannot be applied out of turn. A part with a new id and position 0 begins
+    a restore, and discards the previous one if it has precedence (`restore_claim`).
+
+    A part changes only the staged table. It advances the position even if some of its keys fail,
+    which is why its error has an unknown outcome.
+
+    FINISH_RESTORE swaps the tables. If the restore has a purpose, a conflict rejects the swap and
+    keeps the staged table, so that the proposer can catch up and try again. That happens if:
+
+    - keys remain to be copied, or to get new revisions (`storage._staging`);
+    - the restore counts as a write, and other entries have passed the revision of its changed keys;
+    - a client's replacement names the revision that it was compared with, and an entry has followed.
 
     The purpose in the restore's first command holds for all of them. Without one, they have the effect
     that they had before format 16.

@@ -1,3 +1,21 @@
+"""Writes and reads the batches of the journal, whose content it does not interpret.
+
+Pages are numbered from 0 within an epoch, and page *n* is stored at *n* modulo *page_count*. Each
+block carries its epoch and its number, which tell it from the blocks of earlier rounds of the ring.
+
+Invariants, while the journal is written:
+
+- kept_page <= next_page <= kept_page + page_count. The pages in [kept_page, next_page) are synced,
+  and may be needed for recovery, so `append` returns JOURNAL_FULL rather than overwrite them.
+- *next_page* advances only after the sync. A batch whose write has failed is written again at the
+  same page.
+- A batch is written only after the previous one is synced. So at most the last batch is incomplete
+  after a crash, and nothing in it was acknowledged: `read` ends before it. An incomplete batch that
+  another one follows was synced once, and is reported as damage.
+
+Threads: one thread reads or appends, since both use *frame*. `release` and `fullness` may be called
+from others.
+"""
 import os
 from pathlib import Path
 

@@ -6,6 +6,35 @@ journal's id, and the position from which to replay it.
 
 Items are durable once they are in the journal. They are written to the environment later, without a
 sync. A checkpoint of the environment frees the part of the journal before it.
+
+An item is one change of one group's log, such as an entry, a hard state or a truncation. The items
+of all groups form one sequence, so a count names a prefix of it, and serves as a ticket. Except
+during `replay`:
+
+    done <= durable.count <= queued
+
+*queued* items were accepted, *durable.count* are synced in the journal, and *done* are also in the
+environment.
+
+Invariants:
+
+- Items become durable in the order in which they were queued, across all groups. A crash keeps a
+  prefix, which may end within the items of one Raft append. Callers rely on this order instead of
+  waiting between two writes.
+- An item is in the journal before it is in the environment.
+- Each transaction stores *position*, the first item that it lacks. So every state of the
+  environment, together with the journal from its position on, is the whole log.
+- The journal is freed only up to the position in the last checkpoint, since a restart returns to
+  that checkpoint.
+- Reads see only the environment, which may still lack new entries or have replaced ones.
+  `GroupLog.readable` says how far it is current, and `StableLog` keeps later entries in memory.
+- `replay` runs at startup, on an object that is not used afterwards. It ends with a checkpoint that
+  begins a new epoch, so the remains of a torn batch can never pass for new data.
+
+Threads: the event loop queues items, and owns each GroupLog. The log thread writes the journal and
+the environment, and owns *position*, *journal_batches* and the fields on late items. Checkpoints
+run on a thread of their own, or on the log thread if the journal is full; *checkpointing* keeps the
+two apart. Each read has its own transaction.
 """
 cimport cython
 from libc.errno cimport ENOSPC

@@ -1,3 +1,30 @@
+"""The second interpreter of commands: it repeats what `storage._commands` has decided.
+
+A command's effect can depend on keys that are not at hand: a transaction compares any key, and a
+range delete stops after a number of them. The replica that executes an entry therefore stores its
+decisions as marks and as notes on deleted keys. This module applies the entry from those, to:
+
+- the keys that a snapshot transfer has received so far;
+- a followed table, whose entries were executed in another cluster;
+- a staged table that must stay in step with its table;
+- a sink, which turns the entry into the changes that watchers and readers of the log get.
+
+Invariants:
+
+- If a part equals the table's keys in [low, high) before an entry, it does so after the entry.
+  So each command that changes keys needs a case both here and in `storage._commands`. A staged
+  table departs from this through the callbacks of its part.
+- No decision that needs other keys is made again. The branch of a transaction, the end of a partial
+  range and the keys that have expired come from the outcome, and so does the sum of an increment.
+- Marks are consumed in the order in which they were written, one for each command, whether or not
+  its keys are in the part. Missing marks at the end mean MARK_DONE.
+- Commands on a staged table have no effect here, not even the swap, which is thus the exception to
+  the first rule. Readers of the log detect it (`regatta.tables.history.continuation`).
+- A sink gets no entry of another cluster at or below its *before*.
+
+The module has no state. With a table it needs the data thread's write transaction. With a sink it
+touches no database, and runs on any thread.
+"""
 from libc.stdint cimport uint8_t, uint32_t
 from libc.string cimport memset
 

@@ -1,3 +1,27 @@
+"""The progress of a staged table that follows its table.
+
+A staged table has three kinds of state. Its `Restoring` record has its id, purpose, position and
+sizes. Its `Staging` record, which only copies and replacements have, says how far it is in step
+with the table. The group's flag *is_staging* saves other tables the lookup of that record.
+
+Invariants, between two entries:
+
+- *is_staging* is set if and only if the group has a `Staging` record. The record counts only if it
+  has the id of the `Restoring` record. So a restore is cancelled by dropping the latter, and
+  `staging_follow` removes the rest within the same entry.
+- The keys below *rest* have been copied, and every entry since has been applied to them too. The
+  other keys are left alone, since a later step copies them as they are then. So no write is missed
+  or applied twice. For a replacement, this concerns only the leases.
+- The staged keys below *outdated* have the revisions that writes to the table would give them
+  (`storage._rebase`). A write to a range updates a bounded number of them, and lowers *outdated*
+  for the remainder.
+- A restore with a purpose is swapped in only when both *rest* and *outdated* are empty.
+- A conflict costs the staged table, never the write: the table has already changed when
+  `staging_follow` sees the entry.
+
+Only entries of the table's log change this state, on the data thread and in their transaction, and
+a snapshot transfer carries it. So every replica reaches the same decision about a swap.
+"""
 from libc.errno cimport ENOMEM
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint16_t, uint32_t

@@ -1,4 +1,41 @@
-"""The state machine of all groups of a node, which applies committed entries."""
+"""The state machine of all groups of a node, which applies committed entries.
+
+The event loop queues items: entries, snapshot chunks, and upkeep such as trimming the history. The
+data thread writes them in batches, with one LMDB transaction for each (`storage._writer_thread`).
+`storage._commands` executes the command in an entry; this module decides what is stored with it,
+and when anyone may see it.
+
+Invariants:
+
+- A group's applied index is stored in the same transaction as the effects and the outcomes of the
+  entries up to it. So every read snapshot and every checkpoint has each table as of one index.
+- A group's entries are applied in order, and once. One at or below the applied index is skipped.
+  A gap is a fatal error.
+- A batch becomes visible only when its entries are durable in the log (`before_visible`). A sole
+  voter queues entries before that, and a reader must not see a write that a crash would take back.
+- A result is published only after its batch is committed. A committed batch cannot be repeated, so
+  the memory for its results is reserved before.
+- A commit is not synced. After a crash the data returns to its last checkpoint, and the log has to
+  supply the rest, so an entry stays in the log until a checkpoint has its effects.
+- Replicas that apply the same entries have the same keys, revisions and expiry times. Table ids,
+  history and compression are each node's own, and must not affect those.
+
+An error of this node's storage is the exception to the last rule: `refuse_item` rejects the entry
+here, although other replicas may apply it. If the cause is damage, reads of the table fail from
+then on (`_keep_readers_off`). An unknown command is never skipped: its group stops (`_stop_at`).
+
+An item cannot be rolled back alone. To reject one that has already changed something, `write_item`
+notes why and returns ITEM_UNDONE. The transaction is then aborted, and written again up to that
+item. So any item may run several times, and `after_abort` must drop all that was derived from the
+transaction. What steers the next attempt survives, such as *refusal*, *stops* and the flags that
+avoid damaged pages or the history.
+
+Threads: the `def` methods are for other threads than the data thread, and the `cdef` methods that
+write a batch run on it, without the GIL. The two sides meet in the queue of BatchWriter, in the
+fields that *results_lock* guards, and in single words such as the counters and
+*history_bytes_max*. *tables*, *execution*, *refusal* and *stops* belong to the data thread once it
+runs.
+"""
 cimport cython
 from libc.errno cimport EINVAL, ENOMEM, ETIMEDOUT
 from libc.stddef cimport size_t
@@ -126,8 +163,8 @@ cdef struct QuotaRejection:     # a table and its quotas when these rejected a w
 cdef class StateMachine(BatchWriter):
     """Applies entries in batches, and stores a group's applied index together with its data.
 
-    Each item has one result; those of a group keep their order. The groups take turns, so that a
-    busy one doesn't delay the others.
+    Each entry, membership, chunk and installation has one result; those of a group's log keep their
+    order. The groups take turns, so that a busy one doesn't delay the others.
     """
 
     cdef DurableCount log       # None if all entries are durable when they are queued

@@ -2,7 +2,33 @@
 """Processes each replica's Ready output in the order that Raft requires.
 
 This module has no thread, socket or clock. A node runs it on its storage threads, and the
-simulation runs it on simulated disks, network and time.
+simulation runs it on simulated disks, network and time. One thread, a node's event loop, calls all
+its methods and owns the replicas. The storage threads are seen only as queues with counters: a
+*ticket* is the count that a queue must reach before some work is done.
+
+What must be durable before what:
+
+- A term, a vote or an entry, before a vote, a vote request or an acknowledgement that depends on
+  it is sent (`_send_after_sync`). That includes the leader's acknowledgement to itself, so it may
+  send entries before it has synced them, but does not count towards their quorum until then.
+- An entry in this node's log, before its effects are visible. The core hands out only such
+  entries, and for those of `_apply_ahead` the state machine waits.
+- A snapshot, in a checkpoint of the data, before the log is reset to it (`_take_installed`).
+  Otherwise a crash would leave the old data without the entries that follow it. Later appends
+  wait in `held_appends`, to keep their order.
+- The effects of an entry, in a checkpoint, before the entry is compacted (`Compactor`).
+
+A write's caller waits for no checkpoint, since the log can repeat the write.
+
+Invariants:
+
+- For each replica, applied <= done <= queued_index. Entries up to `queued_index` were given to the
+  state machine, and are never given to it again. Results have arrived up to `done`. A read index
+  is compared with `applied`, which counts only entries that the core has reported as committed.
+- `_appending` is ordered by ticket, so appends are acknowledged in the core's order.
+- `_applying` has a group's tasks in the order in which they were queued, and each task takes
+  `count` results. Results carry no index, so only this order matches them to their entries.
+- A replica with a `failure` processes no further Ready output, and acknowledges no further append.
 """
 
 import logging
