@@ -20,7 +20,7 @@ from regatta.kafka.client_log import PacedWarnings, RepeatFilter
 from regatta.kafka.closer import Closer
 from regatta.kafka.consuming.assignment import Assignment
 from regatta.kafka.consuming.batcher import Batcher
-from regatta.kafka.consuming.events import ClientEvents
+from regatta.kafka.consuming.events import EventReceiver
 from regatta.kafka.consuming.flows import Flows, poll_s
 from regatta.kafka.consuming.restarts import Restarts
 from regatta.kafka.consuming.stored_positions import StoredPositions
@@ -101,7 +101,7 @@ class Consumer:
         flows = self._flows = Flows(self._topics, engine, feed, lookaheads, self._stopping, warn)
         stored = self._stored = StoredPositions(self._topics, engine, gaps, warn)
         self._assignment = Assignment(self._topics, engine, self._descriptions, flows, stored)
-        self._events = ClientEvents(
+        self._events = EventReceiver(
             self._topics, gaps, self._refills, flows, self._assignment, warn
         )
         self._batcher = Batcher(

@@ -15,7 +15,7 @@ from regatta.kafka import backlog
 from regatta.kafka._order import RecentKeys, split_by_topic
 from regatta.kafka._topic_batch import Skip, encode
 from regatta.kafka.client import partitions_in
-from regatta.kafka.consuming.events import ClientEvents
+from regatta.kafka.consuming.events import EventReceiver
 from regatta.kafka.consuming.flows import Flows, poll_s
 from regatta.kafka.consuming.stored_positions import StoredPositions
 from regatta.kafka.decoder import Decoder, Piece, PreviousRows, place_of
@@ -49,7 +49,7 @@ class Batcher:
         gaps: Gaps,
         flows: Flows,
         stored: StoredPositions,
-        events: ClientEvents,
+        events: EventReceiver,
         stopping: threading.Event,
         warn: Callable[[str], None],
         *,

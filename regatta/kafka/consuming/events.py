@@ -19,7 +19,7 @@ from regatta.kafka.topic import Topic
 log = logging.getLogger("regatta.consumer")
 
 
-class ClientEvents:
+class EventReceiver:
     """The receiver of the client's events, and of its callbacks for errors and statistics."""
 
     def __init__(
