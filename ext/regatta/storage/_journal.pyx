@@ -13,8 +13,8 @@ Invariants, while the journal is written:
   after a crash, and nothing in it was acknowledged: `read` ends before it. An incomplete batch that
   another one follows was synced once, and is reported as damage.
 
-Threads: one thread reads or appends, since both use *frame*. `release` and `fullness` may be called
-from others.
+Threads: one thread reads or appends, since both use *frame*. Any thread may call `release` and
+`fullness`.
 """
 import os
 from pathlib import Path
