@@ -25,7 +25,8 @@ from bench.kafka import topics
 from bench.kafka.floor import load_floor
 from regatta.kafka._topic_batch import Cursor, encode
 from regatta.kafka.client import client_properties
-from regatta.kafka.consumer import batch_bytes_max, poll_s
+from regatta.kafka.consuming.batcher import batch_bytes_max
+from regatta.kafka.consuming.flows import poll_s
 from regatta.kafka.polling import records_max
 from regatta.storage._env import Environment, sync_counts
 from testing import processes
