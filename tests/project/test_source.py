@@ -377,7 +377,7 @@ def test_pauses_grow_only_through_backoff() -> None:
         found = DOUBLED_PAUSE.finditer((ROOT / path).read_text())
         return (f": {match[0]}: use regatta.base.waiting.Backoff" for match in found)
 
-    assert faults_of(doubled, (path for path in MODULES if "cli" not in path.parts)) == []
+    assert faults_of(doubled, MODULES) == []
     assert DOUBLED_PAUSE.search("self.pause_s = min(2 * self.pause_s, pause_s_max)")
     assert DOUBLED_PAUSE.search("waited_s, next_s = waited_s + next_s, next_s * 2")
     assert DOUBLED_PAUSE.search("sleep(first_s * 2 ** (attempt - 1))")

@@ -6,7 +6,6 @@ variables and files.
 
 import base64
 import os
-import random
 import re
 import ssl
 import threading
@@ -21,6 +20,7 @@ from typing import Any, NamedTuple, Self, TypeVar
 from regatta.base import clock, limits
 from regatta.base.errors import StartError
 from regatta.base.printable import printable
+from regatta.base.waiting import DOWN_TO_HALF, Backoff
 from regatta_client.backup_files import md5
 from regatta_client.backup_storage import StorageError
 
@@ -174,7 +174,8 @@ class Bucket:
 
         If the AWS settings limit the attempts, boto3 makes exactly those instead.
         """
-        contact, failed_s, pause_s = self.contact, None, first_pause_s
+        contact, failed_s = self.contact, None
+        backoff = Backoff(first_pause_s, pause_s_max, jitter=DOWN_TO_HALF)
         while True:
             try:
                 with self.explained():
@@ -193,9 +194,8 @@ class Bucket:
                 elif now_s - failed_s > 1 and now_s - contact.warned_s > limits.s3_outage_s_max:
                     contact.warned_s = now_s
                     contact.warn(f"{error}; retrying for {limits.s3_outage_s_max:.0f} s")
-                if self._stopped.wait(random.uniform(pause_s / 2, pause_s)):
+                if self._stopped.wait(backoff.next_s()):
                     raise
-            pause_s = min(2 * pause_s, pause_s_max)
 
     def read(self, name: str, bytes_max: int) -> tuple[bytes, str] | None:
         """Return an object, cut off after *bytes_max*, and its ETag; None if it does not exist."""

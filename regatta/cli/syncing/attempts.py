@@ -1,10 +1,11 @@
 """Compares and writes until the keys equal the files, and starts over after a conflict."""
 
-import random
+import math
 import time
 from collections.abc import Callable
 
 from regatta.base import limits
+from regatta.base.waiting import DOWN_TO_HALF, Backoff
 from regatta.cli.client.undo_guard import UndoGuard
 from regatta.cli.exits import CONDITION_FALSE, FAILED, CommandError
 from regatta.cli.output.text import print_notice
@@ -45,6 +46,7 @@ class Sync:
 
         Raises CommandError or RegattaError.
         """
+        backoff = Backoff(first_pause_s, math.inf, jitter=DOWN_TO_HALF)
         for attempt in range(1, attempts_max + 1):
             try:
                 self._attempt(check, dry_run=dry_run)
@@ -58,7 +60,7 @@ class Sync:
                 return
             if attempt < attempts_max:
                 print_notice(f"regatta: {problem}; comparing again")
-                time.sleep(random.uniform(0.5, 1) * first_pause_s * 2 ** (attempt - 1))
+                time.sleep(backoff.next_s())
         result = "the keys may differ from the files" if self.steps else "nothing was written"
         problem = f"aborted after {attempts_max} attempts: {problem}; {result}"
         raise CommandError(problem, remedy, exit_code=exit_code)

@@ -4,6 +4,7 @@ Changes that arrive during a run are batched for the next run.
 """
 
 import asyncio
+import math
 import os
 import signal
 from collections.abc import AsyncIterator, Sequence
@@ -11,6 +12,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from regatta.base.printable import printable
+from regatta.base.waiting import Backoff
 from regatta.cli.exits import CommandError
 from regatta.cli.output.text import counted, print_notice
 from regatta.cli.processes import control
@@ -91,13 +93,14 @@ class Runner:
 
     async def _run_until_success(self, changes: ChangeBatch) -> None:
         """Run the command, and retry it with newer changes added, until the watch has ended."""
-        retry_s = retry_s_min
+        backoff = Backoff(retry_s_min, retry_s_max)
         while problem := await self._run(changes):
             if self._fails_fast:
                 raise CommandError(problem)
             if self._is_finished and not self._waiting:
                 print_notice(f"regatta: {problem}")
                 return
+            retry_s = backoff.next_s()
             print_notice(f"regatta: {problem}; retrying within {retry_s:g} s")
             if changes.is_full and (count := changes.compact()):
                 print_notice(
@@ -110,7 +113,6 @@ class Runner:
                 await self._back_off(retry_s)
                 if self._is_due.is_set():
                     changes.extend(self._take())
-            retry_s = min(2 * retry_s, retry_s_max)
 
     async def _back_off(self, retry_s: float) -> None:
         """Wait before a retry. A new change may fix the failure, so it shortens the wait."""
@@ -142,12 +144,12 @@ class Runner:
 
     async def _wait_for(self, running: "asyncio.Task[Result]") -> None:
         """Wait for the command to exit, periodically reporting any pending changes."""
-        waited_s, next_s = 0.0, notice_s
+        waited_s, backoff = 0.0, Backoff(notice_s, math.inf)
         while True:
-            await asyncio.wait([running], timeout=next_s)
+            await asyncio.wait([running], timeout=backoff.current_s)
             if running.done():
                 return
-            waited_s, next_s = waited_s + next_s, next_s * 2
+            waited_s += backoff.next_s()
             if count := self._waiting.key_count:
                 print_notice(
                     f"regatta: the command has been running for {waited_s:.0f} s, and "
