@@ -60,7 +60,6 @@ def no_such_path(paths: Iterable[str]) -> str:
     )
 
 
-NO_SUCH_PATH = no_such_path(ROUTES)
 USE_POST = "use POST, with a JSON object as the body"
 USE_GET = "use GET, with the fields of the request in the URL"
 USE_PUT = "use GET to read a key, PUT to write it, or DELETE to delete it"
