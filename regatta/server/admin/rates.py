@@ -3,7 +3,7 @@
 import asyncio
 import re
 from collections import Counter, deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -12,6 +12,7 @@ from regatta.base.errors import Code
 from regatta.server.admin.disk_waits import uncached_reads
 from regatta.server.admin.node_parts import NodeParts
 from regatta.server.admin.totals import totals
+from regatta.server.api.service import Method
 
 sample_interval_s = 10.0
 hour_samples, minute_samples = 360, 6
@@ -111,11 +112,21 @@ def count_calls(node: NodeParts) -> Counts:
     for method in (one for router in node.routers for one in router.methods.values()):
         total = totals(method, node.native_calls)
         if total.started:
-            count = sum(total.handled)
             found[method.path[1:]] = MethodTotals(
-                count, count - total.handled[Code.OK], tuple(total.cumulated)
+                sum(total.handled), count_failed(method, total.handled), tuple(total.cumulated)
             )
     return found | count_rest(node.router.rest.counts.items())
+
+
+def count_failed(method: Method, handled: Sequence[int]) -> int:
+    """Return how many calls have failed, given their counts by code.
+
+    A client ends a stream, or a wait without a timeout, by cancelling it or by closing its
+    connection. It cancels other calls because they take too long, so those have failed.
+    """
+    is_ended_by_client = method.streams_answers or method.policy.timeout_s is None
+    closed_count = method.counts.abandoned + (handled[Code.CANCELLED] if is_ended_by_client else 0)
+    return max(sum(handled) - handled[Code.OK] - closed_count, 0)  # the counts may be changing
 
 
 def count_rest(counts: Iterable[tuple[tuple[str, int], int]]) -> dict[str, MethodTotals]:

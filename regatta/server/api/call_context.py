@@ -130,6 +130,10 @@ class Context:
         """Return whether the caller may read a range of *table*, by default all of it."""
         return self.rights is None or self.rights.allows(RIGHTS["read"], table, key, range_end)
 
+    def readable_prefixes(self, table: bytes) -> list[bytes]:
+        """Return the prefixes of the keys that the caller may read in *table*; b"" for all keys."""
+        return [b""] if self.rights is None else self.rights.key_prefixes(RIGHTS["read"], table)
+
     def may_write(self, table: bytes, key: bytes = b"\0", range_end: bytes = b"\0") -> bool:
         """Return whether the caller may write a range of *table*, by default all of it."""
         return self.rights is None or self.rights.allows(RIGHTS["write"], table, key, range_end)

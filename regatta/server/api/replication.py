@@ -71,6 +71,12 @@ class Replication:
         return None if self.follower.accepts_writes else self.follower
 
     @property
+    def cluster_label(self) -> str:
+        """How other clusters call this one if it has no name; empty until it has an ID."""
+        cluster_id = self._engine.tables.cluster_id
+        return label_of(cluster_id) if cluster_id else ""
+
+    @property
     def health(self) -> FollowerHealth | None:
         """The state of the followed tables; None while this cluster accepts writes. Thread-safe."""
         return None if (follower := self.following) is None else health_of(follower)

@@ -216,9 +216,14 @@ class Exchange:
         elif task.cancelled():
             error = half_closed() if self.is_abandoned else self.stop_error()
             self.refuse(self._effects.settle(error))
+            if self.is_abandoned:
+                self.on_abandoned()
 
     def on_cancelled(self) -> None:
         """Handle the client's cancellation of the call."""
+
+    def on_abandoned(self) -> None:
+        """Handle the end of a call whose client has closed its side."""
 
     def stop_error(self) -> RegattaError:
         """Return the error for a call that is ended by shutdown."""
@@ -269,6 +274,10 @@ class GrpcExchange(Exchange):
     def on_cancelled(self) -> None:
         """Count the call as cancelled."""
         self._end(Code.CANCELLED)
+
+    def on_abandoned(self) -> None:
+        """Count the call's error as one that its client has caused by leaving."""
+        self.method.counts.abandoned += 1
 
     def _end(self, code: Code, text: str = "") -> None:
         # For a cancelled call this sends nothing.

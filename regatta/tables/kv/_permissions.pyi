@@ -32,6 +32,8 @@ class Rights:
         """Return whether the subject has a permission on all keys of at least one table."""
     def allows_all(self, right: int) -> bool:
         """Return whether the subject has a permission on all keys of all tables."""
+    def key_prefixes(self, right: int, table: bytes) -> list[bytes]:
+        """Return the sorted key prefixes on which the subject has a permission, none in another."""
     def writes_any(self, table: bytes) -> bool:
         """Return whether the subject may write any key of a table."""
     def concerns(self, table: bytes) -> bool:

@@ -205,6 +205,16 @@ cdef class Rights:
                 return True
         return False
 
+    def key_prefixes(self, int right, bytes table not None):
+        cdef list found = []
+        cdef size_t i
+        for i in range(self.count):
+            if self.grants[i].rights & right and is_about(&self.grants[i], slice_of(table)):
+                _, prefix, _ = self.texts[i]
+                if not prefix.startswith(tuple(found)):
+                    found.append(prefix)
+        return found
+
     def writes_any(self, bytes table not None):
         return writes_to(self, slice_of(table))
 
