@@ -12,6 +12,7 @@ from google.protobuf.message import Message
 from regatta.base import clock, limits
 from regatta.base.errors import (
     Aborted,
+    FailedPrecondition,
     InvalidArgument,
     NotFound,
     PermissionDenied,
@@ -39,6 +40,7 @@ from regatta.pb.regatta_pb2 import (
     ReplicationStatusRequest,
     RollbackRequest,
     RollbackResponse,
+    TableHistory,
     TxnRequest,
     TxnResponse,
     WatchRequest,
@@ -51,7 +53,14 @@ from regatta.server.api.call_context import Context
 from regatta.server.api.cluster import visible_tables
 from regatta.server.api.event_stream import end_of_prefix
 from regatta.server.api.json_codec import PLAIN
-from regatta.server.console import following, health, key_browser as keys, versions
+from regatta.server.console import (
+    following,
+    health,
+    key_browser as keys,
+    quotas,
+    revision_groups,
+    versions,
+)
 from regatta.server.console.fields import Fields, Json, bytes_in, encoded, number_in, revision_in
 from regatta.tables.engine import TableFigures, newest_revision
 
@@ -81,15 +90,16 @@ class Endpoints:
     """Handles the routes below /console/api, each with the method of the same name."""
 
     routes = (
-        *("health", "overview", "rates", "tables", "revision", "following"),
+        *("health", "overview", "rates", "tables", "revision", "table"),
         *("keys", "search", "pair", "changes", "members", "topics", "replication", "settings"),
-        *("put", "delete", "history", "version", "preview", "restore"),
+        *("put", "delete", "history", "revisions", "version", "preview", "restore"),
     )
 
     def __init__(self, status: NodeStatus, settings: Settings) -> None:
         self._status = status
         self._settings = settings
         self._all_tables = asyncio.Lock()  # one listing at a time, so as not to slow down clients
+        self._quotas = quotas.QuotaReading()
 
     async def identify(self, context: Context) -> None:
         """Authenticate the caller. Raises Unauthenticated, PermissionDenied or Unavailable."""
@@ -106,7 +116,7 @@ class Endpoints:
 
     async def health(self, fields: Fields, context: Context) -> Json:
         """Return this node's identity and role, and any problems with it or with other members."""
-        arguments = self._status, self._node, self._settings, context
+        arguments = self._status, self._node, self._settings, self._quotas, context
         client = self._client(self._node)
         return await asyncio.to_thread(health.describe, *arguments) | {"client": client}
 
@@ -267,9 +277,12 @@ class Endpoints:
 
         async with self._all_tables:
             found = await asyncio.to_thread(find)
+            limited = await asyncio.to_thread(self._quotas.by_table, engine)
         rows = []
         for number, one in enumerate(found[:limit], 1):
-            rows.append(self._describe_table(one) | {"has_sizes": context.may_measure(one.name)})
+            row = self._describe_table(one) | {"has_sizes": context.may_measure(one.name)}
+            row["quotas"] = quotas.describe_limits(one.name, limited.get(one.name, []), context)
+            rows.append(row)
             if number % limits.metrics_slice_tables == 0:
                 await asyncio.sleep(0)
         return {"count": len(found), "tables": rows}
@@ -292,12 +305,34 @@ class Endpoints:
             "following": following.describe_table(self._node.replication, table.name),
         }
 
-    async def following(self, fields: Fields, context: Context) -> Json:
-        """Return how a table is replicated to this node, and what prevents writes to it."""
-        table = bytes_in(fields, "table")
-        if not context.may_see(table) or table not in self._node.engine.tables:
+    async def table(self, fields: Fields, context: Context) -> Json:
+        """Return what a table's page shows besides its keys. The table may be a deleted one."""
+        name, node = bytes_in(fields, "table"), self._node
+        if not context.may_see(name):
             raise table_not_found()
-        return {"following": following.describe_table(self._node.replication, table)}
+        found: Json = {"prefixes": list(map(encoded, context.readable_prefixes(name)))}
+        if name not in node.engine.tables:
+            return found | {"deletion": await self._deletion(name, context)}
+        limited = []
+        if name in node.engine.tables.intact:
+            with node.engine.snapshot() as snapshot:
+                limited = quotas.limits_of(table) if (table := snapshot.find(name)) else []
+        return found | {
+            "following": following.describe_table(node.replication, name),
+            "quotas": quotas.describe_limits(name, limited, context),
+        }
+
+    async def _deletion(self, name: bytes, context: Context) -> Json:
+        """Return when a table was deleted, and if this node can undelete it. Raises NotFound."""
+        history = await self._history_of(name, context)
+        if history is None or not history.deleted_time_ms:
+            raise table_not_found()
+        follower = self._node.replication.follower
+        is_own = follower.is_local(name) or name in follower.roles.local_names
+        return {
+            "time_ms": history.deleted_time_ms,
+            "can_undelete": is_own and history.name not in self._settings.kafka.tables,
+        }
 
     async def keys(self, fields: Fields, context: Context) -> Json:
         """Return a page of the keys and folders directly below a prefix."""
@@ -422,15 +457,15 @@ class Endpoints:
     # History.
 
     async def history(self, fields: Fields, context: Context) -> Json:
-        """Return a page of the changes of a key, or else of a prefix, newest first."""
-        table, key, prefix = (bytes_in(fields, name) for name in ("table", "key", "prefix"))
-        after = fields.get("after", "")
-        if not isinstance(after, str) or not after.isascii():
-            raise InvalidArgument("after must come from the previous page")
-        request = ChangesRequest(table=table, key=key or prefix, keys_only=True, page_token=after)
+        """Return a page of the changes of a key, or else of a prefix, newest first.
+
+        With *at*, return only the changes of that revision.
+        """
+        request = changes_in(fields)
         request.limit = number_in(fields, "limit", versions.changes_max)
-        if prefix and not key:
-            request.range_end = end_of_prefix(prefix)
+        if "at" in fields:
+            request.to_revision = revision_in(fields, "at")
+            request.from_revision = request.to_revision - 1
         for _ in range(versions.change_reads_max):
             page = await self._call_for(ChangesResponse, "History/Changes", request, context)
             if page.changes or not page.next_page_token:
@@ -442,16 +477,30 @@ class Endpoints:
             "after": page.next_page_token,
             "oldest_revision": page.oldest_revision,
         }
-        return found | await self._retention(table, context)
+        return found | await self._retention(request.table, context)
+
+    async def revisions(self, fields: Fields, context: Context) -> Json:
+        """Return a page of the revisions that have changed keys with a prefix, newest first."""
+        request = changes_in(fields)
+        read = partial(self._call_for, ChangesResponse, "History/Changes", context=context)
+        found = await revision_groups.page(read, request)
+        return found | await self._retention(request.table, context)
 
     async def _retention(self, table: bytes, context: Context) -> Json:
         """Return the retention and the start of a table's history, if they are known."""
-        with suppress(UnicodeDecodeError, NotFound):
+        if (history := await self._history_of(table, context)) is None:
+            return {}
+        return {"retention_ms": history.retention_ms, "oldest_time_ms": history.oldest_time_ms}
+
+    async def _history_of(self, table: bytes, context: Context) -> TableHistory | None:
+        """Return the extent of a table's history, or None if the API cannot tell it."""
+        if not table:  # which would select all tables
+            return None
+        with suppress(UnicodeDecodeError, NotFound, FailedPrecondition):
             request = HistoryStatusRequest(name=table.decode())
             status = await self._call_for(HistoryStatusResponse, "History/Status", request, context)
-            for one in status.tables:
-                return {"retention_ms": one.retention_ms, "oldest_time_ms": one.oldest_time_ms}
-        return {}
+            return status.tables[0]
+        return None
 
     async def version(self, fields: Fields, context: Context) -> Json:
         """Return a key's value at a revision; for a long value, its first chunk."""
@@ -513,6 +562,18 @@ class Endpoints:
         """Call a gRPC method on the caller's behalf; the method checks the permissions."""
         method = self._node.router.methods[f"/regatta.v1.{name}".encode()]
         return await method.handler(method.decode(request.SerializeToString()), context)
+
+
+def changes_in(fields: Fields) -> ChangesRequest:
+    """Return the request for the changes of a key, or else of a prefix. Raises InvalidArgument."""
+    table, key, prefix = (bytes_in(fields, name) for name in ("table", "key", "prefix"))
+    after = fields.get("after", "")
+    if not isinstance(after, str) or not after.isascii():
+        raise InvalidArgument("after must come from the previous page")
+    request = ChangesRequest(table=table, key=key or prefix, keys_only=True, page_token=after)
+    if prefix and not key:
+        request.range_end = end_of_prefix(prefix)
+    return request
 
 
 def rollback_in(fields: Fields) -> RollbackRequest:

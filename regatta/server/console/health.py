@@ -13,24 +13,29 @@ from regatta.config.settings import OperatorsSettings
 from regatta.server.admin import NodeParts, NodeStatus
 from regatta.server.api.call_context import Context
 from regatta.server.console.following import describe_follower
+from regatta.server.console.quotas import QuotaReading
 
 NO_BROKER = "no Kafka broker is connected: topic tables are not receiving records"
 
 
 def describe(
-    status: NodeStatus, node: NodeParts, settings: Settings, context: Context
+    status: NodeStatus, node: NodeParts, settings: Settings, quotas: QuotaReading, context: Context
 ) -> dict[str, Any]:
     """Return the health summary that every page shows. Safe to call from any thread."""
-    problem = status.problem()
+    problem, tables = status.problem(), node.engine.tables
+    names = *tables.intact.copy(), *tables.damaged.copy()
     return {
         "node": node.engine.node,
         "name": settings.memberlist.node_name or f"node-{node.engine.node}",
         "cluster": settings.memberlist.cluster_name,
+        "cluster_label": node.replication.cluster_label,
+        "subject": context.subject or context.peer.common_name,
         "version": __version__,
         "uptime_s": clock.monotonic() - status.begun_s,
-        "table_count": len(node.engine.tables),
+        "table_count": sum(map(context.may_see, names)),
         "problem": problem,
         "warnings": warnings_of(status, node),
+        "quota_warnings": quotas.warnings(node.engine, context),
         "certificate_end_s": node.expiry.end_s if node.expiry else None,
         "members": members_of(node, settings, problem),
         "follower": describe_follower(node, context),

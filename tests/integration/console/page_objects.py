@@ -72,6 +72,22 @@ def opened(
     assert not unexpected, unexpected
 
 
+@contextmanager
+def opened_as(
+    token: str,
+    browser: Browser,
+    node: Daemon,
+    path: str,
+    width: str = "desktop",
+    fails: tuple[str, ...] = (),
+) -> Iterator[Page]:
+    """Open a console page of a node with an ACL file, and enter a token."""
+    with opened(browser, node, path, width, ("401", *fails)) as page:
+        page.get_by_label("Token").fill(token)
+        page.keyboard.press("Enter")
+        yield page
+
+
 def place_of(message: ConsoleMessage) -> str:
     """Return the path of the request or script that a browser message refers to."""
     return urlsplit(message.location["url"]).path
@@ -90,7 +106,8 @@ def keep_picture(page: Page, name: str) -> None:
 
 
 def check(page: Page, axe: str, name: str) -> None:
-    """Check a page's accessibility in both colour schemes, and save screenshots."""
+    """Check a page's width, and its accessibility in both colour schemes; save screenshots."""
+    assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
     page.evaluate(axe)
     for scheme in SCHEMES:
         page.emulate_media(color_scheme=scheme)

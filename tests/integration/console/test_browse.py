@@ -106,7 +106,7 @@ def test_page_shows_current_data(browser: Browser, node: Daemon, kv: KV) -> None
         with node.channel() as channel:
             delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
             delete(DeleteTableRequest(name="live"))
-        expect(page.get_by_role("alert").first).to_have_text("table not found")
+        expect(page.get_by_role("region", name="Keys")).to_contain_text("This table was deleted")
         expect(page.locator(".key")).to_have_count(0)
 
 

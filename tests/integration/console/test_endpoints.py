@@ -235,6 +235,12 @@ def test_page_size_is_limited(node: Daemon, kv: KV) -> None:
         ("search", {"table": b"none", "text": ""}, 400, "text must be a non-empty string"),
         ("search", {"table": b"none", "text": 1}, 400, "text must be a non-empty string"),
         ("revision", {"table": b"none"}, 404, "table not found"),
+        ("table", {"table": b"none"}, 404, "table not found"),
+        ("table", {"table": b"\xff"}, 404, "table not found"),
+        ("table", {}, 404, "table not found"),
+        ("revisions", {"table": b"none"}, 404, "table not found"),
+        ("revisions", {"table": b"none", "after": "?"}, 400, "page_token must be"),
+        ("history", {"table": b"none", "at": 0}, 400, "at must be an integer of at least 1"),
         ("pair", {"table": b"none", "key": b"k", "offset": -1}, 400, "offset must be an integer"),
         ("identify", {}, 404, "no such path; valid paths are health, overview"),
         ("put", {"table": b"a/b", "key": b"k", "revision": 0}, 400, "table must not contain '/'"),
@@ -297,7 +303,7 @@ def test_console_is_not_imported_at_startup() -> None:
 
 
 def test_manual_lists_every_route() -> None:
-    text = (ROOT / "docs/console.md").read_text()
+    text = (ROOT / "docs/internals/console.md").read_text()
     assert re.findall(r"^\| `/console/api/(\w+)` \|", text, re.MULTILINE) == list(Endpoints.routes)
 
 

@@ -10,6 +10,7 @@ from playwright.sync_api import Browser, Locator, Page, expect
 from regatta.base import limits
 from regatta.replication.reports import Line
 from regatta.server.console.endpoints import as_json
+from regatta_client import FailedPrecondition
 from testing.daemon import Certificate, Daemon
 from testing.waiting import wait_until
 from tests.integration.auth import files
@@ -199,6 +200,7 @@ def test_every_page_names_the_leader(browser: Browser, tree: Tree, width: str) -
             page.get_by_role("navigation").get_by_role("link", name=title).click()
             expect(page).to_have_title(re.compile(f"^{title}"))
             expect(page.get_by_role("heading", level=1)).to_be_attached()
+            expect(page.locator("#cluster")).to_have_text("Cluster paris")
             expect(banner(page)).to_contain_text(re.compile(r"Follower of eu lag\s\d"))
             expect(banner(page)).to_be_in_viewport(ratio=1)
             assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
@@ -377,5 +379,50 @@ def test_reader_sees_no_followers_or_other_tables(site: Site, tmp_path: Path) ->
     assert [one["name"] for one in found["tables"]] == ["orders"]
     assert (found["held_count"], found["may_see_followers"]) == (0, False)
     assert ask(eu, "health", "reader").fields["follower"]["missing_local_tables"] == []
-    assert ask(eu, "following", "reader", table=b"orders").status == 200
-    assert ask(eu, "following", "reader", table=b"secret").status == 404
+    assert ask(eu, "table", "reader", table=b"orders").status == 200
+    assert ask(eu, "table", "reader", table=b"secret").status == 404
+
+
+def test_unnamed_follower_has_the_label_that_its_leader_shows(browser: Browser, site: Site) -> None:
+    site.start(leader := site.node("leader"))
+    with opened(browser, leader, "overview") as page:
+        expect(page.locator("#cluster")).to_have_text("Cluster default")
+        expect(page.locator("#subject")).to_be_hidden()
+    site.start(follower := site.node("follower", leaders=(leader,)))
+    there = site.client(leader)
+    wait_until(lambda: there.replication().followers, "the follower's report")
+    label = there.replication().followers[0].cluster
+    with opened(browser, follower, "replication") as page:
+        expect(page.locator("#cluster")).to_have_text(f"Cluster {label}")
+        expect(card(page, label)).to_contain_text("this cluster")
+
+
+@pytest.mark.parametrize("width", WIDTHS)
+def test_follower_shows_the_leaders_quota(
+    browser: Browser, site: Site, axe: str, width: str
+) -> None:
+    hub, eu = start_pair(site)
+    site.client(hub).tables.set_quota("prices", max_keys=1)
+    with opened(browser, eu, "browse/prices", width) as page:
+        expect(page.locator(".quotas")).to_contain_text("1 of 1 key")
+        expect(page.locator("#node")).to_contain_text("Needs attention")
+        check(page, axe, f"follower-quota-{width}")
+
+
+def test_follower_offers_to_undelete_only_local_tables(browser: Browser, site: Site) -> None:
+    hub = site.member("hub")
+    site.start(hub, eu := site.member("eu", "--replication.local-tables=notes", leaders=(hub,)))
+    there, here = site.client(hub), site.client(eu)
+    there.table("prices").put("apple", "1")
+    wait_until_followed(here, "prices")
+    here.table("notes").put("k", "v")
+    there.tables.delete("prices")
+    wait_until(lambda: ask(eu, "table", table=b"prices").fields["following"]["state"], "the stop")
+    for name, command_count in {"prices": 0, "notes": 1}.items():
+        here.tables.delete(name)
+        with opened(browser, eu, f"browse/{name}", fails=("404",)) as page:
+            expect(page.get_by_text("This table was deleted")).to_be_visible()
+            expect(page.get_by_text("regatta tables undelete")).to_have_count(command_count)
+    assert here.undelete_table(b"notes").key_count == 1
+    with pytest.raises(FailedPrecondition):
+        here.undelete_table(b"prices")

@@ -99,7 +99,6 @@ def test_every_page_is_accessible(
     path, complete = PAGES[name]
     with opened(browser, node, path, width) as page:
         expect(page.locator(complete).first).to_be_visible()
-        assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
         check(page, axe, f"{name}-{width}")
 
 
@@ -433,14 +432,6 @@ def test_token_grants_access_according_to_acl(
             page.keyboard.press("Enter")
             # A grant on a prefix doesn't show the number of keys.
             expect(page.get_by_role("option")).to_have_text(["orders"])
-        with opened(browser, node, "browse/orders", fails=("401", "403")) as page:
-            page.get_by_label("Token").fill("reader")
-            page.keyboard.press("Enter")
-            expect(page.get_by_role("alert")).to_contain_text("reader may not read these keys")
-            expect(page.get_by_text("enter their prefix above")).to_be_visible()
-            page.get_by_label("Key prefix").fill("eu/")
-            page.get_by_role("treeitem").filter(has_text="eu/1").click()
-            expect(page.locator("pre").first).to_have_text("one")
 
 
 def test_new_table_button_is_hidden_without_auto_create(

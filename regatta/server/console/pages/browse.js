@@ -27,6 +27,7 @@ export async function show(place, path, signal) {
   };
   place.append(h("h1", { class: "unseen" }, "Browse"), panes.tables, panes.keys, panes.value);
   const state = { node, panes, place, table: undefined, key: null, history: null };
+  state.details = {}; // of the selected table, from the route "table"
   state.status = h("div", { class: "table-status" }); // of the selected table, in the value pane
   // Navigates to a key, or reloads it if it is already shown.
   state.open = (table, key) => {
@@ -57,7 +58,7 @@ export async function show(place, path, signal) {
   const look = async () => {
     const pages = Math.ceil((state.tables.length + 1) / 1000);
     if (++looks % (tables_every * pages) === 0) await state.refreshTables();
-    await refreshFollowing(state);
+    await refreshDetails(state);
     await refresh(state);
     if (state.deadline_ms && state.deadline_ms <= Date.now()) await refreshValue(state);
   };
@@ -83,15 +84,34 @@ function paced(act, every_ms) {
   };
 }
 
-// Updates the replication state of the selected table, which decides whether it can be changed.
-async function refreshFollowing(state) {
-  const table = selectedTable(state);
-  if (table?.following) {
-    const before = table.following.state;
-    Object.assign(table, await call("following", { table: table.name }).catch(() => null));
-    if (table.following?.state !== before) state.drawTables();
-  }
+// Updates the selected table's replication state, quotas and readable prefixes, and whether it is deleted.
+async function refreshDetails(state) {
+  const { table } = state;
+  if (!table) return;
+  const details = await call("table", { table: toBase64(table) }).catch((error) =>
+    error.status === 404 ? {} : null,
+  );
+  if (table !== state.table) return;
+  if (details) applyDetails(state, details);
   drawControls(state);
+}
+
+function applyDetails(state, details) {
+  const differ = (one, other) => JSON.stringify(one) !== JSON.stringify(other);
+  const before = state.details;
+  state.details = details;
+  const row = selectedTable(state);
+  if (row && details.quotas) {
+    const { following, quotas } = details;
+    const isChanged = differ([row.following?.state, row.quotas], [following?.state, quotas]);
+    Object.assign(row, { following, quotas });
+    if (isChanged) state.drawTables();
+  }
+  if (differ([before.prefixes, before.deletion], [details.prefixes, details.deletion])) state.reload?.();
+  if (differ(before.deletion, details.deletion)) {
+    refreshValue(state);
+    state.refreshTables().catch(() => {}); // the list is also refreshed periodically
+  }
 }
 
 function drawControls(state) {
@@ -112,7 +132,10 @@ async function refresh(state) {
   });
   // A table that was rewound may have other contents at the same revision.
   if (!same(table, state.table) || applied === state.tableApplied) return;
-  if (revision === null) state.reload?.();
+  if (revision === null) {
+    await refreshDetails(state);
+    state.reload?.();
+  }
   const isChanged = !changes || !live.covers(state.key) || changes.some((one) => isOf(one, state.key));
   const [isDone] = await Promise.all([
     revision === null || state.refreshKeys?.(changes, since),
@@ -133,13 +156,13 @@ function go(state, [table, key, view]) {
     state.seek = state.refreshKeys = state.reload = null; // until the keys have loaded
     state.tableRevision = state.tableApplied = 0;
     state.live.follow(null);
-    state.prefix = new Uint8Array();
+    state.prefix = null; // until it is known which keys the user may read
+    state.details = {};
     renew(state.status, tableStatus(selectedTable(state)?.following));
     open(state, wantedKey);
-    if (wanted) listKeys(state);
+    if (wanted) listKeys(state, refreshDetails(state));
     else fill(state.panes.keys, note("Choose a table."));
     state.markTable();
-    refreshFollowing(state);
   } else if (!same(wantedKey, state.key) || isHistory !== Boolean(state.history)) {
     const { keys, value } = state.panes;
     // The focused element in the value pane is about to be removed.

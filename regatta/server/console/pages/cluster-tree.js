@@ -3,6 +3,7 @@
 import { h } from "./dom.js";
 import { clusterName, delayMark, isNamed, lagText, mark } from "./following.js";
 import { isKnown, lag, plural } from "./format.js";
+import { health } from "./health.js";
 import { marked } from "./marks.js";
 
 const indents_max = 6; // more would leave no space on a phone
@@ -79,7 +80,7 @@ function ownCard(status) {
     is_replaced && mark("replaced", "bad"),
     leader && problem && mark("not connected", "bad"),
   ];
-  const own = { title: clusterName(name, "default"), role, isOwn: true };
+  const own = { title: clusterName(name, health.now?.cluster_label || "default"), role, isOwn: true };
   if (!leader) return card({ ...own, marks: troubles });
   const marks = troubles.some(Boolean) ? troubles : marksOf(status);
   return card({ ...own, lag_ms, marks });

@@ -31,8 +31,18 @@ export function commands(client, table, key) {
   return own ? { ...found, "regatta get": own } : found;
 }
 
+// Returns the command that brings back a deleted table, whose name is UTF-8.
+export const undeleteCommand = (client, table) =>
+  words("regatta tables undelete", connectionFlags(client), operands([toText(table)]));
+
 const quoted = (text) => (/^(?!=)[\w./:=@%+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 const words = (...found) => found.flat().filter(Boolean).join(" ");
+
+// The command line also takes typographic dashes for the start of a flag.
+const operands = (texts) => [
+  texts.some((text) => /^[\p{Pd}\p{Sm}]/u.test(text)) && "--",
+  ...texts.map(quoted),
+];
 
 // Returns the address of the API port, as seen from this browser.
 function target({ address, port }) {
@@ -90,11 +100,5 @@ function get(client, table, key) {
     toText(table),
     isPlain ? toText(key) : Array.from(key, (byte) => byte.toString(16).padStart(2, "0")).join(""),
   ];
-  return words(
-    "regatta get",
-    connectionFlags(client),
-    !isPlain && "--in hex",
-    names.some((one) => one.startsWith("-")) && "--",
-    names.map(quoted),
-  );
+  return words("regatta get", connectionFlags(client), !isPlain && "--in hex", operands(names));
 }

@@ -14,6 +14,7 @@ export const selectedTable = (state) => state.tables.find((one) => same(one.key,
 // Returns why the table's keys cannot be changed here, or "" if they can.
 export function whyReadOnly(state) {
   if (!state.node.can_write) return "read-only without --console.write";
+  if (state.details.deletion) return "the table is deleted";
   const table = selectedTable(state);
   if (!table) return health.now?.follower ? "this follower cluster does not have the table" : "";
   return table.is_read_only ? "written by Kafka" : (table.following?.obstacle ?? "");

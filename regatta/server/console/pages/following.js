@@ -23,6 +23,10 @@ export const isNamed = (cluster) => Boolean(cluster) && cluster !== "default";
 // Returns a cluster's name, or *other* if it was not given one.
 export const clusterName = (cluster, other) => name(fromText(isNamed(cluster) ? cluster : other));
 
+// Returns what this cluster is called: without a name, the label that the cluster it follows shows for it.
+export const ownClusterName = ({ cluster, cluster_label }) =>
+  isNamed(cluster) ? cluster : cluster_label || "default";
+
 // Returns the banner for a health report; nothing for a cluster that rightly accepts writes.
 export function describeRole({ follower, is_replaced }) {
   if (!follower && !is_replaced) return null;

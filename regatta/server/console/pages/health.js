@@ -3,8 +3,10 @@
 import { call, contact } from "./api.js";
 import { connection } from "./commands.js";
 import { h, note, renew, repeat } from "./dom.js";
-import { describeRole } from "./following.js";
-import { duration, time } from "./format.js";
+import { describeRole, ownClusterName } from "./following.js";
+import { duration, fromText, time } from "./format.js";
+import { name } from "./marks.js";
+import { quotaWarnings } from "./quotas.js";
 
 const every_ms = 2000;
 const answer_ms_max = 5000; // after this, the displayed state counts as stale
@@ -59,6 +61,17 @@ function drawHeader() {
     document.getElementById("node"),
     (now || refusal) && [h("span", null, now?.name ?? "This node"), " ", badge()],
   );
+  drawName("cluster", "Cluster", now && ownClusterName(now));
+  drawName("subject", "Logged in as", now?.subject);
+}
+
+// Shows a name in the header, where a long one is cut off.
+function drawName(id, label, text) {
+  const place = document.getElementById(id);
+  place.hidden = !text;
+  if (!text) return;
+  place.title = `${label} ${text}`;
+  renew(place, h("small", null, label), " ", name(fromText(text)));
 }
 
 // Returns a badge with the node's state.
@@ -77,7 +90,7 @@ export function badge() {
   return h("span", { class: `badge ${kind}` }, title);
 }
 
-// Returns the warnings that do not affect readiness.
+// Returns the warnings that do not affect readiness, each a text or a list of children.
 export function warnings() {
   const { warnings: own, members, node, certificate_end_s: end_s } = health.now;
   const others = members
@@ -88,14 +101,15 @@ export function warnings() {
     left_days < 0
       ? "the certificate has expired"
       : `the certificate expires in ${duration(left_days * 86_400)}`;
-  return [...others, ...own, end_s && left_days < certificate_days_min && certificate].filter(Boolean);
+  const isExpiring = end_s && left_days < certificate_days_min;
+  return [...others, ...own, ...quotaWarnings(health.now), isExpiring && certificate].filter(Boolean);
 }
 
 // Returns a node's name, as a link to its console if that is known.
 export function nodeLink(id) {
   const found = health.now?.members.find((one) => one.id === id);
-  const name = found?.name ?? `node-${id}`;
-  return found?.console ? h("a", { href: found.console, rel: "noreferrer" }, name) : name;
+  const title = found?.name ?? `node-${id}`;
+  return found?.console ? h("a", { href: found.console, rel: "noreferrer" }, title) : title;
 }
 
 // Returns a badge with a member's state, as seen by this node.

@@ -1,25 +1,14 @@
 // Lists the recent changes of a table, or the versions of a key.
 
 import { call } from "./api.js";
+import { describeChange, drawRevision } from "./changes.js";
 import { tableOperand } from "./commands.js";
 import { facts, fill, h, note } from "./dom.js";
 import { selectedTable } from "./edit.js";
-import { address, count, duration, fromBase64, historyAddress, time, toBase64 } from "./format.js";
-import { marked, name } from "./marks.js";
+import { address, count, duration, time, toBase64 } from "./format.js";
+import { name } from "./marks.js";
 import { showVersion } from "./version.js";
 
-// The label and the colour of each kind of change, except for puts.
-const kinds = {
-  DELETE: ["deleted", "bad"],
-  EXPIRE: ["expired", "warn"],
-  TTL_ADDED: ["TTL added", "warn"],
-  TABLE_EMPTIED: ["table emptied", "bad"],
-  TABLE_RESTORED: ["table restored", "warn"],
-  TABLE_REPLACED: ["table replaced", "warn"],
-  TABLE_ROLLED_BACK: ["table rolled back", "warn"],
-  TABLE_DELETED: ["table deleted", "bad"],
-  TABLE_COPIED: ["table copied", "warn"],
-};
 const gap = "The table was copied from the leader cluster; the changes before the copy are not all known.";
 
 // Shows the history of a key in the value pane; without a key, that of the keys with the entered prefix.
@@ -34,15 +23,14 @@ class History {
   constructor(state, key) {
     const { table, prefix } = state;
     Object.assign(this, { state, table, key });
-    this.fields = { table: toBase64(table), [key ? "key" : "prefix"]: toBase64(key ?? prefix) };
-    this.changes = [];
+    this.changes = []; // without a key, only the first few of each revision
     this.versions = []; // of a key, in the order of the list
     this.list = h("ol", { class: "changes", "aria-label": key ? "Versions" : "Changes" });
     this.extent = h("div");
     this.end = h("div");
     this.detail = h("div", { class: "version" });
     this.news = h("div", { class: "news", role: "status" });
-    const title = key ? name(key) : ["Recent changes", prefix.length > 0 && [" of ", name(prefix), "…"]];
+    const title = key ? name(key) : ["Recent changes", prefix?.length > 0 && [" of ", name(prefix), "…"]];
     const bar = h(
       "div",
       { class: "bar" },
@@ -52,6 +40,8 @@ class History {
     );
     const body = h("div", { class: "history" }, this.extent, this.list, this.end, key && this.detail);
     fill(state.panes.value, bar, state.status, body, this.news);
+    if (!key && !prefix) return; // the list of keys opens the history again once it has a prefix
+    this.fields = { table: toBase64(table), [key ? "key" : "prefix"]: toBase64(key ?? prefix) };
     this.loading = this.load("");
   }
 
@@ -59,21 +49,20 @@ class History {
   async load(after) {
     let page;
     try {
-      page = await call("history", { ...this.fields, after });
+      page = await call(this.key ? "history" : "revisions", { ...this.fields, after });
     } catch (error) {
-      const isRange = error.status === 403 && !this.key;
       fill(
         this.end,
         note(error.message, "problem"),
-        isRange && note("If you may read only some keys, enter their prefix above the list of keys."),
         error.status !== 403 && h("button", { type: "button", onclick: () => this.reopen() }, "Try again"),
       );
       return;
     }
     this.isLoaded = true;
-    this.changes.push(...page.changes);
+    const changes = page.changes ?? page.revisions.flatMap((group) => group.changes);
+    this.changes.push(...changes);
     if (this.key) this.addVersions(page);
-    else this.list.append(...page.changes.map((change) => h("li", null, this.link(change))));
+    else this.list.append(...page.revisions.map((group) => drawRevision(this.table, this.fields, group)));
     fill(this.extent, describeExtent(page, this.table, selectedTable(this.state)?.following));
     const older = ({ currentTarget }) => {
       currentTarget.onclick = null;
@@ -84,17 +73,10 @@ class History {
     const none = `${this.key ? "This key has" : "There have been"} no changes in this period.`;
     fill(
       this.end,
-      page.changes.some(({ kind }) => kind === "TABLE_COPIED") && note(gap, "warning"),
+      changes.some(({ kind }) => kind === "TABLE_COPIED") && note(gap, "warning"),
       more || (!this.changes.length && page.retention_ms !== 0 && note(none)),
     );
     this.end.hidden = !this.end.hasChildNodes();
-  }
-
-  link(change) {
-    if (!change.key) return h("div", { class: "change" }, describe(change, "All keys"));
-    const key = fromBase64(change.key);
-    const what = h("span", { class: "code" }, name(key));
-    return h("a", { class: "change", href: historyAddress(this.table, key) }, describe(change, what));
   }
 
   addVersions({ changes, after }) {
@@ -106,7 +88,7 @@ class History {
     for (const version of added) {
       const onclick = () => this.select(version);
       const button = h("button", { type: "button", class: "change", "aria-pressed": "false", onclick });
-      fill(button, describe(version));
+      fill(button, describeChange(version));
       this.list.append(h("li", null, button));
       this.versions.push(version);
     }
@@ -149,21 +131,4 @@ function describeExtent({ retention_ms, oldest_revision, oldest_time_ms }, table
     oldest_time_ms > 0 && time(new Date(oldest_time_ms)),
     retention_ms && `kept for up to ${duration(retention_ms / 1000)}`,
   );
-}
-
-// Returns the parts of a row. *what* names the changed keys; in the versions of one key there is none.
-function describe({ kind, before, revision, time_ms, author }, what) {
-  const put = before === null ? ["created", "good"] : ["changed", "plain"];
-  const [label, colour] = kind ? (kinds[kind] ?? put) : ["earlier", "plain"];
-  const details = [
-    what && `revision ${count(revision)}`,
-    time_ms > 0 ? time(new Date(time_ms)) : !kind && "before the history begins",
-  ].filter(Boolean);
-  return [
-    h("span", { class: `badge ${colour}` }, label),
-    " ",
-    h("span", { class: "what" }, what ?? `Revision ${count(revision)}`),
-    " ",
-    h("small", null, details.join(" · "), author && [" by ", h("bdi", null, marked(author))]),
-  ];
 }

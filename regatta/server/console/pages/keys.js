@@ -1,5 +1,6 @@
 // The keys of a table, as a tree or a flat list, with the controls that filter them.
 
+import { drawDeletion } from "./deletion.js";
 import { fill, h, markChange, note, renew } from "./dom.js";
 import { edit, selectedTable, whyReadOnly } from "./edit.js";
 import { tableStatus } from "./following.js";
@@ -7,6 +8,8 @@ import { address, count, fromText, historyAddress, nameText, same } from "./form
 import { openHistory } from "./history.js";
 import { List } from "./list.js";
 import { name } from "./marks.js";
+import { quotaMeters } from "./quotas.js";
+import { Scope } from "./scope.js";
 import { search } from "./search.js";
 import { Tree, guessSeparator } from "./tree.js";
 import { openKey } from "./value.js";
@@ -16,7 +19,8 @@ const typing_ms = 250;
 const indents_max = 12; // more would leave no space for names
 const separators = { "": "Flat", "/": "a/b", ":": "a:b", ".": "a.b", "|": "a|b" };
 
-export async function listKeys(state) {
+// *described* resolves once the table's details are known.
+export async function listKeys(state, described) {
   const { panes, table } = state;
   const separator = h("select", { "aria-label": "Folder separator" });
   const prefix = h("input", {
@@ -32,6 +36,11 @@ export async function listKeys(state) {
   const reason = h("small");
   const add = h("button", { type: "button", onclick: () => edit(state, { table }) }, "New key");
   const status = h("div", { class: "table-status" });
+  const quotas = h("div", { class: "quotas" });
+  const scope = new Scope(() => {
+    prefix.value = "";
+    state.reload();
+  });
   state.drawKeyControls = () => {
     const why = whyReadOnly(state);
     const { following } = selectedTable(state) ?? {};
@@ -39,6 +48,7 @@ export async function listKeys(state) {
     reason.hidden = !why || why === following?.obstacle; // the status gives that reason
     reason.textContent = why;
     renew(status, tableStatus(following));
+    renew(quotas, quotaMeters(state.details.quotas));
   };
   state.drawKeyControls();
   const place = h("div", { class: "fills" });
@@ -53,24 +63,33 @@ export async function listKeys(state) {
       reason,
       state.node.can_write && add,
       status,
+      quotas,
+      scope.element,
       h("div", { class: "fields" }, prefix, separator),
       h("div", { class: "fields" }, text),
     ),
     place,
   );
-  const guess = await guessSeparator(table).catch(() => ""); // the tree shows the error
+  await described;
+  const first = scope.narrow(state.details.prefixes, new Uint8Array(), state.key);
+  // The tree shows an error, if there is one.
+  const guess = state.details.deletion ? "" : await guessSeparator(table, first).catch(() => "");
   if (!place.isConnected) return; // another table was selected in the meantime
   for (const [value, label] of Object.entries(separators))
     separator.append(h("option", { value, selected: value === guess }, label));
 
   state.reload = () => {
-    const begin = fromText(prefix.value);
+    const { prefixes, deletion } = state.details;
+    const begin = scope.narrow(prefixes, fromText(prefix.value));
     separator.disabled = Boolean(text.value);
-    state.live.follow(table, begin);
+    state.live.follow(deletion ? null : table, begin);
     const isOther = !same(begin, state.prefix);
     state.prefix = begin;
     if (isOther && state.history && !state.key) openHistory(state, null);
-    if (text.value) fill(place, drawFound(state, begin, text.value));
+    if (deletion) {
+      state.seek = state.refreshKeys = null;
+      fill(place, drawDeletion(state));
+    } else if (text.value) fill(place, drawFound(state, begin, text.value));
     else fill(place, drawTree(state, begin, fromText(separator.value)));
   };
   separator.onchange = state.reload;
@@ -175,10 +194,7 @@ function drawTree(state, prefix, separator) {
 function describe({ error, rows }, prefix) {
   if (!error)
     return !rows.length && note(prefix.length ? "No keys have this prefix." : "This table has no keys.");
-  return [
-    note(error.message, "problem"),
-    error.status === 403 && note("If you may read only some keys, enter their prefix above."),
-  ];
+  return note(error.message, "problem");
 }
 
 function drawRow({ kind, level, prefix, key, keyCount, hasMore, isOpen, changed }) {

@@ -5,6 +5,7 @@ import * as browse from "./browse.js";
 import * as cluster from "./cluster.js";
 import * as configuration from "./configuration.js";
 import { fill, h, note } from "./dom.js";
+import { isNamed } from "./following.js";
 import { health, watch } from "./health.js";
 import * as kafka from "./kafka.js";
 import * as overview from "./overview.js";
@@ -44,10 +45,11 @@ async function show() {
   }
 }
 
-// Puts the node's name in the window title, since users often have several consoles open.
+// Puts the names of the node and its cluster in the window title, since users often have several consoles open.
 function nameWindow() {
   const page = `${shown.name[0].toUpperCase()}${shown.name.slice(1)}`;
-  document.title = [page, health.now?.name, "Regatta"].filter(Boolean).join(" · ");
+  const { name, cluster } = health.now ?? {};
+  document.title = [page, name, isNamed(cluster) && cluster, "Regatta"].filter(Boolean).join(" · ");
 }
 
 // The skip link must not change the URL.

@@ -3,10 +3,11 @@
 import { call } from "./api.js";
 import { chart } from "./chart.js";
 import { choose, facts, h, note, renew, repeat, table, whole } from "./dom.js";
-import { tableMarks } from "./following.js";
+import { ownClusterName, tableMarks } from "./following.js";
 import { address, count, duration, fromBase64, plural, rate, size } from "./format.js";
 import { badge, health, nodeLink, nodeState, warnings } from "./health.js";
 import { name } from "./marks.js";
+import { quotaMark } from "./quotas.js";
 
 const every_ms = 2000;
 const slow_every_ms = 10_000; // for the tables and the charts
@@ -72,7 +73,7 @@ function describe({ now, refusal }) {
   return [
     h("h1", null, now.name, " ", badge()),
     facts(
-      `Cluster ${now.cluster}`,
+      `Cluster ${ownClusterName(now)}`,
       `version ${now.version}`,
       `running for ${duration(now.uptime_s)}`,
       plural(now.table_count, "table"),
@@ -156,7 +157,11 @@ function listCalls({ elapsed_s, calls }, bounds_s) {
 function listTables(found) {
   if (!found.tables.length) return note("There are no tables yet.");
   const rows = found.tables.map((one) => [
-    [h("a", { href: address(fromBase64(one.name)) }, name(fromBase64(one.name))), tableMarks(one.following)],
+    [
+      h("a", { href: address(fromBase64(one.name)) }, name(fromBase64(one.name))),
+      tableMarks(one.following),
+      quotaMark(one.quotas),
+    ],
     one.has_sizes ? count(one.key_count) : "",
     one.has_sizes ? size(one.logical_bytes) : "",
     one.has_sizes ? size(one.stored_bytes) : "",

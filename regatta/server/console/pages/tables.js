@@ -8,6 +8,7 @@ import { address, count, fromBase64, nameText, same } from "./format.js";
 import { health } from "./health.js";
 import { List } from "./list.js";
 import { name } from "./marks.js";
+import { quotaMark } from "./quotas.js";
 
 const tables_max = 1000; // per request
 
@@ -17,14 +18,7 @@ export async function listTables(state) {
     label: "Tables",
     role: "listbox",
     item: "option",
-    render: (index) =>
-      h(
-        "div",
-        { class: "row" },
-        h("span", { class: "name" }, name(shown[index].key)),
-        tableMarks(shown[index].following).slice(0, 1), // a second mark would leave no space for the name
-        h("small", null, shown[index].has_sizes ? count(shown[index].key_count) : ""),
-      ),
+    render: (index) => drawRow(shown[index]),
     onopen: (index) => (location.hash = address(shown[index].key)),
   });
   const filter = h("input", {
@@ -81,6 +75,14 @@ export async function listTables(state) {
     list.reveal(list.active);
   };
   await state.loadTables();
+}
+
+function drawRow({ key, following, quotas, has_sizes, key_count }) {
+  const [state] = tableMarks(following);
+  const keys = has_sizes && h("small", null, count(key_count));
+  const details = [state, quotaMark(quotas), keys].filter(Boolean);
+  // A third detail would leave no space for the name.
+  return h("div", { class: "row" }, h("span", { class: "name" }, name(key)), details.slice(0, 2));
 }
 
 async function readTables() {

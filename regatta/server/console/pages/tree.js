@@ -153,8 +153,8 @@ export class Tree {
 const parted = { "/": /\//, ":": /^[^\d:@][^:@]*:/, ".": /^[a-z_][\w-]*(\.[\w-]+)+$/i, "|": /\|/ };
 
 // Returns the separator that most keys in a sample use, or "" if there is none.
-export async function guessSeparator(table) {
-  const answer = await call("keys", { table: toBase64(table), limit: 100 });
+export async function guessSeparator(table, prefix) {
+  const answer = await call("keys", { table: toBase64(table), prefix: toBase64(prefix), limit: 100 });
   const names = answer.entries.map(([key]) => nameText(fromBase64(key)));
   const isParted = ([separator, pattern]) => {
     const found = names.filter((name) => pattern.test(name));

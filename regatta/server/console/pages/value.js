@@ -3,6 +3,7 @@
 import { call } from "./api.js";
 import { commands } from "./commands.js";
 import { copyButton, readValue, saveButton } from "./copy.js";
+import { drawDeletion } from "./deletion.js";
 import { choose, facts, fill, h, note, whole } from "./dom.js";
 import { canEdit, edit, remove, whyReadOnly } from "./edit.js";
 import {
@@ -49,7 +50,8 @@ async function showValue(state, key) {
     if (state.key !== key || state.history || isOld) return;
     showEnd(state, 0);
     if (error.status === 404 && isRead(state)) tellNews(state, "was deleted");
-    else fill(panes.value, bar(table, key), state.status, note(error.message, "problem"));
+    else
+      fill(panes.value, bar(table, key), state.status, drawDeletion(state) ?? note(error.message, "problem"));
     return;
   }
   if (state.key !== key || state.history) return; // something else was selected in the meantime
