@@ -10,18 +10,21 @@ from pathlib import Path
 import grpc
 import pytest
 
+from regatta.base.errors import Code
 from regatta.etcd.pb.lock_pb2 import LockRequest
 from regatta.pb.regatta_pb2 import PutRequest
 from testing.daemon import KV, Certificate, Daemon
 from testing.etcd import add_etcd_port, etcd_address, etcd_client
-from testing.half_close import Ending, HalfClosed
+from testing.h2peer import frame, request_headers
+from testing.half_close import Ending, HalfClosed, Http2Requests
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.cli.watching import client_of
 from tests.integration.console.requests import ask, b64
-from tests.integration.daemon.scrape import fetch
+from tests.integration.daemon.scrape import scrape_one
 from tests.integration.replication.clusters import sites, wait_until_followed
 
 pytestmark = pytest.mark.long
+LOCK = "v3lockpb.Lock/Lock"
 GET_KEY = "GET /v1/tables/{table}/keys/{key}"
 
 
@@ -109,31 +112,43 @@ def test_closed_stream_has_not_failed(
 
 
 def test_closed_long_poll_has_not_failed(node: Daemon) -> None:
-    path = "/v1/tables/t/keys/k"
+    def wait_for_watchers(count: int) -> None:
+        wait_until(lambda: scrape_one(node, "regatta_watchers") == count, f"{count} watchers")
+
+    _, failed_before = counts_of(node, GET_KEY)
+    wait_for_watchers(0)
     with closing(connect(node)) as connection:
-        connection.request("GET", path)
-        response = connection.getresponse()
-        assert response.read() == b"v"
-    head = f"Host: localhost\r\nIf-None-Match: {response.headers['ETag']}\r\n"
-    request = f"GET {path}?wait=10m HTTP/1.1\r\n{head}\r\n".encode()
-    with counted(node, GET_KEY, failed_count=0):
-        client = HalfClosed(node.port, Ending.CLOSE_NOTIFY_AND_FIN, request)
-    client.socket.close()
-    metric = f'regatta_rest_requests_total{{code="400",path="{GET_KEY}"}} 1.0'
-    assert metric in fetch(node, "/metrics").text
+        connection.request("GET", "/v1/tables/t/keys/missing?wait=10m")
+        wait_for_watchers(1)
+    wait_for_watchers(0)
+    assert counts_of(node, GET_KEY)[1] == failed_before
 
 
 def test_waiter_that_leaves_a_lock_has_not_failed(node: Daemon) -> None:
-    with etcd_client(node) as holder:
-        first, second = (
-            LockRequest(name=b"lock", lease=holder.lease_grant(TTL=3600).ID).SerializeToString()
-            for _ in range(2)
+    with etcd_client(node) as client:
+        first, second, third = (
+            LockRequest(name=b"lock", lease=client.lease_grant(TTL=3600).ID).SerializeToString()
+            for _ in range(3)
         )
-        holder.channel.unary_unary("/v3lockpb.Lock/Lock")(first)
-        with counted(node, "v3lockpb.Lock/Lock", failed_count=0), etcd_client(node) as waiter:
-            waiting = waiter.channel.unary_unary("/v3lockpb.Lock/Lock").future(second)
-            wait_until(lambda: holder.range(key=b"lock/", range_end=b"lock0").count == 2, "a queue")
-            assert not waiting.done()
+
+        def wait_for_queue(count: int) -> None:
+            keys = {"key": b"lock/", "range_end": b"lock0"}
+            wait_until(lambda: client.range(**keys).count == count, f"{count} keys of the lock")
+
+        lock = client.channel.unary_unary(f"/{LOCK}")
+        lock(first)
+        with counted(node, LOCK, failed_count=0):
+            waiting = lock.future(second)
+            wait_for_queue(2)
+            waiting.cancel()
+        wait_for_queue(1)
+        # The node cannot tell a client that has exited from one that has only closed its side.
+        sent = Http2Requests((request_headers(f"/{LOCK}".encode()), frame(third)))
+        port = int(etcd_address(node).rpartition(":")[2])
+        with counted(node, LOCK, failed_count=0):
+            waiter = HalfClosed(port, Ending.PLAIN, sent.data, lambda: wait_for_queue(2))
+            (response,) = sent.answers(waiter.read_all())
+        assert response.status == Code.FAILED_PRECONDITION
 
 
 def test_follower_that_stops_has_not_failed(tmp_path: Path, certificate: Certificate) -> None:

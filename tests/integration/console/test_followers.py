@@ -200,7 +200,7 @@ def test_every_page_names_the_leader(browser: Browser, tree: Tree, width: str) -
             page.get_by_role("navigation").get_by_role("link", name=title).click()
             expect(page).to_have_title(re.compile(f"^{title}"))
             expect(page.get_by_role("heading", level=1)).to_be_attached()
-            expect(page.locator("#cluster")).to_have_text("Cluster paris")
+            expect(page.locator("#cluster-name")).to_have_text("Cluster paris")
             expect(banner(page)).to_contain_text(re.compile(r"Follower of eu lag\s\d"))
             expect(banner(page)).to_be_in_viewport(ratio=1)
             assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
@@ -386,14 +386,14 @@ def test_reader_sees_no_followers_or_other_tables(site: Site, tmp_path: Path) ->
 def test_unnamed_follower_has_the_label_that_its_leader_shows(browser: Browser, site: Site) -> None:
     site.start(leader := site.node("leader"))
     with opened(browser, leader, "overview") as page:
-        expect(page.locator("#cluster")).to_have_text("Cluster default")
+        expect(page.locator("#cluster-name")).to_have_text("Cluster default")
         expect(page.locator("#subject")).to_be_hidden()
     site.start(follower := site.node("follower", leaders=(leader,)))
     there = site.client(leader)
     wait_until(lambda: there.replication().followers, "the follower's report")
     label = there.replication().followers[0].cluster
     with opened(browser, follower, "replication") as page:
-        expect(page.locator("#cluster")).to_have_text(f"Cluster {label}")
+        expect(page.locator("#cluster-name")).to_have_text(f"Cluster {label}")
         expect(card(page, label)).to_contain_text("this cluster")
 
 

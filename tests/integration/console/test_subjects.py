@@ -53,7 +53,7 @@ def test_header_names_cluster_and_subject(
     browser: Browser, node: Daemon, axe: str, width: str
 ) -> None:
     with opened_as("team", browser, node, "browse/orders", width) as page:
-        expect(page.locator("#cluster")).to_have_text(f"Cluster {CLUSTER}")
+        expect(page.locator("#cluster-name")).to_have_text(f"Cluster {CLUSTER}")
         expect(page.locator("#subject")).to_have_text(f"Logged in as {TEAM}")
         expect(page).to_have_title(f"Browse · node-1 · {CLUSTER} · Regatta")
         for name in "#node .badge", "#forget":

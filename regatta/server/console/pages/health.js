@@ -61,7 +61,7 @@ function drawHeader() {
     document.getElementById("node"),
     (now || refusal) && [h("span", null, now?.name ?? "This node"), " ", badge()],
   );
-  drawName("cluster", "Cluster", now && ownClusterName(now));
+  drawName("cluster-name", "Cluster", now && ownClusterName(now));
   drawName("subject", "Logged in as", now?.subject);
 }
 
