@@ -53,7 +53,7 @@ KINDS = {
     ),
     rb"REDIS\d{4}[\xf0-\xff]|\*\d+\r\n\$\d+\r\n": (
         "a Redis RDB or AOF file",
-        "Start Redis with this file and export the keys, as described in docs/migrate.md.",
+        "Start Redis with this file and export the keys, as described in docs/importing.md.",
     ),
     rb".{16}\xed\xda\x0c\xed": (
         "an etcd snapshot",

@@ -21,7 +21,7 @@ ALWAYS_QUOTED = ",;"  # programs that use other separators often do not escape q
 SEPARATOR_LINE = re.compile(r'("?)sep=([^"])\1')  # Excel writes and honours this line
 POSITION = re.compile(r"0*[1-9][0-9]{0,8}")
 HELP = (
-    "`regatta help load` lists the formats; docs/migrate.md shows how to export from other stores."
+    "`regatta help load` lists the formats; docs/importing.md shows how to export other stores."
 )
 head_lines_max = 50  # lines searched for the header, unless --header gives its line
 

@@ -20,7 +20,8 @@ from tests.integration.cli.user import ROOT, User
 
 pytestmark = pytest.mark.long
 
-PAGES = ("changes.md", "command-line.md", "publishing.md", "quotas.md")
+PAGES = ("changes.md", "command-line.md", "history.md", "importing.md", "quotas.md")
+MIGRATION = "\n## Migrate from another store\n"  # test_migrate.py runs the commands of this section
 PIECE = re.compile(r"^```sh\n(.*?)^```\n(?:```text\n(.*?)^```$)?", re.MULTILINE | re.DOTALL)
 END = re.compile(r"[&|<>)]")  # ends a command in a shell line
 
@@ -38,6 +39,8 @@ def demo(tmp_path: Path) -> Iterator[User]:
                 name, _, address = line.decode().split()[1].partition("=")
                 found.variables[name] = address
                 break
+        else:  # the commands would go to the default address
+            pytest.fail("the demo has not started")
         yield found
         process.send_signal(signal.SIGINT)
         assert process.wait(TIMEOUT_S) == SUCCESS
@@ -45,7 +48,8 @@ def demo(tmp_path: Path) -> Iterator[User]:
 
 
 def test_manual_examples_print_output_shown(demo: User) -> None:
-    pages = [PIECE.findall((ROOT / "docs" / page).read_text()) for page in PAGES]
+    texts = [(ROOT / "docs" / page).read_text().partition(MIGRATION)[0] for page in PAGES]
+    pages = [PIECE.findall(text) for text in texts]
     assert all(pages)
     for commands, shown in itertools.chain(*pages):
         done = demo.shell(f"set -e\n{commands}")

@@ -1,4 +1,4 @@
-"""The commands of docs/migrate.md copy the data of real servers, byte for byte."""
+"""The commands of docs/importing.md copy the data of real servers, byte for byte."""
 
 import base64
 import http.client
@@ -45,7 +45,7 @@ def needs(*programs: str) -> pytest.MarkDecorator:
 
 def recipe(title: str) -> str:
     """Return the commands below the comment that begins with *title*."""
-    page = (ROOT / "docs/migrate.md").read_text()
+    page = (ROOT / "docs/importing.md").read_text()
     found = re.search(rf"^# {title}[^\n]*\n(.*?)^(#|```)", page, re.MULTILINE | re.DOTALL)
     assert found
     return found[1]

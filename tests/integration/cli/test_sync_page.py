@@ -37,7 +37,8 @@ def test_example_prints_output_shown(user: User) -> None:
 
 
 def test_recipe_publishes_the_newest_commit(tmp_path: Path, certificate: Certificate) -> None:
-    script, preview, publish, detect_drift = blocks("bash")
+    script, publish = blocks("bash")
+    preview, detect_drift = re.findall(r"`(sh ci/config\.sh .*)`", PAGE)
     subjects = yaml.safe_load(blocks("yaml")[0])
     subjects["shop-ci"]["token-sha256"] = sha256(b"ci").hexdigest()
     subjects["operator"] = acl_files.subject(acl_files.GRANTS["operator"], "operator")

@@ -21,7 +21,7 @@ from tests.unit.tables.history.scenes import is_readable
 from tests.unit.tables.staging.operations import OPERATIONS, FollowerCopy, Rollback, Undelete
 from tests.unit.tables.staging.scene import Paused, fill, observe, outcome_of, spoil
 
-# As in docs/publishing.md, lowest first.
+# As in docs/importing.md, lowest first.
 PRECEDENCE = [
     {Purpose.REPLACEMENT, Purpose.SYNC, Purpose.DRY_RUN},
     {Purpose.ROLLBACK, Purpose.UNDELETE},
