@@ -1,5 +1,6 @@
 """The documentation matches the code, and its commands work."""
 
+import argparse
 import os
 import re
 import shutil
@@ -26,6 +27,7 @@ from regatta.server.api.rest import ROUTES
 from testing import java
 from testing.daemon import free_port
 from testing.toolchains import missing_tools
+from tests.integration.cli.grammar import LEAVES
 from tools.openapi import messages_in, tables as tables_of
 from tools.proto_comments import comments
 
@@ -39,6 +41,22 @@ PAGES = [
         for page in sorted((ROOT / folder).rglob("*.md"))
     ),
 ]
+CLIENT_PAGE = ROOT / "clients/python/README.md"
+USER_PAGES = [
+    *(ROOT / "README.md", ROOT / "tools/package.md", CLIENT_PAGE),
+    *sorted((ROOT / "docs").glob("*.md")),
+]
+MANUAL = [*USER_PAGES, *sorted((ROOT / "docs/internals").glob("*.md"))]
+# The pages that may mention old versions.
+ABOUT_VERSIONS = ("upgrading.md", "performance.md", "console.md")
+RELEASES = re.findall(r"^## (\d+\.\d+)\.", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
+OLD = "|".join(map(re.escape, RELEASES[1:]))
+# A number with a unit is a measurement. An earlier version "of" something else is a key's.
+OLD_VERSION = re.compile(
+    rf"(?<![\d.])(?:{OLD})(?:\.\d+)?(?!\.?\d| ?(?:%|(?:[mµ]?s|[KMG]i?B)\b))"
+    r"|\b(?:earlier|older|old) (?:versions?|releases?)\b(?!\W* of (?!Regatta))",
+    re.IGNORECASE,
+)
 LINK = re.compile(r"\]\(([^)#:]*)(?:#([^)]*))?\)")
 HEADING = re.compile(r"^#+ (.*)$", re.MULTILINE)
 QUOTED = re.compile(r"`(\w+)`")
@@ -259,6 +277,88 @@ def test_links_flags_and_make_targets_exist(page: Path) -> None:
             assert name in map(anchor, HEADING.findall(path.read_text())), f"{target}#{name}"
     for name in re.findall(r"--([a-z]+\.[a-z.-]+[a-z])", text):
         assert name in FLAGS.by_name, name
+
+
+def page_id(page: Path) -> str:
+    """Return a page's path in the repository."""
+    return str(page.relative_to(ROOT))
+
+
+@pytest.mark.parametrize(
+    "page", [page for page in USER_PAGES if page.name not in ABOUT_VERSIONS], ids=page_id
+)
+def test_only_the_page_on_upgrading_mentions_old_versions(page: Path) -> None:
+    assert OLD_VERSION.findall(" ".join(page.read_text().split())) == []
+
+
+def test_old_version_is_told_from_other_numbers() -> None:
+    for text in "nodes of 0.8.", "a 0.7 node", "in 0.6.0, it", "Earlier versions wrote":
+        assert OLD_VERSION.search(text), text
+    for text in "10.0.0.7:80", "0.8 s", "0.75", "old versions of a key":
+        assert not OLD_VERSION.search(text), text
+
+
+@pytest.mark.parametrize("page", [*MANUAL, ROOT / "docs/images/overview.svg"], ids=page_id)
+def test_leader_cluster_has_one_name(page: Path) -> None:
+    names = r"\bhubs?\b|\b(?:origin|upstream)\s+cluster"
+    assert re.findall(names, page.read_text(), re.IGNORECASE) == []
+
+
+def hidden_flags(command: str) -> set[str]:
+    """Return the flags that a command or an action accepts, but omits in its help."""
+    parser = LEAVES[command]
+    omitted = {name for name, flag in parser.flags.items() if flag.help == argparse.SUPPRESS}
+    return omitted | parser.aliases.keys()
+
+
+def hidden_spellings_in(text: str) -> list[str]:
+    """Return the commands in a text that have a hidden flag, each with that flag."""
+    # A code span may continue on the next line. It may omit `regatta`, and an action's command.
+    text = re.sub(r"\\\n", " ", text)
+    parts = re.split(r"^ *```.*$", text, flags=re.MULTILINE)
+    spans = [span for prose in parts[::2] for span in prose.split("`")[1::2]]
+    lines = [line for block in parts[1::2] for line in block.splitlines()]
+    found = []
+    for piece in (piece for line in spans + lines for piece in re.split(r"[|;&()]", line)):
+        typed = " ".join(piece.split()).rpartition("regatta ")[2]
+        flags = set(re.findall(r"(?<= )--?[a-z-]+", typed.partition(" -- ")[0]))
+        for command in LEAVES:
+            action = command.split()[-1]
+            if typed.startswith((f"{command} ", f"{action} ")):
+                found += [f"{command} {flag}" for flag in sorted(flags & hidden_flags(command))]
+    return found
+
+
+@pytest.mark.parametrize("page", MANUAL, ids=page_id)
+def test_examples_use_the_documented_flags(page: Path) -> None:
+    assert hidden_spellings_in(page.read_text()) == []
+
+
+def test_hidden_spelling_is_detected() -> None:
+    text = """Run `regatta diff t\n--from=1` or `set-retention t --to=1d`, not `rollback t --to=1`.
+```sh
+regatta dump t --format=csv | regatta load u --format=csv
+```"""
+    assert hidden_spellings_in(text) == [
+        "diff --from",
+        "tables set-retention --to",
+        "dump --format",
+    ]
+
+
+def test_compatibility_page_lists_every_older_spelling() -> None:
+    listed = {
+        (command, flag)
+        for commands, flags, _ in tables("compatibility.md")["command"]
+        for name in re.findall("`(.+?)`", commands)
+        for command in LEAVES
+        if name in (command, command.split()[0])
+        for flag in re.findall("`(.+?)`", flags)
+    }
+    without_effect = {"--yes", "--if-running"}  # only accepted, as their sibling actions have them
+    assert listed == {
+        (command, flag) for command in LEAVES for flag in hidden_flags(command) - without_effect
+    }
 
 
 def test_make_help_lists_ten_targets_and_help_all_lists_all() -> None:
