@@ -20,9 +20,7 @@ SEPARATORS = {"\t": "tab", ",": "comma", ";": "semicolon", "|": "bar"}
 ALWAYS_QUOTED = ",;"  # programs that use other separators often do not escape quotes
 SEPARATOR_LINE = re.compile(r'("?)sep=([^"])\1')  # Excel writes and honours this line
 POSITION = re.compile(r"0*[1-9][0-9]{0,8}")
-HELP = (
-    "`regatta help load` lists the formats; docs/importing.md shows how to export other stores."
-)
+HELP = "`regatta help load` lists the formats; docs/importing.md shows how to export other stores."
 head_lines_max = 50  # lines searched for the header, unless --header gives its line
 
 
